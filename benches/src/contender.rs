@@ -151,13 +151,14 @@ impl Server {
         role: Role,
         parent: &Path,
         rows: usize,
+        per_record: usize,
         unix: bool,
     ) -> Result<Self> {
         let dir = tempfile::Builder::new()
             .prefix("ovn-ic-db-bench-")
             .tempdir_in(parent)?;
         let at = |name: &str| dir.path().join(name);
-        dataset::write_database(&at("db.db"), rows)?;
+        dataset::write_database(&at("db.db"), rows, per_record)?;
         let tcp = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?;
         let mut command = programs.command(role);
         command
@@ -192,6 +193,23 @@ impl Server {
         } else {
             Endpoint::Tcp(self.tcp)
         }
+    }
+
+    /// Compacts the database's file, and returns when that is done.
+    pub fn compact(&self) -> Result<()> {
+        let output = Command::new("ovs-appctl")
+            .arg("--target")
+            .arg(self.dir.path().join("db.ctl"))
+            .arg("ovsdb-server/compact")
+            .output()
+            .context("cannot run ovs-appctl: install Debian's package openvswitch-common")?;
+        if !output.status.success() {
+            bail!(
+                "compaction failed: {}",
+                String::from_utf8_lossy(&output.stderr)
+            );
+        }
+        Ok(())
     }
 
     /// Returns the process ID.

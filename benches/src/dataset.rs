@@ -77,15 +77,15 @@ fn push_digits(number: usize, width: u32, out: &mut Vec<u8>) {
     }
 }
 
-/// Writes a standalone database file with `rows` rows of `Port`, [`BULK`] in each record (see ovsdb(5)).
-pub fn write_database(path: &Path, rows: usize) -> Result<()> {
+/// Writes a standalone database file with `rows` rows of `Port`, `per_record` in each record (see ovsdb(5)).
+pub fn write_database(path: &Path, rows: usize, per_record: usize) -> Result<()> {
     let file = File::create(path).with_context(|| format!("cannot create {}", path.display()))?;
     let mut file = BufWriter::new(file);
     let schema: serde_json::Value = serde_json::from_str(SCHEMA)?;
     write_record(&mut file, schema.to_string().into_bytes())?;
     let mut first = 0;
     while first < rows {
-        let next = rows.min(first + BULK);
+        let next = rows.min(first + per_record);
         let mut record =
             br#"{"_date":1700000000000,"_comment":"bench","_is_diff":true,"Port":{"#.to_vec();
         for number in first..next {

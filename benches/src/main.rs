@@ -51,9 +51,9 @@ fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
     allow_many_files()?;
     let programs = Programs::find(options.reference.clone(), options.same)?;
     print_setting(options, &programs)?;
-    turns(options, &programs, &SELF_CHECK, figures)?;
+    turns(options, &programs, &SELF_CHECK, 1, figures)?;
     for scenario in chosen {
-        turns(options, &programs, scenario, figures)?;
+        turns(options, &programs, scenario, options.rounds(), figures)?;
     }
     for figure in figures.iter() {
         for measurement in figure.all() {
@@ -103,11 +103,16 @@ fn turns(
     options: &Options,
     programs: &Programs,
     scenario: &Scenario,
+    rounds: u32,
     figures: &mut Figures,
 ) -> Result<()> {
-    let rounds = options.rounds(scenario.at_most);
     for round in 1..=rounds {
-        for &roles in scenario.groups {
+        // The order alternates, as one program may leave work that slows the next.
+        let mut groups = scenario.groups.to_vec();
+        if round.is_multiple_of(2) {
+            groups.reverse();
+        }
+        for roles in groups {
             if roles.contains(&Role::OvnIcDbDurable) && programs.same() {
                 continue;
             }
@@ -144,7 +149,7 @@ fn print_setting(options: &Options, programs: &Programs) -> Result<()> {
     println!(
         "{processors} processors ({model}), Linux {}, {} rounds of {} s, clients on {}{}\n",
         kernel.trim(),
-        options.rounds(u32::MAX),
+        options.rounds(),
         options.span().counted.as_secs_f64(),
         if options.unix {
             "a Unix socket"

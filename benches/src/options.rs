@@ -23,6 +23,9 @@ pub struct Options {
     #[arg(long, default_value_t = 2.0)]
     pub seconds: f64,
 
+    /// Multiply the rows of all tables, and the number of monitors that receive each commit. This shows how cost grows.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    pub scale: u8,
     /// Run everything once, small and short. This tests the program; its figures do not show the speed.
     #[arg(long)]
     pub quick: bool,
@@ -84,15 +87,16 @@ impl Options {
                 memory: 5000,
             };
         }
+        let scale = usize::from(self.scale);
         Sizes {
-            updates: 10_000,
-            selects: 50_000,
-            monitors: 200,
+            updates: 10_000 * scale,
+            selects: 100_000 * scale,
+            monitors: 200 * scale,
             fetch_clients: 50,
-            fetch_rows: 50_000,
+            fetch_rows: 50_000 * scale,
             idle: 1000,
-            start_up: 100_000,
-            memory: 100_000,
+            start_up: 100_000 * scale,
+            memory: 100_000 * scale,
         }
     }
 
@@ -105,12 +109,8 @@ impl Options {
         }
     }
 
-    /// Returns the number of rounds, limited to `at_most`.
-    pub fn rounds(&self, at_most: u32) -> u32 {
-        if self.quick {
-            1
-        } else {
-            self.rounds.min(at_most)
-        }
+    /// Returns the number of rounds.
+    pub fn rounds(&self) -> u32 {
+        if self.quick { 1 } else { self.rounds }
     }
 }

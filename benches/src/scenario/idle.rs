@@ -4,6 +4,7 @@ use anyhow::Result;
 
 use super::{Run, Updates};
 use crate::closed_loop::{self, Load, Shape};
+use crate::dataset;
 use crate::reply::Expect;
 
 const SHAPE: Shape = Shape {
@@ -11,7 +12,8 @@ const SHAPE: Shape = Shape {
     depth: 4,
 };
 
-/// Measures beside idle clients with monitors of another table, and beside clients with blocked `wait` operations.
+/// Measures beside idle clients with monitors of another table, and beside clients that are blocked in a `wait` for
+/// other rows of the updated table.
 pub fn run(run: &mut Run<'_>) -> Result<()> {
     for (name, waits) in [("monitors", false), ("blocked waits", true)] {
         let (server, mut swarm) = run.start(run.sizes.updates)?;
@@ -59,7 +61,8 @@ fn monitor_of(number: usize) -> String {
 }
 
 fn wait_for(number: usize) -> String {
+    let name = dataset::name(SHAPE.connections + number);
     format!(
-        r#"{{"method":"transact","params":["Bench",{{"op":"wait","table":"Notice","where":[["topic","==","topic-{number}"]],"columns":["text"],"until":"==","rows":[{{"text":"go"}}]}}],"id":1}}"#
+        r#"{{"method":"transact","params":["Bench",{{"op":"wait","table":"Port","where":[["name","==","{name}"]],"columns":["seq"],"until":"==","rows":[{{"seq":0}}]}}],"id":1}}"#
     )
 }

@@ -1,5 +1,7 @@
 //! Resident memory per row, and per client with an idle monitor.
 
+use std::time::Duration;
+
 use anyhow::Result;
 
 use super::{MONITOR_EVERYTHING, Run};
@@ -10,6 +12,10 @@ use crate::reply::Expect;
 
 /// Number of rows in each idle monitor.
 const WATCHED: usize = 100;
+/// Time that a server has to return freed memory to the system.
+const RELEASE_TIME: Duration = Duration::from_secs(1);
+const DELETE_ALL: &[u8] =
+    br#"{"method":"transact","params":["Bench",{"op":"delete","table":"Port","where":[]}],"id":1}"#;
 
 /// Measures a row loaded from the file, a row inserted by a client, and a session with a monitor.
 pub fn run(run: &mut Run<'_>) -> Result<()> {
@@ -32,6 +38,10 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         )?;
     }
     let inserted = settled_resident(server.pid())?;
+    swarm.call(writer, DELETE_ALL, Expect::Anything)?;
+    server.compact()?;
+    std::thread::sleep(RELEASE_TIME);
+    let emptied = settled_resident(server.pid())?;
     drop((swarm, server));
 
     let (server, _) = run.start(rows)?;
@@ -58,6 +68,11 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         format!("memory per row, after {rows} inserts"),
         "bytes",
         each(inserted, empty, rows),
+    );
+    run.cost(
+        format!("memory after {rows} rows are deleted and compacted"),
+        "MiB",
+        each(emptied, 0, 1 << 20),
     );
     let sessions = run.sizes.idle;
     run.cost(

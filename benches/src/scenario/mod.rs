@@ -5,6 +5,7 @@ mod fan_out;
 mod fetch;
 mod idle;
 mod insert;
+mod lock;
 mod memory;
 mod select;
 mod self_check;
@@ -30,8 +31,6 @@ pub struct Scenario {
     pub name: &'static str,
     /// Groups of roles. Groups run one after the other, and the roles in a group at the same time.
     pub groups: &'static [&'static [Role]],
-    /// Maximum number of rounds, whatever `--rounds` is. It is low for scenarios that take long.
-    pub at_most: u32,
     /// Measures one server, or a group, once.
     pub run: fn(&mut Run<'_>) -> Result<()>,
 }
@@ -52,7 +51,6 @@ const BOTH_AT_ONCE: &[&[Role]] = &[&[Role::OvsdbServer, Role::OvnIcDb]];
 pub const SELF_CHECK: Scenario = Scenario {
     name: "self-check",
     groups: BOTH,
-    at_most: 1,
     run: self_check::run,
 };
 
@@ -61,67 +59,66 @@ pub const ALL: &[Scenario] = &[
     Scenario {
         name: "update",
         groups: BOTH,
-        at_most: u32::MAX,
         run: update::plain,
     },
     Scenario {
         name: "durable",
         groups: BOTH_AND_DURABLE,
-        at_most: u32::MAX,
         run: update::durable,
     },
     Scenario {
         name: "insert",
         groups: BOTH,
-        at_most: u32::MAX,
         run: insert::run,
     },
     Scenario {
         name: "select",
         groups: BOTH,
-        at_most: u32::MAX,
         run: select::run,
+    },
+    Scenario {
+        name: "wait",
+        groups: BOTH,
+        run: select::wait,
+    },
+    Scenario {
+        name: "lock",
+        groups: BOTH,
+        run: lock::run,
     },
     Scenario {
         name: "fan-out",
         groups: BOTH,
-        at_most: u32::MAX,
         run: fan_out::run,
     },
     Scenario {
         name: "fetch",
         groups: BOTH,
-        at_most: 3,
         run: fetch::alone,
     },
     Scenario {
         name: "fetch-writes",
         groups: BOTH,
-        at_most: 3,
         run: fetch::beside_writes,
     },
     Scenario {
         name: "idle",
         groups: BOTH,
-        at_most: u32::MAX,
         run: idle::run,
     },
     Scenario {
         name: "cluster",
         groups: BOTH_AT_ONCE,
-        at_most: u32::MAX,
         run: cluster::run,
     },
     Scenario {
         name: "start-up",
         groups: BOTH,
-        at_most: u32::MAX,
         run: start_up::run,
     },
     Scenario {
         name: "memory",
         groups: BOTH,
-        at_most: 3,
         run: memory::run,
     },
 ];
@@ -151,14 +148,22 @@ impl Run<'_> {
     /// Starts the server on a database with `rows` rows, and waits until it replies. The returned swarm has no
     /// connections yet.
     pub fn start(&self, rows: usize) -> Result<(Server, Swarm)> {
-        let (server, _) = self.start_timed(rows)?;
+        let (server, _) = self.start_timed(rows, dataset::BULK)?;
         let swarm = Swarm::new(server.endpoint())?;
         Ok((server, swarm))
     }
 
     /// Starts the server, and returns it with the seconds until it has replied to a request for its last row.
-    pub fn start_timed(&self, rows: usize) -> Result<(Server, f64)> {
-        let mut server = Server::spawn(self.programs, self.role, &self.dir, rows, self.unix)?;
+    /// Each record of its file has `per_record` rows.
+    pub fn start_timed(&self, rows: usize, per_record: usize) -> Result<(Server, f64)> {
+        let mut server = Server::spawn(
+            self.programs,
+            self.role,
+            &self.dir,
+            rows,
+            per_record,
+            self.unix,
+        )?;
         let endpoint = server.endpoint();
         let uuid = dataset::uuid(rows.saturating_sub(1));
         let request = format!(

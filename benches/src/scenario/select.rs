@@ -1,11 +1,12 @@
-//! Selects of one row in a large table, by indexed columns and by another column.
+//! Searches for one row in a large table: selects by indexed columns and by another column, and waits.
 
 use std::io::Write;
 
 use anyhow::Result;
 
 use super::Run;
-use crate::closed_loop::{self, Load, Shape};
+use super::update::SHAPES;
+use crate::closed_loop::{self, Load};
 use crate::dataset;
 use crate::reply::Expect;
 
@@ -24,22 +25,32 @@ const KEYS: [Key; 3] = [
     }),
 ];
 
-/// Measures each kind of condition with two shapes.
+/// Measures selects with each kind of condition.
 pub fn run(run: &mut Run<'_>) -> Result<()> {
+    searches(run, "select", "", &KEYS, Expect::Rows(1))
+}
+
+/// Measures a `wait` that is satisfied, as clients use it to verify what they have read.
+pub fn wait(run: &mut Run<'_>) -> Result<()> {
+    let seq = dataset::FIRST_SEQ;
+    let members =
+        format!(r#","timeout":0,"columns":["seq"],"until":"==","rows":[{{"seq":{seq}}}]"#);
+    searches(run, "wait", &members, &KEYS[1..2], Expect::Anything)
+}
+
+/// Measures an operation with one client and with sixteen. `members` follow its condition.
+fn searches(
+    run: &mut Run<'_>,
+    operation: &str,
+    members: &str,
+    keys: &[Key],
+    expect: Expect,
+) -> Result<()> {
     let rows = run.sizes.selects;
     let (server, mut swarm) = run.start(rows)?;
     swarm.add_many(16)?;
-    for (name, condition) in KEYS {
-        for shape in [
-            Shape {
-                connections: 1,
-                depth: 1,
-            },
-            Shape {
-                connections: 16,
-                depth: 1,
-            },
-        ] {
+    for (name, condition) in keys {
+        for shape in SHAPES.into_iter().filter(|shape| shape.depth == 1) {
             let mut next = 0;
             let mut request = |_, id: usize, out: &mut Vec<u8>| {
                 // This prime step spreads the selected rows over the whole table.
@@ -48,18 +59,18 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
                 // Writing to a `Vec` cannot fail.
                 let _ = write!(
                     out,
-                    r#"{{"method":"transact","params":["Bench",{{"op":"select","table":"Port","where":[{condition}]}}],"id":{id}}}"#
+                    r#"{{"method":"transact","params":["Bench",{{"op":"{operation}","table":"Port","where":[{condition}]{members}}}],"id":{id}}}"#
                 );
             };
             let load = Load {
                 request: &mut request,
-                expect: Expect::Rows(1),
+                expect,
                 units: 1,
             };
             let measured =
                 closed_loop::run(&mut swarm, &[server.pid()], shape, run.span, load)?.measurement();
             run.rate(
-                format!("select by {name} in {rows} rows {shape}"),
+                format!("{operation} by {name} in {rows} rows {shape}"),
                 "txn/s",
                 measured,
             );

@@ -6,12 +6,14 @@ use super::Run;
 use crate::figure::Measurement;
 use crate::process_stat;
 
-/// Measures a start from a file with many rows, which is in the page cache.
+/// Measures a start from a file with a record for each row, and from a compacted file.
 pub fn run(run: &mut Run<'_>) -> Result<()> {
     let rows = run.sizes.start_up;
-    let (server, seconds) = run.start_timed(rows)?;
-    let processor = process_stat::processor_time(server.pid())?.as_secs_f64();
-    let measured = Measurement::new(seconds).server_time(processor);
-    run.cost(format!("start from a file of {rows} rows"), "s", measured);
+    for (per_record, name) in [(1, "single records"), (rows, "rows, compacted")] {
+        let (server, seconds) = run.start_timed(rows, per_record)?;
+        let processor = process_stat::processor_time(server.pid())?.as_secs_f64();
+        let measured = Measurement::new(seconds).server_time(processor);
+        run.cost(format!("start from {rows} {name}"), "s", measured);
+    }
     Ok(())
 }
