@@ -15,7 +15,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint build test upgrade-test image dist world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions build test upgrade-test image dist world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -48,12 +48,16 @@ lint:
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
 
+# Fails if a step of a commit takes more instructions than recorded. REWRITE=1 records them.
+instructions:
+	$(CARGO) run --release -p ovsdb-instructions
+
 # Integration tests look for the program beside themselves: same profile.
 build:
 	$(CARGO) build -p ovn-ic-db
 
 # The program is built with the tests of its own package. Two more tests than processors: those with containers mostly wait.
-test: packages lint
+test: packages lint instructions
 	@if command -v cargo-nextest >/dev/null; then \
 		echo "$(CARGO) nextest run --workspace"; \
 		$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2)); \
@@ -73,9 +77,13 @@ image:
 dist:
 	packaging/make-dist.sh
 
+# Another ovsdb-server to compare with, and further flags of the load generator.
+REFERENCE ?= ovsdb-server
+BENCH_FLAGS ?=
+
 bench: packages
 	$(CARGO) build --release -p ovn-ic-db
-	$(CARGO) run --release -p ovn-ic-db-bench
+	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
 	$(CARGO) bench -p ovn-ic-interconnection --bench thousand_zones
 
 SOAK_SECONDS ?= 14400

@@ -203,8 +203,8 @@ impl Cluster {
         let request = format!(
             r#"{{"method":"transact","params":["_Server",{{"op":"select","table":"Database","where":[["name","==","{DATABASE}"]],"columns":["leader","connected"]}}],"id":0}}"#
         );
-        let mut answer = self.ask(member, request.as_bytes(), Expect::Anything)?;
-        Ok(answer["result"][0]["rows"][0].take())
+        let answer = self.ask(member, request.as_bytes(), Expect::Anything)?;
+        Ok(answer["result"][0]["rows"][0].clone())
     }
 
     fn ask(&self, member: usize, request: &[u8], expect: Expect) -> Result<Value> {

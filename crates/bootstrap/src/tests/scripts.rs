@@ -15,9 +15,7 @@
 //! The indented lines after an event are the new decision and, after `reports`, the new report. `REWRITE=1` replaces
 //! them by the node's present output.
 
-use std::fmt::Write as _;
 use std::net::IpAddr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use ovsdb_cluster::wire::Announcement;
@@ -29,69 +27,34 @@ use crate::{
 
 #[test]
 fn decisions_match_scripts() {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
-    let mut paths: Vec<_> = std::fs::read_dir(&directory)
-        .expect("testdata")
-        .map(|entry| entry.expect("entry").path())
-        .collect();
-    paths.sort();
-    assert!(!paths.is_empty(), "no scripts");
-    let rewrite = std::env::var_os("REWRITE").is_some();
-    let mut differences = String::new();
-    for path in paths {
-        let expected = std::fs::read_to_string(&path).expect("script");
-        let actual = run(&expected);
-        if rewrite {
-            std::fs::write(&path, actual).expect("rewrite");
-        } else if actual != expected {
-            let mut lines = expected.lines().zip(actual.lines());
-            let first = lines.find(|(expected, actual)| expected != actual);
-            let _ = writeln!(differences, "{}: {first:?}", path.display());
-        }
-    }
-    assert!(differences.is_empty(), "{differences}");
-}
-
-fn run(script: &str) -> String {
     let start = Instant::now();
     let mut node: Option<Bootstrap> = None;
-    let mut output = String::new();
-    for line in script.lines().filter(|line| !line.starts_with(' ')) {
-        let _ = writeln!(output, "{line}");
-        let mut words = line.split_whitespace();
-        match words.next() {
-            None | Some("#") => {}
-            Some("node") => {
-                let started = start_node(words, start);
-                let report = started.report();
-                write_update(&mut output, Some(started.decision()), Some(&report));
-                node = Some(started);
-            }
-            Some(seconds) => {
-                let seconds: f64 = seconds.parse().expect(line);
-                let now = start + Duration::from_secs_f64(seconds);
-                let node = node.as_mut().expect("a node first");
-                let update = node.handle(event(words), now);
-                write_update(
-                    &mut output,
-                    update.decision.as_ref(),
-                    update.report.as_ref(),
-                );
-            }
+    ovsdb_scripts::check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
+        let words = line.0.split_whitespace().skip(1);
+        if line.word(0) == "node" {
+            let started = node.insert(start_node(words, start));
+            return output(Some(started.decision()), Some(&started.report()));
         }
-    }
-    output
+        let now = start + Duration::from_secs_f64(line.word(0).parse().expect(line.0));
+        let update = node
+            .as_mut()
+            .expect("a node first")
+            .handle(event(words), now);
+        output(update.decision.as_ref(), update.report.as_ref())
+    });
 }
 
-fn write_update(output: &mut String, decision: Option<&Decision>, report: Option<&NodeReport>) {
-    if let Some(decision) = decision {
-        let _ = writeln!(output, "    {decision}");
-    }
-    if let Some(report) = report {
+fn output(decision: Option<&Decision>, report: Option<&NodeReport>) -> Vec<String> {
+    let report = report.map(|report| {
         let announcement = report.announce(Announcement::new([])).to_string();
         let facts = announcement.split_once(' ').map_or("", |(_, facts)| facts);
-        let _ = writeln!(output, "    reports {facts}");
-    }
+        format!("reports {facts}")
+    });
+    decision
+        .map(Decision::to_string)
+        .into_iter()
+        .chain(report)
+        .collect()
 }
 
 fn start_node<'a>(words: impl Iterator<Item = &'a str>, now: Instant) -> Bootstrap {

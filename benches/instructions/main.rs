@@ -1,0 +1,90 @@
+//! Counts the instructions of each step of a commit with callgrind, and fails if a step has grown.
+//!
+//! Unlike times, the counts do not depend on other work of the machine. `REWRITE=1` records the current ones.
+
+mod workload;
+
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
+use anyhow::{Context, Result, ensure};
+
+/// Maximum growth of a step, in percent.
+const MAX_GROWTH: f64 = 5.0;
+
+/// The engine's checks at the end of a transaction.
+const COMMIT: &str = "ovsdb_engine::commit::finish";
+
+/// The steps. Entering or leaving one of its functions switches the counting on or off.
+const STEPS: [(&str, &[&str]); 5] = [
+    ("parse", &["*::workload::parse"]),
+    ("execute", &["*::workload::execute", COMMIT]),
+    ("commit", &[COMMIT]),
+    ("encode", &["*::workload::encode"]),
+    ("append", &["*::workload::append"]),
+];
+
+fn main() -> Result<()> {
+    if let Some(directory) = env::args_os().nth(1) {
+        return workload::run(Path::new(&directory));
+    }
+    ensure!(!cfg!(debug_assertions), "build with --release");
+    let path = format!("{}/{}.txt", env!("CARGO_MANIFEST_DIR"), env::consts::ARCH);
+    if env::var_os("REWRITE").is_some() || !Path::new(&path).exists() {
+        let lines = STEPS.map(|(step, functions)| Ok(format!("{step} {}\n", count(functions)?)));
+        fs::write(&path, lines.into_iter().collect::<Result<String>>()?)?;
+        println!("nothing compared: the counts are now recorded in {path}");
+        return Ok(());
+    }
+    let recorded = fs::read_to_string(&path)?;
+    let mut grown = Vec::new();
+    for (step, functions) in STEPS {
+        let (before, now) = (number_after(&recorded, step)?, count(functions)?);
+        let growth = (now as f64 / before as f64 - 1.0) * 100.0;
+        println!("{step:8} {now:6} instructions per transaction ({growth:+.1} %)");
+        if growth > MAX_GROWTH {
+            grown.push(step);
+        }
+    }
+    ensure!(
+        grown.is_empty(),
+        "more than {MAX_GROWTH} % above {path}: {}; if that is intended, or the compiler is another one, run \
+         `make instructions REWRITE=1`",
+        grown.join(", ")
+    );
+    Ok(())
+}
+
+/// Runs the workload, and returns the instructions of a step per transaction.
+fn count(functions: &[&str]) -> Result<u64> {
+    let directory = tempfile::tempdir()?;
+    let profile = directory.path().join("profile");
+    let status = Command::new("valgrind")
+        .args(["--quiet", "--tool=callgrind"])
+        .arg(format!("--callgrind-out-file={}", profile.display()))
+        .args(
+            functions
+                .iter()
+                .map(|name| format!("--toggle-collect={name}")),
+        )
+        .arg(env::current_exe()?)
+        .arg(directory.path())
+        .status()
+        .context("cannot run valgrind: install Debian's package valgrind")?;
+    ensure!(status.success(), "the workload failed ({status})");
+    let total = number_after(&fs::read_to_string(profile)?, "totals:")?;
+    ensure!(
+        total > 0,
+        "{functions:?} was never called: it is renamed or inlined"
+    );
+    Ok(total / workload::TRANSACTIONS)
+}
+
+fn number_after(text: &str, name: &str) -> Result<u64> {
+    let number = text.lines().find_map(|line| line.strip_prefix(name));
+    Ok(number
+        .with_context(|| format!("no line with {name}"))?
+        .trim()
+        .parse()?)
+}
