@@ -3,7 +3,7 @@
 #[path = "wire/support.rs"]
 mod support;
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -11,10 +11,10 @@ use ovsdb_cluster::entry::Servers;
 use ovsdb_cluster::wire::extension::PRE_VOTE;
 use ovsdb_cluster::wire::message::*;
 use ovsdb_cluster::wire::transport::{
-    CloseReason, ConnectionEvent, ConnectionId, ListenAddress, LocalMember, MessageHandler,
-    MessageMemory, PeerConnections, SendError, TransportConfig,
+    CloseReason, ConnectionEvent, ListenAddress, LocalMember, PeerConnections, SendError,
+    TransportConfig,
 };
-use ovsdb_cluster::wire::{Announcement, Body, Message};
+use ovsdb_cluster::wire::{Announcement, Body};
 use support::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
@@ -443,54 +443,6 @@ async fn members_connect_by_unix_sockets() {
     assert_eq!(error.kind(), std::io::ErrorKind::AddrInUse, "{error}");
     two.peers.stop().await;
     assert!(!dir.path().join("2.raft").exists());
-}
-
-/// Handler that accepts messages with an odd term.
-#[derive(Debug, Default)]
-struct OddTerms(Mutex<Vec<u64>>);
-
-impl MessageHandler for OddTerms {
-    fn try_handle(
-        self: Arc<Self>,
-        _: ConnectionId,
-        message: Message,
-        held: MessageMemory,
-    ) -> Option<(Message, MessageMemory)> {
-        match message.body.term() {
-            Some(term) if term % 2 == 1 => {
-                self.0.lock().expect("no panic").push(term);
-                None
-            }
-            _ => Some((message, held)),
-        }
-    }
-}
-
-#[tokio::test]
-async fn handled_messages_are_not_events() {
-    let addresses = ["127.0.109.1", "127.0.109.2"].map(free);
-    let mut one = Node::member(1, &addresses);
-    let mut two = Node::member(2, &addresses);
-    let odd = Arc::new(OddTerms::default());
-    let handler: Arc<dyn MessageHandler> = odd.clone();
-    two.peers.set_message_handler(Arc::downgrade(&handler));
-    drop(handler);
-    one.links(id(2), 2).await;
-    two.links(id(1), 2).await;
-    for number in 1..=10 {
-        one.send(2, &term(number));
-    }
-    for number in [2, 4, 6, 8, 10] {
-        let next = two
-            .message("a message with an even term", |m| m.body.term().is_some())
-            .await;
-        assert_eq!(next.body.term(), Some(number));
-    }
-    assert_eq!(*odd.0.lock().expect("no panic"), [1, 3, 5, 7, 9]);
-    // Without the handler, all messages are events.
-    drop(odd);
-    one.send(2, &term(11));
-    two.term(11).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

@@ -1,4 +1,4 @@
-//! Elections: the member's own, and its replies to other candidates.
+//! Carries out elections with openraft. `core::elections` decides about them.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use uuid::Uuid;
 
+use super::core::elections::{TimerAction, VoteDecision};
 use super::network::bare;
 use super::raft_instance::RaftInstance;
 use super::{Inner, chance};
@@ -35,13 +36,17 @@ impl RaftInstance {
 }
 
 impl Inner {
-    /// Starts an election, unless this server is not a member. `reason` appears in the log and in `cluster/status`.
-    pub(super) async fn start_election(&self, instance: &RaftInstance, reason: &'static str) {
-        self.clock.lock().campaign_started(Instant::now(), chance());
-        if !instance.members().contains_key(&self.identity.server_id) {
-            return;
+    /// Carries out what the core has found to be due.
+    pub(super) async fn on_timer(&self, instance: &RaftInstance, action: TimerAction) {
+        match action {
+            // This fails only if openraft has stopped.
+            TimerAction::SendHeartbeat => drop(instance.raft.trigger().heartbeat().await),
+            TimerAction::Campaign => self.start_election(instance).await,
+            TimerAction::Wait => {}
         }
-        self.report.lock().election_started(reason);
+    }
+
+    async fn start_election(&self, instance: &RaftInstance) {
         self.counters.elections_by_timeout.increment();
         if let Some(suppressed) = self.election_log_limit.allow() {
             let term = instance.store.term();
@@ -51,20 +56,12 @@ impl Inner {
             };
             tracing::info!(
                 db = self.db(),
-                "term {term}: starting election ({reason}){note}"
+                "term {term}: starting election (timeout){note}"
             );
         }
         instance.release_lease().await;
         // This fails only if openraft has stopped.
         let _ = instance.raft.trigger().elect(true).await;
-    }
-
-    /// Returns whether there is a leader that is alive. Other candidates are rejected then.
-    pub(super) fn has_leader(&self, instance: &RaftInstance) -> bool {
-        if instance.is_leader() {
-            return self.has_quorum(instance);
-        }
-        self.clock.lock().has_leader(Instant::now()) || self.may_have_unread_heartbeats()
     }
 
     /// Handles a vote request or a pre-vote request.
@@ -75,18 +72,33 @@ impl Inner {
         request: WireVote,
     ) {
         if request.is_prevote {
-            return self.on_pre_vote_request(&instance, from, &request).await;
+            self.wire.note_pre_voter(from);
         }
-        if !request.leadership_transfer && self.has_leader(&instance) {
-            self.counters.votes_refused.increment();
-            return self.remark(|| {
+        let is_legacy = self.wire.peers.announcement(from).is_none();
+        let decision = self.decide(&instance, |core, raft, now| {
+            core.on_vote_request(raft, &request, is_legacy, now)
+        });
+        match decision {
+            VoteDecision::ConsiderVote => self.consider_vote(&instance, from, &request).await,
+            VoteDecision::ConsiderPreVote => {
+                self.consider_pre_vote(&instance, from, &request).await
+            }
+            VoteDecision::RejectPreVote => self.reject_pre_vote(&instance, from).await,
+            VoteDecision::IgnoreOutdated => {}
+            VoteDecision::IgnoreWhileLeaderIsAlive => {
+                self.counters.votes_refused.increment();
                 let term = request.term;
-                format!("ignoring vote request from {from} in term {term}: leader is alive")
-            });
+                self.warn_limited(|| {
+                    format!("ignoring vote request from {from} in term {term}: leader is alive")
+                });
+            }
         }
+    }
+
+    async fn consider_vote(&self, instance: &RaftInstance, from: ServerId, request: &WireVote) {
         let candidate = Vote::new(request.term, from);
-        let mut rpc = VoteRequest::<TypeConfig>::new(candidate, last_log_id(&request));
-        // The election timer has accepted the candidate already, so openraft must ignore its lease.
+        let mut rpc = VoteRequest::<TypeConfig>::new(candidate, last_log_id(request));
+        // The core has accepted the candidate already, so openraft must ignore its lease.
         rpc.leadership_transfer = true;
         let Ok(response) = instance.raft.vote(rpc).await else {
             return;
@@ -97,7 +109,7 @@ impl Inner {
         };
         votes.increment();
         if response.vote_granted {
-            self.clock.lock().postpone(Instant::now(), chance());
+            self.core.lock().timer.postpone(Instant::now(), chance());
         } else if response.vote.leader_id.term < request.term {
             // The candidate lacks entries, but this server must adopt its term. Otherwise `ovsdb-server` members could
             // wait for each other.
@@ -113,29 +125,19 @@ impl Inner {
     ///
     /// A candidate of Open vSwitch 3.3.0 to 3.6.1 counts every reply of its current term that names it as a vote. A
     /// granted pre-vote therefore contains the request's term, which is over when the candidate starts its election.
-    async fn on_pre_vote_request(
-        &self,
-        instance: &RaftInstance,
-        from: ServerId,
-        request: &WireVote,
-    ) {
-        self.wire.note_pre_voter(from);
-        let is_outdated = request.term < instance.store.term();
-        if is_outdated && self.wire.peers.announcement(from).is_none() {
-            // `ovsdb-server` sends no reply either. The sender learns the later term from this server's own requests.
-            return;
+    async fn consider_pre_vote(&self, instance: &RaftInstance, from: ServerId, request: &WireVote) {
+        // This server must adopt the term even if the candidate lacks entries. Otherwise each of the two would ignore the
+        // other's requests.
+        if request.term > instance.store.term() {
+            instance.take_term(request.term).await;
         }
-        if !is_outdated && !self.has_leader(instance) {
-            // This server must adopt the term even if the candidate lacks entries. Otherwise each of the two would
-            // ignore the other's requests.
-            if request.term > instance.store.term() {
-                instance.take_term(request.term).await;
-            }
-            if would_vote(instance, from, request).await {
-                return self.reply(from, request.term, from, true);
-            }
+        match would_vote(instance, from, request).await {
+            true => self.reply(from, request.term, from, true),
+            false => self.reject_pre_vote(instance, from).await,
         }
-        // A rejection contains this server's term, so that a candidate in an older term can adopt it.
+    }
+
+    async fn reject_pre_vote(&self, instance: &RaftInstance, from: ServerId) {
         let term = instance.store.term();
         if instance.synced().await {
             self.reply(from, term, self.identity.server_id, true);
@@ -149,7 +151,7 @@ impl Inner {
             vote,
             is_prevote,
         });
-        self.say(to, &reply, None);
+        self.send_lossy(to, &reply, None);
     }
 
     /// Handles a leadership transfer to this server.
@@ -164,14 +166,17 @@ impl Inner {
         }
         let leader = Vote::new_committed(term, from);
         if instance.vote() != leader {
-            return self
-                .remark(|| format!("ignoring become_leader from {from}: it is not the leader"));
+            return self.warn_limited(|| {
+                format!("ignoring become_leader from {from}: it is not the leader")
+            });
         }
         tracing::info!(
             db = self.db(),
             "received leadership transfer from {from} in term {term}"
         );
-        self.report.lock().election_started("leadership_transfer");
+        self.core
+            .lock()
+            .election_started("leadership_transfer", Instant::now());
         self.counters.elections_by_transfer.increment();
         let last = instance.store.ends().1;
         let last = (last.index > 0).then(|| LogId::new(last.term, last.index));

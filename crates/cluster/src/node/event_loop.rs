@@ -1,15 +1,14 @@
 //! Event loop of a member: connection events, timers, and a new [`RaftInstance`] each time the file is opened.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::core::MemberCore;
 use super::foreign_members::ForeignMember;
 use super::health_issues::without_port;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::{Events, Inner, OpenedStore, chance};
-use crate::entry::Servers;
 use crate::file::ClusterFile;
 use crate::wire::Body;
 use crate::wire::transport::{CloseReason, ConnectionEvent, PeerRejection};
@@ -21,10 +20,6 @@ use ovsdb_sockets::address::Address;
 pub(super) const RETRY: Duration = Duration::from_secs(1);
 /// Interval at which the member polls its own state.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
-/// Number of heartbeats that a leader sends per election timer.
-const HEARTBEATS_PER_TIMER: u32 = 4;
-/// Size of unhandled messages in bytes from which heartbeats may be delayed. The election is then postponed.
-const LARGE_BACKLOG_BYTES: usize = 8 << 20;
 /// Maximum election timer in milliseconds. A longer one in the log is reduced to this value.
 pub(super) const MAX_ELECTION_TIMER_MS: u64 = 24 * 3600 * 1000;
 
@@ -55,7 +50,7 @@ pub(super) async fn run(inner: Arc<Inner>, opened: OpenedStore, mut events: Even
             ExitReason::Stopped => return,
             ExitReason::Left => {
                 tracing::info!(db = inner.db(), "finished leaving cluster");
-                inner.report.lock().left = true;
+                inner.core.lock().removal.has_left = true;
                 inner.left.cancel();
                 inner.stop.cancelled().await;
                 return;
@@ -140,11 +135,10 @@ async fn run_instance(inner: &Arc<Inner>, opened: OpenedStore, events: &mut Even
     if let Some(cluster) = store.identity().cluster_id {
         inner.wire.peers.set_cluster(cluster);
     }
+    inner.core.lock().removal.was_member = false;
     *inner.instance.write() = Some(instance.clone());
     inner.on_settings_changed(&instance);
-    inner.serving.store(true, Ordering::Release);
     let reason = handle_events(inner, &instance, events).await;
-    inner.serving.store(false, Ordering::Release);
     // The instance remains in `inner` meanwhile, so that its status can be read.
     if let Err(error) = instance.raft.shutdown().await {
         tracing::error!(db = inner.db(), "stopping Raft failed: {error}");
@@ -170,15 +164,10 @@ async fn handle_events(
     let mut server_metrics = instance.raft.server_metrics();
     let mut ticks = tokio::time::interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut next_heartbeat = Instant::now();
     let mut last_requests = Instant::now();
     loop {
         let is_leader = instance.is_leader();
-        let deadline = if is_leader {
-            next_heartbeat
-        } else {
-            inner.clock.lock().deadline()
-        };
+        let deadline = inner.core.lock().deadline(is_leader);
         tokio::select! {
             () = inner.stop.cancelled() => return ExitReason::Stopped,
             event = events.recv() => match event {
@@ -191,28 +180,19 @@ async fn handle_events(
                     return ExitReason::Failed(failure(instance));
                 }
                 server_metrics.borrow_and_update();
-                next_heartbeat = Instant::now();
+                inner.core.lock().next_heartbeat = Instant::now();
                 inner.update_leadership(instance);
             }
             () = inner.wake.notified() => inner.update_leadership(instance),
             () = tokio::time::sleep_until(deadline.into()) => {
-                if is_leader {
-                    let timer = inner.clock.lock().timer();
-                    next_heartbeat = Instant::now() + timer / HEARTBEATS_PER_TIMER;
-                    // After this server steps down, the next leader needs time for its election.
-                    inner.clock.lock().postpone(Instant::now(), chance());
-                    let _ = instance.raft.trigger().heartbeat().await;
-                } else if inner.may_have_unread_heartbeats() {
-                    inner.clock.lock().listen(Instant::now());
-                } else {
-                    inner.start_election(instance, "timeout").await;
-                }
+                let action = inner.decide(instance, |core, raft, now| core.on_deadline(raft, now, chance()));
+                inner.on_timer(instance, action).await;
             }
             _ = ticks.tick() => {
                 if let Err(error) = &instance.raft.metrics().borrow_watched().running_state {
                     return ExitReason::Failed(error.to_string());
                 }
-                if inner.has_left(instance) {
+                if inner.decide(instance, MemberCore::check_removal) {
                     return inner.note_left(instance).await;
                 }
                 // Errors need no handling here: a failed log also rejects the next entry, and a full one is retried at
@@ -248,7 +228,7 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
             held,
         } => {
             let from = message.head.from;
-            inner.contacts.lock().heard(from, Instant::now());
+            inner.core.lock().last_seen.heard(from, Instant::now());
             inner.on_message(instance, link, message, held);
         }
         ConnectionEvent::Connected {
@@ -261,7 +241,7 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
                 let _ = instance.raft.trigger().reset_backoff([server]).await;
             }
             if dialled && inner.is_joining(instance) {
-                inner.ask(link);
+                inner.request_join_on(link);
             }
         }
         event => {
@@ -272,8 +252,12 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
                 remaining: 0,
                 ..
             } = event
+                // A process that has restarted may have sent messages already.
+                && !inner.wire.peers.is_connected(server)
             {
-                inner.on_peer_process_ended(instance, server);
+                inner.decide(instance, |core, raft, now| {
+                    core.on_process_ended(raft, server, now, chance())
+                });
             }
         }
     }
@@ -369,51 +353,16 @@ impl Inner {
         }
     }
 
-    /// Returns whether heartbeats of the leader may be waiting after a long message that is still being received or
-    /// handled.
-    pub(super) fn may_have_unread_heartbeats(&self) -> bool {
-        self.wire.peers.unhandled_bytes() >= LARGE_BACKLOG_BYTES
-            && self.clock.lock().may_have_unread_heartbeats(Instant::now())
-    }
-
-    /// Handles the end of a peer's process. If the peer was the leader, the next election starts early.
-    fn on_peer_process_ended(&self, instance: &RaftInstance, server: crate::entry::ServerId) {
-        let leader = instance.vote();
-        if !leader.committed || leader.leader_id.server != server {
-            return;
-        }
-        // The process has restarted, and may have sent messages already.
-        if self.wire.peers.is_connected(server) {
-            return;
-        }
-        let own = self.identity.server_id;
-        let members = instance.members();
-        let others = members.keys().filter(|id| **id != server);
-        let rank = others.take_while(|id| **id != own).count();
-        let rank = u32::try_from(rank).unwrap_or(u32::MAX).min(16);
-        self.clock
-            .lock()
-            .leader_disconnected(Instant::now(), rank, chance());
-    }
-
     /// Applies the settings in the log: members, addresses and election timer.
     pub(super) fn on_settings_changed(&self, instance: &RaftInstance) {
         self.dial_members(instance);
         let members = instance.members();
         let own = self.identity.server_id;
-        let joining = !members.contains_key(&own);
-        if instance.shared.progress().members.contains_key(&own) {
-            self.join_entry_lost.store(false, Ordering::Relaxed);
-        }
-        self.contacts.lock().set_members(&members);
         self.counters.round_trips().set_members(&members, own);
         let timer = instance.election_timer().clamp(1, MAX_ELECTION_TIMER_MS);
-        let mut clock = self.clock.lock();
-        clock.set_timer(Duration::from_millis(timer));
-        if members.len() == 1 && !joining && !instance.is_leader() {
-            clock.expire(Instant::now());
-        }
-        drop(clock);
+        self.decide(instance, |core, raft, now| {
+            core.on_settings_changed(raft, Duration::from_millis(timer), now)
+        });
         self.wire.set_election_timer(timer);
         let probe = Duration::from_millis(timer.saturating_add(1000));
         self.wire.peers.set_probe_interval(probe);
@@ -423,7 +372,8 @@ impl Inner {
     /// Sets the servers to connect to: the members, the additional addresses, and for a joining server its remotes.
     pub(super) fn dial_members(&self, instance: &RaftInstance) {
         let members = instance.members();
-        let mut others = match self.is_in_configuration(&members) {
+        let is_member = self.core.lock().is_in_configuration(&members);
+        let mut others = match is_member {
             true => Vec::new(),
             false => self.report.lock().remotes.clone(),
         };
@@ -433,22 +383,17 @@ impl Inner {
 
     /// Returns whether this server has yet to be added to its cluster.
     pub(super) fn is_joining(&self, instance: &RaftInstance) -> bool {
-        !self.is_in_configuration(&instance.members()) && !self.leadership.lock().is_leaving
-    }
-
-    /// Returns whether this server is one of `members`, the members in its log, and the entry that added it was not
-    /// lost.
-    fn is_in_configuration(&self, members: &Servers) -> bool {
-        let is_lost = self.join_entry_lost.load(Ordering::Relaxed);
-        members.contains_key(&self.identity.server_id) && !is_lost
+        let members = instance.members();
+        let core = self.core.lock();
+        !core.is_in_configuration(&members) && !core.removal.is_leaving
     }
 
     /// Repeats requests that have not succeeded yet: to be added, to be removed, or to remove this server's
     /// predecessor.
     fn repeat_requests(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
         if self.is_joining(instance) {
-            self.ask_all();
-        } else if self.leadership.lock().is_leaving {
+            self.request_join();
+        } else if self.core.lock().removal.is_leaving {
             let (inner, instance) = (self.clone(), instance.clone());
             tokio::spawn(async move { inner.ask_again_to_leave(&instance).await });
         } else {
@@ -459,7 +404,8 @@ impl Inner {
 
     /// Reports to the replica that this server is disconnected, so that its clients use other servers.
     fn report_disconnected(&self) {
-        let mut state = self.leadership.lock();
-        self.replica.leadership_changed(state.disconnect());
+        let mut core = self.core.lock();
+        self.replica
+            .leadership_changed(core.leadership.disconnect());
     }
 }

@@ -67,8 +67,9 @@ impl Node {
             .set_halted(test == Some(FailureTest::StopRaftRpc));
         let delayed = test == Some(FailureTest::DelayElection);
         inner
-            .clock
+            .core
             .lock()
+            .timer
             .set_delayed(delayed, Instant::now(), chance());
         let Some(instance) = inner.instance() else {
             return;
@@ -76,7 +77,10 @@ impl Node {
         inner.transfer_if_requested(&instance);
         if wire.failing.take(FailureTest::ForceElection) && !instance.is_leader() {
             let inner = inner.clone();
-            tokio::spawn(async move { inner.start_election(&instance, "timeout").await });
+            let action = inner.decide(&instance, |core, raft, now| {
+                core.campaign(raft, now, chance())
+            });
+            tokio::spawn(async move { inner.on_timer(&instance, action).await });
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use ovsdb_runtime::blocking::block_if_large;
 use tokio::sync::mpsc;
 
 use super::raft_instance::RaftInstance;
@@ -34,7 +35,7 @@ impl Inner {
     ) {
         let from = message.head.from;
         if is_out_of_range(&message.body) {
-            self.remark(|| {
+            self.warn_limited(|| {
                 let method = message.body.method();
                 format!("closing connection to {from}: term or index out of range in {method}")
             });
@@ -46,7 +47,7 @@ impl Inner {
             self.notify_non_member(instance, link, from, request);
         }
         if !self.may_send(instance, from, &message.body) {
-            return self.remark(|| {
+            return self.warn_limited(|| {
                 let method = message.body.method();
                 format!("ignoring {method} from unknown server {from}")
             });
@@ -79,7 +80,7 @@ impl Inner {
                 self.on_add_server_request(instance, link, from, request.address);
             }
             Body::AddServerReply(reply) => {
-                if self.is_joining(instance) {
+                if self.is_joining(instance) && self.wire.peers.is_dialled(link) {
                     self.on_add_server_reply(reply, message.head.comment.as_deref());
                 }
             }
@@ -104,7 +105,9 @@ impl Inner {
             Body::Extension(message) if is_no_member(&message) => {
                 self.on_removal_notice(instance, link, from, &message.data);
             }
-            Body::Extension(message) => self.replica.received(from, message, memory),
+            Body::Extension(message) => block_if_large(message.data.len(), || {
+                self.replica.received(from, message, memory)
+            }),
             Body::HelloRequest(_) => {}
         }
     }
@@ -136,7 +139,7 @@ impl Inner {
 
     /// Handles a request in a new task. The request is dropped if too many are in progress; the peer repeats it.
     fn spawn_limited(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
-        if let Ok(permit) = self.at_work.clone().try_acquire_owned() {
+        if let Ok(permit) = self.peer_requests.clone().try_acquire_owned() {
             tokio::spawn(async move {
                 task.await;
                 drop(permit);
@@ -145,10 +148,6 @@ impl Inner {
     }
 
     /// Returns whether a message is accepted from its sender.
-    ///
-    /// Messages of leaders and candidates are accepted from members, and from the current leader, which may have been
-    /// added after the last entry of this server's log. Those of other servers are rejected while there is a leader,
-    /// because server IDs can be made up.
     fn may_send(&self, instance: &RaftInstance, from: ServerId, body: &Body) -> bool {
         let needs_membership = match body {
             Body::AppendRequest(_)
@@ -158,19 +157,15 @@ impl Inner {
             Body::ExecuteCommandRequest(_) => return self.wire.peers.is_member(from),
             _ => false,
         };
-        if !needs_membership || self.wire.peers.is_member(from) {
-            return true;
-        }
-        let leader = instance.vote();
-        if leader.committed && leader.leader_id.server == from {
-            return true;
-        }
-        // A file with a single member may be an old copy, from before the other members were added.
-        !self.has_leader(instance) || instance.members().len() <= 1
+        !needs_membership
+            || self.wire.peers.is_member(from)
+            || self.decide(instance, |core, raft, now| {
+                core.accepts_nonmember(raft, from, now)
+            })
     }
 
     /// Logs a warning that other servers can cause. The rate of such lines is limited.
-    pub(super) fn remark(&self, text: impl FnOnce() -> String) {
+    pub(super) fn warn_limited(&self, text: impl FnOnce() -> String) {
         if self.wire.peers.may_log() {
             tracing::warn!(db = self.db(), "{}", text());
         }
@@ -208,18 +203,20 @@ impl Inner {
         let rpc = match append_rpc(instance, from, request) {
             Ok(rpc) => rpc,
             Err(why) => {
-                return self.remark(|| format!("rejecting append_request from {from}: {why}"));
+                return self
+                    .warn_limited(|| format!("rejecting append_request from {from}: {why}"));
             }
         };
         if term >= instance.store.term() {
             let is_heartbeat = n_entries == 0 && leader_commit <= instance.store.commit_index();
             let is_ovsdb_server = self.wire.peers.announcement(from).is_none();
             let heartbeat = is_ovsdb_server.then_some(is_heartbeat);
-            self.clock
+            self.core
                 .lock()
+                .timer
                 .appended(Instant::now(), heartbeat, chance());
             let quorum_lost = head.comment.as_deref() == Some(NO_QUORUM_COMMENT);
-            let is_new = self.leadership.lock().leader_reports(quorum_lost);
+            let is_new = self.core.lock().leadership.leader_reports(quorum_lost);
             if is_new {
                 self.wake.notify_one();
             }
@@ -227,7 +224,7 @@ impl Inner {
         }
         let appended = instance.raft.append_entries(rpc).await;
         // The disk may have been slow, and the leader's next heartbeats may still be unread.
-        self.clock.lock().listen(Instant::now());
+        self.core.lock().timer.listen(Instant::now());
         // Only what is on disk may be confirmed. The term and the log end are therefore those of openraft's response,
         // and not those of the store, which may have changed since.
         let (result, term, log_end) = match appended {
@@ -260,7 +257,7 @@ impl Inner {
             n_entries,
             result,
         });
-        self.say(from, &reply, None);
+        self.send_lossy(from, &reply, None);
     }
 }
 

@@ -44,7 +44,7 @@ impl Inner {
         loop {
             tokio::select! {
                 () = self.stop.cancelled() => return Err(ExitReason::Stopped),
-                _ = retry.tick() => self.ask_all(),
+                _ = retry.tick() => self.request_join(),
                 event = events.recv() => match event {
                     None => return Err(ExitReason::Stopped),
                     Some(ConnectionEvent::Received { link, message, held }) => {
@@ -54,7 +54,7 @@ impl Inner {
                     }
                     // Requests are only sent on connections that this server has opened: snapshots on others are
                     // ignored.
-                    Some(ConnectionEvent::Connected { link, dialled, .. }) if dialled => self.ask(link),
+                    Some(ConnectionEvent::Connected { link, dialled, .. }) if dialled => self.request_join_on(link),
                     Some(event) => self.on_link_event(&event),
                 },
             }
@@ -62,20 +62,20 @@ impl Inner {
     }
 
     /// Sends a request to join on a connection.
-    pub(super) fn ask(&self, link: ConnectionId) {
+    pub(super) fn request_join_on(&self, link: ConnectionId) {
         let request = Body::AddServerRequest(AddServerRequest {
             address: self.identity.local_address.clone(),
         });
-        self.say_on(link, &request, None);
+        self.send_lossy_on(link, &request, None);
     }
 
     /// Sends a request to join on every connection that this server has opened.
-    pub(super) fn ask_all(&self) {
+    pub(super) fn request_join(&self) {
         let links = self.wire.peers.links();
         links
             .iter()
             .filter(|link| link.dialled)
-            .for_each(|link| self.ask(link.link));
+            .for_each(|link| self.request_join_on(link.link));
     }
 
     /// Handles a message before the first snapshot is installed. Returns whether it was that snapshot.
@@ -87,8 +87,8 @@ impl Inner {
         memory: MessageMemory,
     ) -> Result<bool, ExitReason> {
         let from = message.head.from;
-        // Any server can connect to this one and send data of another cluster. Snapshots and entries are therefore only
-        // accepted on connections that this server has opened.
+        // Any server can connect to this one and send data of another cluster. Snapshots, entries and addresses are
+        // therefore only accepted on connections that this server has opened.
         let opened_here = self.wire.peers.is_dialled(link);
         match message.body {
             Body::InstallSnapshotRequest(request) => {
@@ -105,7 +105,7 @@ impl Inner {
                 }
                 Ok(false)
             }
-            Body::AddServerReply(reply) => {
+            Body::AddServerReply(reply) if opened_here => {
                 self.on_add_server_reply(reply, message.head.comment.as_deref());
                 Ok(false)
             }
@@ -140,7 +140,7 @@ impl Inner {
             n_entries: request.log.len() as u64,
             result: AppendResult::Inconsistency,
         });
-        self.say_on(link, &reply, None);
+        self.send_lossy_on(link, &reply, None);
     }
 
     /// Writes the first snapshot to the file and installs it in the replica. Returns `false` if it is invalid or
@@ -189,7 +189,7 @@ impl Inner {
         match installed {
             Ok(()) => {}
             Err(StoreError::Failed(error)) => return Err(ExitReason::Failed(error.to_string())),
-            Err(reason) => return Err(ExitReason::Failed(format!("{reason:?}"))),
+            Err(reason) => return Err(ExitReason::Failed(reason.to_string())),
         }
         match receiver.await {
             Ok(Ok(_)) => {}
@@ -202,7 +202,7 @@ impl Inner {
             last_index: index,
             last_term,
         });
-        self.say(from, &reply, None);
+        self.send_lossy(from, &reply, None);
         Ok(true)
     }
 

@@ -1,25 +1,21 @@
 //! Changes of membership: one server is added or removed at a time (Raft dissertation, section 4.1).
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use tokio::sync::oneshot;
 
 use super::core::membership::{
     AddDecision, ReconfigureError, decide_add_request, members_without, predecessor,
     replaced_member,
 };
-use super::event_loop::ExitReason;
 use super::pending_requests::ReplyKey;
 use super::raft_instance::RaftInstance;
 use super::{Inner, Node};
 use crate::entry::{ServerId, Servers};
 use crate::failure_test::FailureTest;
-use crate::file::record::LEFT;
 use crate::raft::membership_of;
 use crate::wire::Body;
 use crate::wire::message::{AddServerReply, RemoveServerReply, RemoveServerRequest};
@@ -59,7 +55,7 @@ impl Inner {
         address: String,
     ) {
         if let Err(error) = address.parse::<Address>() {
-            return self.remark(|| format!("adding server {from} failed: {error}"));
+            return self.warn_limited(|| format!("adding server {from} failed: {error}"));
         }
         let members = instance.members();
         let is_undecided = self.is_undecided(from);
@@ -116,7 +112,7 @@ impl Inner {
             success,
             remote_addresses,
         });
-        self.say_on(link, &reply, Some(comment));
+        self.send_lossy_on(link, &reply, Some(comment));
     }
 
     async fn add_and_reply(
@@ -138,7 +134,7 @@ impl Inner {
                 self.reply_to_joining_server(link, false, leader, "not leader");
             }
             Err(error) => {
-                self.remark(|| format!("adding server {from} at {address} failed: {error}"))
+                self.warn_limited(|| format!("adding server {from} at {address} failed: {error}"))
             }
         }
     }
@@ -261,7 +257,7 @@ impl Inner {
                 success,
                 target_server: Some(target),
             });
-            self.say(from, &reply, Some(&comment));
+            self.send_lossy(from, &reply, Some(&comment));
         }
         if from == target || success {
             self.notify_removed_server(target, success, &comment);
@@ -280,8 +276,8 @@ impl Inner {
             .iter()
             .find(|link| link.server == Some(target) && !link.dialled);
         match opened_by_target {
-            Some(link) => self.say_on(link.link, &reply, Some(comment)),
-            None => self.say(target, &reply, Some(comment)),
+            Some(link) => self.send_lossy_on(link.link, &reply, Some(comment)),
+            None => self.send_lossy(target, &reply, Some(comment)),
         }
     }
 
@@ -302,89 +298,6 @@ impl Inner {
         Ok(())
     }
 
-    /// Handles the leader's reply about the removal of a member.
-    pub(super) fn on_remove_server_reply(
-        &self,
-        instance: &RaftInstance,
-        from: ServerId,
-        reply: &RemoveServerReply,
-    ) {
-        let term = instance.store.term();
-        tracing::debug!(db = self.db(), "{reply:?} in term {term}");
-        // Without a target, the reply is about its receiver.
-        let is_this_server = reply
-            .target_server
-            .is_none_or(|target| target == self.identity.server_id);
-        if !reply.success || !is_this_server {
-            return;
-        }
-        let leader = instance.vote();
-        if self.leadership.lock().is_leaving {
-            self.report.lock().left = true;
-            self.wake.notify_one();
-        } else if leader.committed && leader.leader_id.server == from && self.has_leader(instance) {
-            self.report.lock().removed_at = Some(Instant::now());
-        }
-    }
-
-    /// Repeats the request to leave the cluster. A server that was elected meanwhile transfers leadership again, but
-    /// not within its first election timer: if the others are leaving too, one of them has to remove the other.
-    pub(super) async fn ask_again_to_leave(&self, instance: &RaftInstance) {
-        if !instance.is_leader() || !self.became_leader_within(1) {
-            self.ask_to_leave(instance).await;
-        }
-    }
-
-    /// Asks the leader to remove this server. If this server is the leader, it transfers leadership first.
-    async fn ask_to_leave(&self, instance: &RaftInstance) {
-        if instance.is_leader() {
-            self.transfer_and_stay(instance, None).await;
-        }
-        let own = self.identity.server_id;
-        let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: own });
-        let leader = instance.raft.metrics().borrow_watched().current_leader;
-        match leader {
-            Some(leader) if leader != own => self.say(leader, &request, None),
-            // No other member has been elected yet.
-            Some(_) => {}
-            // The members may have removed this server already. It then receives no heartbeats, so it asks all of them.
-            None => {
-                for other in instance.members().keys().filter(|other| **other != own) {
-                    self.say(*other, &request, None);
-                }
-            }
-        }
-    }
-
-    /// Returns whether this server was removed, according to its log or to the leader.
-    pub(super) fn has_left(&self, instance: &RaftInstance) -> bool {
-        let progress = instance.shared.progress();
-        let own = self.identity.server_id;
-        let is_member = progress.members.contains_key(&own);
-        let removed_by_log = !is_member && instance.was_member.load(Ordering::Relaxed);
-        if is_member {
-            instance.was_member.store(true, Ordering::Relaxed);
-        }
-        removed_by_log || self.was_removed_by_leader(instance) || self.report.lock().left
-    }
-
-    /// Returns whether the leader has reported the removal of this server, and has stopped its heartbeats. Any server
-    /// can send such a report, but a leader that has not removed this server continues its heartbeats.
-    fn was_removed_by_leader(&self, instance: &RaftInstance) -> bool {
-        let mut report = self.report.lock();
-        let Some(at) = report.removed_at else {
-            return false;
-        };
-        let clock = self.clock.lock();
-        // Heartbeats that were in flight at the time of the report do not count.
-        if clock.last_heard() > at + clock.timer() / 4 {
-            report.removed_at = None;
-            return false;
-        }
-        drop((clock, report));
-        !self.has_leader(instance)
-    }
-
     /// Removes the member that this server has replaced, if an `ovsdb-server` leader has not removed it.
     pub(super) async fn remove_predecessor(&self, instance: &RaftInstance) {
         let own_address = &self.identity.local_address;
@@ -398,35 +311,7 @@ impl Inner {
             let _ = self.remove_server(instance, old).await;
         } else if let Some(leader) = instance.raft.metrics().borrow_watched().current_leader {
             let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: old });
-            self.say(leader, &request, None);
-        }
-    }
-
-    /// Returns whether a message of a server was received within the last two election timers. An open connection is no
-    /// proof, because another server may use the address by now.
-    pub(super) fn is_alive(&self, server: ServerId) -> bool {
-        let limit = self.clock.lock().timer() * 2;
-        let last_seen = self.contacts.lock().last(server);
-        last_seen.is_some_and(|at| at.elapsed() < limit)
-    }
-
-    /// Records in the file that this server has left its cluster, so that the file is not used for a member again.
-    pub(super) async fn note_left(&self, instance: &RaftInstance) -> ExitReason {
-        let (sender, receiver) = oneshot::channel();
-        let noted = instance.store.note(
-            LEFT,
-            None,
-            Box::new(move |result| {
-                let _ = sender.send(result);
-            }),
-        );
-        if let Err(rejected) = noted {
-            return ExitReason::Failed(format!("{:?}", rejected.reason));
-        }
-        match receiver.await {
-            Ok(Ok(())) => ExitReason::Left,
-            Ok(Err(error)) => ExitReason::Failed(error.to_string()),
-            Err(_) => ExitReason::Failed("the log has stopped".to_owned()),
+            self.send_lossy(leader, &request, None);
         }
     }
 }
@@ -476,25 +361,12 @@ impl Node {
     pub fn ask_to_remove(&self, server: ServerId) -> bool {
         let inner = &self.inner;
         let leader = inner.instance().and_then(|instance| {
-            let vote = instance.vote();
-            let is_follower =
-                vote.committed && !instance.is_leader() && inner.has_leader(&instance);
-            is_follower.then_some(vote.leader_id.server)
+            inner.decide(&instance, |core, raft, now| {
+                raft.leader
+                    .filter(|_| !raft.is_leader && core.has_leader(raft, now))
+            })
         });
         let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: server });
         leader.is_some_and(|leader| inner.wire.peers.send(leader, &request, None).is_ok())
-    }
-
-    /// Starts to leave the cluster (`cluster/leave`). Does not wait until this server is removed.
-    pub async fn leave(&self) -> Result<(), ReconfigureError> {
-        let Some(instance) = self.inner.instance() else {
-            return Err(ReconfigureError::Failed("not yet a member".to_owned()));
-        };
-        if instance.members().len() <= 1 {
-            return Err(ReconfigureError::OnlyMember);
-        }
-        self.inner.leadership.lock().is_leaving = true;
-        self.inner.ask_to_leave(&instance).await;
-        Ok(())
     }
 }

@@ -14,8 +14,8 @@ mod failure_injection;
 mod foreign_members;
 mod health_issues;
 mod inbound;
-mod inline_receive;
 mod join;
+mod leave;
 mod members;
 mod network;
 mod node_status;
@@ -26,107 +26,43 @@ mod removed_offline;
 mod rpc;
 mod shutdown;
 mod snapshots;
+mod start;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
-use ovsdb_log::{FileSystem, Options};
+use ovsdb_log::FileSystem;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-use tracing::Instrument;
 use uuid::Uuid;
 
 use self::compaction::CompactionState;
-use self::core::election_timer::ElectionTimer;
-use self::core::last_seen::LastSeen;
-use self::core::leadership::LeadershipState;
+use self::core::{MemberCore, RaftState};
 use self::members::JoiningServer;
 use self::node_status::Diagnostics;
 use self::raft_instance::RaftInstance;
 use self::rpc::RpcClient;
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{Index, ServerId, Servers, Term};
-use crate::file::{ClusterFile, Identity, LogStart};
+use crate::file::Identity;
 use crate::raft::ProposalCommand;
 use crate::replica::Replica;
-use crate::wire::transport::{
-    self, ConnectionEvent, ConnectionId, ListenAddress, LocalMember, PeerConnections, SendError,
-};
+use crate::wire::transport::{ConnectionEvent, ConnectionId, SendError};
 use crate::wire::{Announcement, Body};
 use ovsdb_runtime::LogRateLimiter;
-use ovsdb_runtime::blocking::spawn_blocking_work;
 use ovsdb_sockets::address::Address;
 
+pub use self::core::elections::LastElection;
 pub use self::core::membership::ReconfigureError;
 pub use self::counters::Counters;
 pub use self::foreign_members::ForeignMember;
-pub use self::node_status::{LastElection, NodeStatus, PeerStatus, PendingChange};
-
-/// Configuration of a member.
-#[derive(Debug, Clone)]
-pub struct NodeConfig {
-    /// Name of the database in log lines (field `db`).
-    pub db: String,
-    /// Addresses at which the member accepts connections from other members.
-    pub listen: Vec<ListenAddress>,
-    /// Limits and timeouts of the connections.
-    pub wire: transport::TransportConfig,
-    /// Limits of the log's queue.
-    pub log: Options,
-    /// Announcement for other ovn-ic-db members.
-    pub announcement: Announcement,
-}
-
-/// Reason for which a member cannot start.
-#[derive(Debug, thiserror::Error)]
-pub enum StartError {
-    /// The member cannot listen at its addresses.
-    #[error("cannot listen for other members: {0}")]
-    Listen(std::io::Error),
-    /// The file cannot be used.
-    #[error(transparent)]
-    Log(#[from] ovsdb_log::LogError),
-    /// The file contains invalid data.
-    #[error("{file}: {error}")]
-    Contents {
-        /// Path of the file.
-        file: PathBuf,
-        /// What is wrong with the data.
-        error: ovsdb::Error,
-    },
-}
-
-impl NodeConfig {
-    /// Starts to listen, and to connect to the other members.
-    fn connect(
-        &self,
-        identity: &Identity,
-        members: &Servers,
-    ) -> Result<JoinConnections, StartError> {
-        let (sender, events) = mpsc::channel(MAX_QUEUED_EVENTS);
-        let local = LocalMember {
-            db: self.db.clone(),
-            server: identity.server_id,
-            cluster: identity.cluster_id,
-            address: identity.local_address.clone(),
-            announcement: self.announcement.clone(),
-        };
-        let peers = PeerConnections::start(local, &self.listen, members, sender, self.wire.clone())
-            .map_err(StartError::Listen)?;
-        Ok(JoinConnections {
-            peers,
-            events,
-            first: Vec::new(),
-        })
-    }
-}
+pub use self::node_status::{NodeStatus, PeerStatus, PendingChange};
+pub use self::start::{JoinConnections, NodeConfig, StartError};
 
 /// Connection events, in order.
 struct Events {
@@ -144,11 +80,6 @@ impl Events {
         }
     }
 }
-
-/// Capacity of the event queue. When it is full, reading from peers stops.
-const MAX_QUEUED_EVENTS: usize = 1024;
-/// Maximum number of peers' requests in progress. Further requests are dropped, and the peers repeat them.
-const MAX_PEER_REQUESTS: usize = 64;
 
 /// A member of a cluster, or a server that is joining one.
 pub struct Node {
@@ -174,11 +105,7 @@ struct Inner {
     replica: Arc<dyn Replica>,
     /// Running instance. `None` before the first snapshot, and while the file cannot be used.
     instance: RwLock<Option<Arc<RaftInstance>>>,
-    clock: Mutex<ElectionTimer>,
-    /// Time of the last message from each member.
-    contacts: Mutex<LastSeen>,
-    /// What the replica knows about the leadership.
-    leadership: Mutex<LeadershipState>,
+    core: Mutex<MemberCore>,
     /// Addresses to connect to although no known member has them.
     additional_addresses: Mutex<Vec<String>>,
     /// Lock that permits only one leadership transfer at a time.
@@ -197,13 +124,8 @@ struct Inner {
     adding: Mutex<BTreeMap<ServerId, JoiningServer>>,
     /// Permits for sending a first snapshot to a joining server.
     catching_up: Semaphore,
-    /// Whether the log entry that adds this server was lost with the leader that wrote it. The server then has to join
-    /// again.
-    join_entry_lost: AtomicBool,
-    /// Whether the event loop of an instance runs. Some messages bypass the event loop then.
-    serving: AtomicBool,
     /// Permits for peers' requests in progress.
-    at_work: Arc<Semaphore>,
+    peer_requests: Arc<Semaphore>,
     /// Notified when the event loop should update the leadership.
     wake: Notify,
     /// Cancelled when the server is no longer a member.
@@ -212,110 +134,7 @@ struct Inner {
     stop: CancellationToken,
 }
 
-/// Connections that a server has opened before it joins a cluster, with their events.
-#[derive(Debug)]
-pub struct JoinConnections {
-    /// Connections with other servers.
-    pub peers: PeerConnections,
-    /// Queue of their events.
-    pub events: mpsc::Receiver<ConnectionEvent>,
-    /// Events that were removed from the queue already.
-    pub first: Vec<ConnectionEvent>,
-}
-
 impl Node {
-    /// Starts a member on its file. Must be called in a runtime. The file is read on a blocking thread, because that
-    /// takes long for a large one. `connections` is `None` if the server has no connections yet.
-    ///
-    /// The future is boxed, so that openraft is compiled in this crate only, not again in each program that awaits it.
-    pub fn start(
-        file: ClusterFile,
-        fs: Arc<dyn FileSystem>,
-        replica: Arc<dyn Replica>,
-        config: NodeConfig,
-        connections: Option<JoinConnections>,
-    ) -> Pin<Box<dyn Future<Output = Result<Node, StartError>> + Send>> {
-        Box::pin(Node::start_unboxed(file, fs, replica, config, connections))
-    }
-
-    async fn start_unboxed(
-        file: ClusterFile,
-        fs: Arc<dyn FileSystem>,
-        replica: Arc<dyn Replica>,
-        config: NodeConfig,
-        connections: Option<JoinConnections>,
-    ) -> Result<Node, StartError> {
-        let path = file.path().to_owned();
-        let replayed = file.replayed();
-        let identity = replayed.header.identity.clone();
-        let last = replayed.entries.last().index;
-        let (members, unknown) = match &replayed.header.origin {
-            LogStart::Snapshot(snapshot) => {
-                let newest = replayed.entries.servers_at(last);
-                let members = newest.unwrap_or(&snapshot.meta.servers).clone();
-                (members, Vec::new())
-            }
-            LogStart::Joining { remote_addresses } => (Servers::new(), remote_addresses.clone()),
-        };
-        let connections = match connections {
-            Some(connections) => connections,
-            None => config.connect(&identity, &members)?,
-        };
-        let JoinConnections {
-            peers,
-            events,
-            first,
-        } = connections;
-        peers.set_members(&members, &unknown);
-        let timer = Duration::from_millis(
-            replayed
-                .election_timer()
-                .clamp(1, event_loop::MAX_ELECTION_TIMER_MS),
-        );
-        let counters = Arc::new(Counters::default());
-        let inner = Arc::new(Inner {
-            fs,
-            path,
-            wire: Arc::new(RpcClient::new(peers, identity.server_id, counters.clone())),
-            identity,
-            replica,
-            instance: RwLock::default(),
-            clock: Mutex::new(ElectionTimer::new(timer, Instant::now(), chance())),
-            contacts: Mutex::default(),
-            leadership: Mutex::default(),
-            transferring: tokio::sync::Mutex::default(),
-            additional_addresses: Mutex::default(),
-            report: Mutex::new(Diagnostics::new(unknown)),
-            counters,
-            compaction: CompactionState::new(),
-            election_log_limit: LogRateLimiter::with(5, Duration::from_secs(60)),
-            changing: tokio::sync::Mutex::default(),
-            proposing: tokio::sync::RwLock::default(),
-            adding: Mutex::default(),
-            catching_up: Semaphore::new(members::CATCHING_UP),
-            join_entry_lost: AtomicBool::new(false),
-            serving: AtomicBool::new(false),
-            at_work: Arc::new(Semaphore::new(MAX_PEER_REQUESTS)),
-            wake: Notify::new(),
-            left: CancellationToken::new(),
-            stop: CancellationToken::new(),
-            config,
-        });
-        let handler = Arc::downgrade(&inner) as std::sync::Weak<dyn transport::MessageHandler>;
-        inner.wire.peers.set_message_handler(handler);
-        let opened = inner.open(file).await?;
-        let events = Events {
-            first: first.into(),
-            queue: events,
-        };
-        let event_loop = event_loop::run(inner.clone(), opened, events);
-        let task = tokio::spawn(event_loop.in_current_span());
-        Ok(Node {
-            inner,
-            task: Mutex::new(Some(task)),
-        })
-    }
-
     /// Returns the server's identity, as it was in the file at the start.
     pub fn identity(&self) -> &Identity {
         &self.inner.identity
@@ -355,7 +174,7 @@ impl Node {
         refused: impl FnOnce() + Send + 'static,
     ) {
         let _guard = self.inner.proposing.read().await;
-        let is_transferring = self.inner.leadership.lock().is_transferring;
+        let is_transferring = self.inner.core.lock().leadership.is_transferring;
         match self.inner.instance() {
             Some(instance) if !is_transferring => {
                 instance
@@ -493,6 +312,20 @@ impl Inner {
         self.instance.read().clone()
     }
 
+    /// Calls the core with the current state of openraft and the time.
+    fn decide<T>(
+        &self,
+        instance: &RaftInstance,
+        step: impl FnOnce(&mut MemberCore, &RaftState, Instant) -> T,
+    ) -> T {
+        let raft = instance.state(self.wire.peers.unhandled_bytes());
+        step(&mut self.core.lock(), &raft, Instant::now())
+    }
+
+    fn is_alive(&self, server: ServerId) -> bool {
+        self.core.lock().is_alive(server, Instant::now())
+    }
+
     fn db(&self) -> &str {
         &self.config.db
     }
@@ -503,7 +336,7 @@ impl Inner {
     }
 
     /// Sends a message that may be lost, because it is repeated or not essential.
-    fn say(&self, to: ServerId, body: &Body, comment: Option<&str>) {
+    fn send_lossy(&self, to: ServerId, body: &Body, comment: Option<&str>) {
         if let Err(error) = self.wire.peers.send(to, body, comment) {
             tracing::debug!(
                 db = self.db(),
@@ -513,39 +346,10 @@ impl Inner {
         }
     }
 
-    /// Does the same as [`say`](Self::say) on a specific connection.
-    fn say_on(&self, link: ConnectionId, body: &Body, comment: Option<&str>) {
+    /// Does the same as [`send_lossy`](Self::send_lossy) on a specific connection.
+    fn send_lossy_on(&self, link: ConnectionId, body: &Body, comment: Option<&str>) {
         if let Err(error) = self.wire.peers.send_on(link, body, comment) {
             tracing::debug!(db = self.db(), "cannot send {}: {error}", body.method());
-        }
-    }
-
-    /// Opens the log of a file, and installs its snapshot in the replica.
-    async fn open(&self, file: ClusterFile) -> Result<OpenedStore, StartError> {
-        let (options, replica) = (self.config.log, self.replica.clone());
-        let path = self.path.clone();
-        let file = file.counted(self.counters.file.clone());
-        let span = self.span();
-        let opening = spawn_blocking_work(move || {
-            let _span = span.entered();
-            let (store, snapshot) = file.start(options)?;
-            let mut file_snapshot = None;
-            if let Some(snapshot) = snapshot {
-                let index = snapshot.meta.index;
-                let snapshot = DatabaseSnapshot::read(snapshot.meta, snapshot.data)
-                    .map_err(|error| StartError::Contents { file: path, error })?;
-                replica.install(&snapshot);
-                file_snapshot = replica.has_applied_after(index).then(|| Arc::new(snapshot));
-            }
-            let store = Arc::new(store);
-            Ok(OpenedStore {
-                store,
-                file_snapshot,
-            })
-        });
-        match opening.await {
-            Ok(opened) => opened,
-            Err(error) => Err(StartError::Listen(std::io::Error::other(error))),
         }
     }
 }

@@ -1,14 +1,15 @@
 //! Status of a member: its leadership for clients, and a report for administrators.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
-use openraft::{Instant as _, ServerState};
 use uuid::Uuid;
 
+use super::core::MemberCore;
+use super::core::elections::LastElection;
 use super::core::last_seen::LastSeen;
-use super::core::leadership::{LeadershipState, RaftState};
 use super::foreign_members::ForeignMembers;
 use super::health_issues::HealthIssues;
 use super::raft_instance::RaftInstance;
@@ -18,25 +19,9 @@ use crate::replica::Leadership;
 use crate::status::Phase;
 use crate::wire::transport::ConnectionInfo;
 
-/// Time after which a member without messages from a quorum counts as disconnected, in election timers.
-const QUORUM_TIMEOUT_TIMERS: u32 = 2;
-
-/// An election that this server has started.
-#[derive(Debug, Clone)]
-pub struct LastElection {
-    /// Time of its start.
-    pub started: Instant,
-    /// Time at which this server won it, or `None` if it did not.
-    pub won: Option<Instant>,
-    /// Reason for the election: `timeout` or `leadership_transfer`.
-    pub reason: &'static str,
-}
-
 /// Details for status reports.
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
-    /// Last election that this server has started, if any.
-    pub(super) election: Option<LastElection>,
     /// Number of connections with members that were lost.
     pub(super) disconnections: u64,
     /// Addresses that a joining server sends its requests to.
@@ -47,18 +32,10 @@ pub(super) struct Diagnostics {
     pub(super) troubles: HealthIssues,
     /// Decision that an administrator must make. `None` if there is none.
     pub(super) decision: Option<String>,
-    /// Whether the server is no longer a member.
-    pub(super) left: bool,
-    /// Time at which the leader reported that it has removed this server. `None` if it has not.
-    pub(super) removed_at: Option<Instant>,
-    /// Whether this server was removed while its process was down.
-    pub(super) expelled: bool,
     /// Members of other clusters that were rejected.
     pub(super) foreign_members: ForeignMembers,
     /// Whether the server was connected to a quorum at any time since its start.
     pub(super) was_connected: bool,
-    /// Last known leader. `None` if there was none since the start.
-    pub(super) last_leader: Option<ServerId>,
 }
 
 impl Diagnostics {
@@ -68,15 +45,6 @@ impl Diagnostics {
             remotes,
             ..Diagnostics::default()
         }
-    }
-
-    /// Records the start of an election.
-    pub(super) fn election_started(&mut self, reason: &'static str) {
-        self.election = Some(LastElection {
-            started: Instant::now(),
-            won: None,
-            reason,
-        });
     }
 }
 
@@ -156,80 +124,24 @@ pub struct NodeStatus {
 }
 
 impl Inner {
-    /// Returns whether this leader has recently received replies from a quorum.
-    pub(super) fn has_quorum(&self, instance: &RaftInstance) -> bool {
-        if instance.members().len() <= 1 {
-            return true;
-        }
-        let limit = self.clock.lock().timer() * QUORUM_TIMEOUT_TIMERS;
-        let metrics = instance.raft.metrics();
-        let acked = metrics.borrow_watched().last_quorum_acked;
-        acked.is_some_and(|acked| acked.elapsed() < limit)
-    }
-
     /// Determines the current leadership, and notifies the replica if it has changed.
     pub(super) fn update_leadership(&self, instance: &RaftInstance) {
-        let (state, term, leader) = {
-            let metrics = instance.raft.metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.state, metrics.current_term, metrics.current_leader)
-        };
-        let is_leader = state == ServerState::Leader;
-        if is_leader {
-            let mut report = self.report.lock();
-            if let Some(election) = &mut report.election
-                && election.won.is_none()
-            {
-                election.won = Some(Instant::now());
-                self.counters.elections_won.increment();
+        self.decide(instance, |core, raft, now| {
+            let update = core.update_leadership(raft, now);
+            self.counters.elections_won.add(update.has_won.into());
+            self.counters
+                .leader_changes
+                .add(update.has_new_leader.into());
+            self.wire.set_quorum_lost(update.is_isolated_leader);
+            if let Some(previous) = update.previous {
+                self.log_leadership_change(&previous, core);
+                self.replica.leadership_changed(core.leadership.reported());
             }
-        }
-        self.count_leader_change(leader);
-        let has_recent_quorum = if is_leader {
-            self.has_quorum(instance) || self.became_leader_within(QUORUM_TIMEOUT_TIMERS)
-        } else {
-            let clock = self.clock.lock();
-            clock.had_quorum_within(Instant::now(), QUORUM_TIMEOUT_TIMERS)
-        };
-        if is_leader && has_recent_quorum {
-            self.clock.lock().quorum_confirmed(Instant::now());
-        }
-        self.wire.set_quorum_lost(is_leader && !has_recent_quorum);
-        let raft = RaftState {
-            is_leader,
-            term,
-            leader,
-            applied_term: instance.shared.last().term,
-            has_recent_quorum,
-        };
-        let mut state = self.leadership.lock();
-        if let Some(previous) = state.update(self.identity.server_id, &raft) {
-            self.log_leadership_change(&previous, &state);
-            // The lock is still held, so that the replica is notified of changes in their order.
-            self.replica.leadership_changed(state.reported());
-        }
+        });
     }
 
-    /// Counts a change of the leader. `None` is not a change.
-    fn count_leader_change(&self, leader: Option<ServerId>) {
-        let mut report = self.report.lock();
-        if leader.is_some() && report.last_leader != leader {
-            report.last_leader = leader;
-            self.counters.leader_changes.increment();
-        }
-    }
-
-    /// Returns whether this server won its last election within the last `timers` election timers. Followers may not have
-    /// replied yet then.
-    pub(super) fn became_leader_within(&self, timers: u32) -> bool {
-        let limit = self.clock.lock().timer() * timers;
-        let report = self.report.lock();
-        let won = report.election.as_ref().and_then(|election| election.won);
-        won.is_some_and(|won| won.elapsed() < limit)
-    }
-
-    fn log_leadership_change(&self, previous: &Leadership, state: &LeadershipState) {
-        let current = state.reported();
+    fn log_leadership_change(&self, previous: &Leadership, core: &MemberCore) {
+        let current = core.leadership.reported();
         let (db, term) = (self.db(), current.term);
         match (previous.leading, current.leading) {
             (None, Some(_)) => tracing::info!(db, "term {term}: elected leader"),
@@ -244,9 +156,9 @@ impl Inner {
             let connected = current.connected;
             tracing::debug!(db, "raft_is_connected: {connected}");
         }
-        if previous.connected && state.is_leaving {
+        if previous.connected && core.removal.is_leaving {
             tracing::info!(db, "starting to leave cluster");
-        } else if state.is_suspended {
+        } else if core.leadership.is_suspended {
             // The caller of `Node::suspend` logs the reason.
         } else if previous.connected && !current.connected {
             tracing::warn!(db, "disconnected from the cluster: no quorum");
@@ -302,36 +214,36 @@ impl Node {
     /// Returns whether this member is connected to a quorum of its cluster. Unlike [`Leadership::connected`], this
     /// ignores [`suspend`](Self::suspend).
     pub fn has_quorum(&self) -> bool {
-        self.inner.leadership.lock().has_quorum()
+        self.inner.core.lock().leadership.has_quorum()
     }
 
     /// Sets whether this member is reported to clients as disconnected, so that they use other servers.
     pub fn suspend(&self, suspended: bool) {
-        self.inner.leadership.lock().is_suspended = suspended;
+        self.inner.core.lock().leadership.is_suspended = suspended;
         self.inner.wake.notify_one();
     }
 
     /// Returns the status of this member.
     pub fn status(&self) -> NodeStatus {
         let inner = &self.inner;
-        let (leadership, is_leaving) = {
-            let state = inner.leadership.lock();
-            (state.reported().clone(), state.is_leaving)
-        };
+        let core = inner.core.lock();
+        let (leadership, election) = (core.leadership.reported().clone(), core.election.clone());
+        let (leaving, left) = (core.removal.is_leaving, core.removal.has_left);
+        drop(core);
         let connections = inner.wire.peers.links();
         let report = inner.report.lock();
         let mut status = NodeStatus {
             cluster: self.cluster_id(),
             joining: None,
-            leaving: is_leaving,
-            left: report.left,
+            leaving,
+            left,
             failure: report.failure.clone(),
             is_leader: false,
             is_candidate: false,
             was_connected: report.was_connected,
             place: leadership,
             vote: None,
-            election: report.election.clone(),
+            election,
             election_timer: crate::file::replay::DEFAULT_ELECTION_TIMER,
             log: (1, 1),
             committed: 0,
@@ -365,7 +277,7 @@ impl Node {
             Some(replication.get(id)?.as_ref()?.index)
         };
         let committed = instance.shared.progress().members;
-        status.members = peer_statuses(&members, matched, &inner.contacts.lock());
+        status.members = peer_statuses(&members, matched, &inner.core.lock().last_seen);
         if status.is_leader {
             for (id, peer) in &mut status.members {
                 peer.committing = !committed.contains_key(id);

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::{Config, Raft, SnapshotPolicy};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
+use super::core::RaftState;
 use super::core::install_queue::InstallQueue;
 use super::network::NetworkFactory;
 use super::rpc::RpcClient;
@@ -54,8 +56,6 @@ pub(super) struct RaftInstance {
     pub(super) appends: parking_lot::Mutex<Appends>,
     /// Received snapshots that wait for installation.
     pub(super) installing: parking_lot::Mutex<InstallQueue>,
-    /// Whether this server was a member in the applied entries at any time since the file was opened.
-    pub(super) was_member: std::sync::atomic::AtomicBool,
 }
 
 impl RaftInstance {
@@ -102,8 +102,27 @@ impl RaftInstance {
             raft,
             appends: parking_lot::Mutex::default(),
             installing: parking_lot::Mutex::default(),
-            was_member: std::sync::atomic::AtomicBool::new(false),
         })
+    }
+
+    /// Returns the state that the member's decisions depend on.
+    pub(super) fn state(&self, unhandled_bytes: usize) -> RaftState {
+        let (members, applied_members) = (self.members(), self.shared.progress().members);
+        let (applied, stored_term) = (self.shared.last(), self.store.term());
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        RaftState {
+            is_leader: metrics.state.is_leader(),
+            leader: metrics.current_leader,
+            term: metrics.current_term,
+            stored_term,
+            applied_term: applied.term,
+            applied_index: applied.index,
+            members,
+            applied_members,
+            quorum_silence: metrics.last_quorum_acked.map(|acked| acked.elapsed()),
+            unhandled_bytes,
+        }
     }
 
     /// Returns the members as of the last entry of the log, applied or not.

@@ -13,9 +13,6 @@ use crate::entry::ServerId;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the election of the next leader. This server then steps down.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
-/// Minimum time without a message after which a member cannot become the next leader. A longer election timer replaces
-/// it.
-const MIN_SILENCE: Duration = Duration::from_secs(1);
 
 impl Inner {
     /// Transfers the leadership to another member, if this server is the leader and another member can take over. From
@@ -25,7 +22,7 @@ impl Inner {
         if !instance.is_leader() || self.successor(instance, to).is_none() {
             return;
         }
-        self.leadership.lock().is_transferring = true;
+        self.core.lock().leadership.is_transferring = true;
         self.update_leadership(instance);
         let deadline = tokio::time::Instant::now() + CATCH_UP_TIMEOUT;
         let mut metrics = instance.raft.metrics();
@@ -64,13 +61,13 @@ impl Inner {
             return;
         }
         self.transfer_away(instance, to).await;
-        self.leadership.lock().is_transferring = false;
+        self.core.lock().leadership.is_transferring = false;
     }
 
     /// Ends this server's term as leader. Proposals may have been rejected in this term, and later transactions that
     /// build on them must not be proposed in it.
     async fn step_down(&self, instance: &RaftInstance) {
-        self.clock.lock().postpone(Instant::now(), chance());
+        self.core.lock().timer.postpone(Instant::now(), chance());
         instance
             .take_term(instance.store.term().saturating_add(1))
             .await;
@@ -79,25 +76,20 @@ impl Inner {
     /// Returns the member with the highest log index among those that are alive, with that index. `None` if there is
     /// none. Considers only the member `to` if it is given.
     fn successor(&self, instance: &RaftInstance, to: Option<ServerId>) -> Option<(ServerId, u64)> {
-        let own = self.identity.server_id;
-        let metrics = instance.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        // Each member replies to several heartbeats per election timer.
-        let limit = MIN_SILENCE.max(self.clock.lock().timer());
-        let last_seen = self.contacts.lock();
-        let alive = |server: &ServerId| {
-            self.wire.peers.is_connected(*server)
-                && last_seen
-                    .last(*server)
-                    .is_some_and(|at| at.elapsed() < limit)
-        };
-        let replication = metrics.replication.as_ref()?;
-        replication
-            .iter()
-            .filter(|(server, _)| **server != own && to.is_none_or(|to| to == **server))
-            .filter(|(server, _)| alive(server))
-            .filter_map(|(server, matched)| Some((*server, matched.as_ref()?.index)))
-            .max_by_key(|(_, matched)| *matched)
+        let replication = instance
+            .raft
+            .metrics()
+            .borrow_watched()
+            .replication
+            .clone()?;
+        let candidates = replication
+            .into_iter()
+            .filter(|(server, _)| {
+                to.is_none_or(|to| to == *server) && self.wire.peers.is_connected(*server)
+            })
+            .filter_map(|(server, matched)| Some((server, matched?.index)))
+            .collect();
+        self.core.lock().successor(candidates, Instant::now())
     }
 }
 
@@ -111,7 +103,7 @@ impl Node {
         };
         // A leadership transfer in progress ends the term by itself.
         let is_leader = instance.is_leader() && instance.store.term() == term;
-        if is_leader && !inner.leadership.lock().is_transferring {
+        if is_leader && !inner.core.lock().leadership.is_transferring {
             inner.step_down(&instance).await;
         }
     }

@@ -55,7 +55,7 @@ impl Inner {
                 failed => failed,
             };
             if let Err(why) = result {
-                self.remark(|| format!("rejecting snapshot from {from}: {why}"));
+                self.warn_limited(|| format!("rejecting snapshot from {from}: {why}"));
                 // The protocol has no reply for a failure. Without a closed connection the leader would wait for
                 // minutes.
                 self.wire.peers.close(link);
@@ -80,7 +80,7 @@ impl Inner {
             last_index,
             last_term,
         });
-        self.say(to, &reply, None);
+        self.send_lossy(to, &reply, None);
         Ok(())
     }
 
@@ -96,7 +96,7 @@ impl Inner {
             // The reply contains the later term, on which the sender steps down.
             return Ok(());
         }
-        self.clock.lock().heard(Instant::now(), chance());
+        self.core.lock().timer.heard(Instant::now(), chance());
         let committed = instance.store.commit_index();
         if request.last_term > request.term {
             return Err("its last entry has a later term than its leader".to_owned());
@@ -112,7 +112,7 @@ impl Inner {
         }
         let vote = Vote::new_committed(request.term, from);
         let (meta, data) = split_request(request);
-        self.remark(|| {
+        self.warn_limited(|| {
             let (index, bytes) = (meta.index, data.len());
             format!("installing snapshot from {from}: index {index}, {bytes} bytes")
         });

@@ -27,8 +27,6 @@ type StoredMembership = openraft::StoredMembership<Term, uuid::Uuid, openraft::i
 const MAX_BATCH_ENTRIES: usize = 256;
 /// Number of applied entries after which other tasks may run.
 const YIELD_AFTER_ENTRIES: usize = 64;
-/// Time between attempts to install a snapshot while another one is being written.
-const INSTALL_RETRY_INTERVAL: std::time::Duration = std::time::Duration::from_millis(20);
 
 /// Last applied entry, and the settings of the cluster as of that entry.
 #[derive(Debug, Clone)]
@@ -190,6 +188,7 @@ impl StateMachine {
         loop {
             let (sender, receiver) = oneshot::channel();
             let (data, meta) = (snapshot.clone(), snapshot.meta.clone());
+            let replaced = self.store.replaced();
             let installed = self.store.install(
                 meta,
                 Box::new(move |out| out.extend_from_slice(&data.text())),
@@ -204,12 +203,8 @@ impl StateMachine {
                     let result = receiver.await.map_err(stopped)?;
                     return result.map(|_| ()).map_err(io::Error::other);
                 }
-                Err(StoreError::Busy | StoreError::Full) => {
-                    tokio::time::sleep(INSTALL_RETRY_INTERVAL).await
-                }
-                Err(StoreError::Failed(error)) => return Err(io::Error::other(error)),
-                Err(StoreError::Closed) => return Err(io::Error::other("the log is closed")),
-                Err(StoreError::Invalid(why)) => return Err(io::Error::other(why)),
+                Err(StoreError::Busy) => replaced.await,
+                Err(error) => return Err(io::Error::other(error)),
             }
         }
     }

@@ -105,15 +105,6 @@ impl SendBuffer {
     }
 }
 
-impl From<SendBuffer> for Frame {
-    fn from(rest: SendBuffer) -> Frame {
-        Frame {
-            chunks: rest.chunks.into(),
-            length: rest.length,
-        }
-    }
-}
-
 impl Buf for SendBuffer {
     fn remaining(&self) -> usize {
         self.length

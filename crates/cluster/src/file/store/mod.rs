@@ -15,6 +15,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ovsdb_log::{Log, LogError, Options, Status, WriteCallback};
+use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::entries::Position;
@@ -28,17 +29,22 @@ pub use replace::{DataWriter, ReplaceCallback};
 pub use write::TermRecord;
 
 /// Reason why a change was rejected. Nothing has changed then.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// Too many changes are waiting for the disk. [`Store::on_space`] reports when to try again.
+    #[error("too many changes are waiting for the disk")]
     Full,
     /// Another snapshot is being written.
+    #[error("another snapshot is being written")]
     Busy,
     /// An earlier change failed.
+    #[error("{0}")]
     Failed(Arc<LogError>),
     /// The store is closed.
+    #[error("the log is closed")]
     Closed,
     /// The change contradicts the state of the file.
+    #[error("{0}")]
     Invalid(String),
 }
 
@@ -67,6 +73,8 @@ struct Inner {
     log: Log,
     options: Options,
     state: Mutex<StoreState>,
+    /// Notified when the store may have stopped being [busy](StoreError::Busy).
+    replaced: Notify,
 }
 
 impl Inner {
@@ -210,6 +218,7 @@ impl Store {
         let _ = self.write_commit();
         let result = self.inner.log.close();
         let held = self.state().held.take();
+        self.inner.replaced.notify_waiters();
         let error = self.inner.closed();
         held.into_iter().for_each(|held| held.fail(&error));
         result

@@ -138,6 +138,7 @@ impl ClusterFile {
                 log: Log::start(appender, options)?,
                 options,
                 state: Mutex::new(state),
+                replaced: tokio::sync::Notify::new(),
             }),
         };
         Ok((store, snapshot))

@@ -89,6 +89,11 @@ impl Store {
         Ok(())
     }
 
+    /// Returns a future that is ready when a replacement has ended after this call.
+    pub fn replaced(&self) -> impl Future<Output = ()> {
+        self.inner.replaced.notified()
+    }
+
     fn begin_replacement(
         &self,
         state: &MutexGuard<'_, StoreState>,
@@ -112,6 +117,7 @@ impl Store {
         let replaced = move |result: Result<CompactionStats, Arc<LogError>>| {
             if let Some(inner) = inner.upgrade() {
                 inner.finish_replacement(meta, result.as_ref().err());
+                inner.replaced.notify_waiters();
             }
             done(result);
         };
@@ -171,6 +177,7 @@ impl Inner {
                 let again = move || {
                     if let Some(inner) = inner.upgrade() {
                         inner.submit_held();
+                        inner.replaced.notify_waiters();
                     }
                 };
                 self.log.on_space(size, Box::new(again));

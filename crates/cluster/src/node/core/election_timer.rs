@@ -1,4 +1,4 @@
-//! Election timer of a member: when to start an election, and when to reject other candidates.
+//! Election timer of a member: how long it waits for its leader, and before its next election.
 //!
 //! The caller passes the current time and random numbers to all functions.
 

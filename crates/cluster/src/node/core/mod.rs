@@ -1,15 +1,121 @@
-//! Decisions of a member: pure state machines that are told the time and random numbers.
+//! The decisions of a member: one state machine without I/O, locks or a clock.
+//!
+//! Each method of [`MemberCore`] reports an event and returns what the caller has to do. The caller passes the state of
+//! openraft, the time, and a random number from 0 to 1 (`chance`). `testdata/core` shows the rules as scripts.
 //!
 //! | Question | File |
 //! |---|---|
-//! | When does this member start an election? When does it reject other candidates? | `election_timer` |
+//! | When does this member campaign? Which candidate gets its vote? Who succeeds it as the leader? | `elections` |
+//! | How long is the wait before an election? | `election_timer` |
 //! | What do its clients learn about the leader and the quorum? | `leadership` |
 //! | Which server is added, replaced or removed? | `membership` |
+//! | When is a removed server notified, and when does it accept that? | `removal` |
 //! | Which snapshot of a leader is installed? | `install_queue` |
 
-pub(super) mod election_timer;
+mod election_timer;
+pub(super) mod elections;
 pub(super) mod install_queue;
 pub(super) mod last_seen;
 pub(super) mod leadership;
 pub(super) mod membership;
 mod observed_timer;
+pub(super) mod removal;
+#[cfg(test)]
+mod scripts;
+
+use std::time::{Duration, Instant};
+
+use self::election_timer::ElectionTimer;
+use self::elections::LastElection;
+use self::last_seen::LastSeen;
+use self::leadership::LeadershipState;
+use self::removal::RemovalState;
+use crate::entry::{Index, ServerId, Servers, Term};
+
+/// The state of openraft, the log and the connections at the time of an event.
+#[derive(Debug, Clone, Default)]
+pub(super) struct RaftState {
+    /// Whether this server is the leader.
+    pub is_leader: bool,
+    /// The leader of `term`, if it is known.
+    pub leader: Option<ServerId>,
+    /// The term that openraft has reported last.
+    pub term: Term,
+    /// The term in the log, which can be newer.
+    pub stored_term: Term,
+    /// The term of the last applied entry.
+    pub applied_term: Term,
+    /// The index of the last applied entry.
+    pub applied_index: Index,
+    /// The members as of the last entry.
+    pub members: Servers,
+    /// The members as of the last applied entry.
+    pub applied_members: Servers,
+    /// Time since a quorum has replied to this leader. `None` if none has.
+    pub quorum_silence: Option<Duration>,
+    /// Size of the messages that are being received or handled, in bytes.
+    pub unhandled_bytes: usize,
+}
+
+/// All that a member's decisions depend on, apart from the [`RaftState`].
+#[derive(Debug)]
+pub(super) struct MemberCore {
+    own_id: ServerId,
+    pub timer: ElectionTimer,
+    /// Time of the next heartbeat, while this server is the leader.
+    pub next_heartbeat: Instant,
+    /// The last election that this server has started, if any.
+    pub election: Option<LastElection>,
+    pub last_seen: LastSeen,
+    pub leadership: LeadershipState,
+    pub removal: RemovalState,
+}
+
+impl MemberCore {
+    /// Creates the state of a server that has just started.
+    pub fn new(
+        own_id: ServerId,
+        election_timer: Duration,
+        now: Instant,
+        chance: f64,
+    ) -> MemberCore {
+        MemberCore {
+            own_id,
+            timer: ElectionTimer::new(election_timer, now, chance),
+            next_heartbeat: now,
+            election: None,
+            last_seen: LastSeen::default(),
+            leadership: LeadershipState::default(),
+            removal: RemovalState::default(),
+        }
+    }
+
+    /// Follows a change of the members or of the election timer in the log.
+    pub fn on_settings_changed(
+        &mut self,
+        raft: &RaftState,
+        election_timer: Duration,
+        now: Instant,
+    ) {
+        if raft.applied_members.contains_key(&self.own_id) {
+            self.removal.is_join_entry_lost = false;
+        }
+        self.last_seen.set_members(&raft.members);
+        self.timer.set_timer(election_timer);
+        if raft.members.keys().eq([&self.own_id]) && !raft.is_leader {
+            self.timer.expire(now);
+        }
+    }
+
+    /// Returns whether a message of a member was received within the last two election timers. An open connection is no
+    /// proof, because another server may use the address by now.
+    pub fn is_alive(&self, server: ServerId, now: Instant) -> bool {
+        self.was_seen_within(server, self.timer.timer() * 2, now)
+    }
+
+    fn was_seen_within(&self, server: ServerId, limit: Duration, now: Instant) -> bool {
+        self.last_seen
+            .last(server)
+            .is_some_and(|at| now - at < limit)
+    }
+}

@@ -1,7 +1,7 @@
 //! Accepting connections from other servers.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_tls::PendingConnections;
@@ -12,8 +12,6 @@ use tokio_rustls::server::TlsStream;
 use super::connection_table::Shared;
 use super::connection_task::ConnectionTask;
 use super::listen::{IncomingStream, Listener};
-use super::send_queue::DirectWriter;
-use super::socket;
 
 /// Name of peers that connect through a Unix socket, which have no address.
 const UNIX_PEER: &str = "unix";
@@ -34,7 +32,7 @@ pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls:
             accepted = listener.accept() => accepted,
             (stream, address) = handshakes.next() => {
                 let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, None, address);
+                start_connection(&shared, read, write, address);
                 continue;
             }
             () = shared.stop.cancelled() => return,
@@ -42,19 +40,18 @@ pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls:
         match accepted {
             Ok(IncomingStream::Unix(stream)) => {
                 let (read, write) = stream.into_split();
-                start_connection(&shared, read, write, None, UNIX_PEER.to_owned());
+                start_connection(&shared, read, write, UNIX_PEER.to_owned());
             }
             Ok(IncomingStream::Other(stream, from)) => {
                 let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, None, from);
+                start_connection(&shared, read, write, from);
             }
             Ok(IncomingStream::Tcp(stream, from)) => {
                 if use_tls {
                     handshakes.add(accept_tls(shared.clone(), stream, from));
                 } else {
-                    let (read, write) = socket::split(stream);
-                    let writer = write.direct_writer();
-                    start_connection(&shared, read, write, Some(writer), format!("tcp:{from}"));
+                    let (read, write) = stream.into_split();
+                    start_connection(&shared, read, write, format!("tcp:{from}"));
                 }
             }
             Err(error) => {
@@ -100,7 +97,6 @@ fn start_connection(
     shared: &Arc<Shared>,
     read: impl AsyncRead + Unpin + Send + 'static,
     write: impl AsyncWrite + Unpin + Send + 'static,
-    direct_writer: Option<Weak<dyn DirectWriter>>,
     address: String,
 ) {
     if !shared.make_room_for_incoming() {
@@ -114,9 +110,6 @@ fn start_connection(
         return;
     }
     let (id, queue, stop) = shared.add_connection(None, address.clone(), &shared.stop);
-    if let Some(writer) = direct_writer {
-        queue.set_direct_writer(writer);
-    }
     let task = ConnectionTask::new(shared.clone(), id, queue, false);
     shared.tasks.spawn(async move {
         let reason = task.run(read, write, stop).await;

@@ -1,8 +1,8 @@
 //! State shared by all connections of one database.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use ovsdb_counters::Counter;
@@ -11,16 +11,15 @@ use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::budget::{MemoryBudget, MessageMemory};
+use super::budget::MemoryBudget;
 use super::config::TransportConfig;
-use super::event::{ConnectionEvent, ConnectionId, MessageHandler};
+use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::{LocalMember, PeerRejection, check_sender};
 use super::send_queue::{OverflowPolicy, QueueLimits, SendQueue};
 use crate::entry::{ServerId, Servers};
 use crate::wire::message::{HelloRequest, frame};
 use crate::wire::{Address, Announcement, Body, Head, Message};
 use ovsdb_runtime::LogRateLimiter;
-use ovsdb_runtime::blocking::block_if_large;
 
 /// Maximum number of incoming connections from one server. When there are more, the oldest one is closed.
 const MAX_INCOMING_PER_SERVER: usize = 3;
@@ -32,7 +31,6 @@ const FOREIGN_LOG_INTERVAL: Duration = Duration::from_secs(300);
 pub(super) struct Shared {
     pub(super) config: TransportConfig,
     pub(super) events: mpsc::Sender<ConnectionEvent>,
-    pub(super) message_handler: OnceLock<Weak<dyn MessageHandler>>,
     pub(super) state: Mutex<State>,
     pub(super) queue_limits: Arc<QueueLimits>,
     /// Memory for messages from members, and for messages on connections that this server opened.
@@ -132,36 +130,8 @@ impl Shared {
             halted: watch::Sender::new(false),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
-            message_handler: OnceLock::new(),
             config,
             events,
-        }
-    }
-
-    /// Passes a message to the message handler, or sends it as an event if the handler does not accept it. `length` is
-    /// the length of its text. Returns false if the transport is stopping.
-    pub(super) async fn deliver(
-        &self,
-        id: ConnectionId,
-        message: Message,
-        length: usize,
-        held: MessageMemory,
-    ) -> bool {
-        let handler = self.message_handler.get().and_then(Weak::upgrade);
-        let unhandled = match handler {
-            Some(handler) => block_if_large(length, || handler.try_handle(id, message, held)),
-            None => Some((message, held)),
-        };
-        match unhandled {
-            None => true,
-            Some((message, held)) => {
-                let received = ConnectionEvent::Received {
-                    link: id,
-                    message,
-                    held,
-                };
-                self.send_event(received).await
-            }
         }
     }
 

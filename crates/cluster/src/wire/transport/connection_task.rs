@@ -201,7 +201,7 @@ impl ConnectionTask {
                     let method: String = method.chars().take(40).collect();
                     invalid(format!("{}: {error}", method.escape_debug()))
                 })?;
-                self.accept(message, text.len(), held).await
+                self.accept(message, held).await
             }
             Rpc::Request { method, params, id } if method == "echo" => {
                 let reply = echo_reply(params.source(), id.source());
@@ -218,13 +218,8 @@ impl ConnectionTask {
         }
     }
 
-    /// Checks the sender of a message and delivers the message. `length` is the length of its text.
-    async fn accept(
-        &self,
-        message: Message,
-        length: usize,
-        held: MessageMemory,
-    ) -> Result<(), CloseReason> {
+    /// Checks the sender of a message and delivers the message.
+    async fn accept(&self, message: Message, held: MessageMemory) -> Result<(), CloseReason> {
         let SenderInfo {
             is_member,
             first_message_from,
@@ -256,7 +251,12 @@ impl ConnectionTask {
                 return Err(CloseReason::NotNeeded);
             }
         }
-        match self.shared.deliver(self.id, message, length, held).await {
+        let event = ConnectionEvent::Received {
+            link: self.id,
+            message,
+            held,
+        };
+        match self.shared.send_event(event).await {
             true => Ok(()),
             false => Err(CloseReason::NotNeeded),
         }

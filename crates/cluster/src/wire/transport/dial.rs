@@ -11,7 +11,6 @@ use super::backoff::Backoff;
 use super::connection_table::{DialTarget, Shared};
 use super::connection_task::ConnectionTask;
 use super::event::{CloseReason, ConnectionEvent};
-use super::socket;
 use ovsdb_sockets::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
 
 /// Duration after which a connection counts as a success, so that the retry delay is reset.
@@ -108,12 +107,11 @@ async fn run_connection(
     if shared.may_log_connections() {
         tracing::info!(db = shared.db(), "{address}: connected");
     }
-    let task = ConnectionTask::new(shared.clone(), id, queue.clone(), true);
+    let task = ConnectionTask::new(shared.clone(), id, queue, true);
     let reason = match shared.send_event(connected).await {
         true => match connection {
             DialedConnection::Socket(RawConnection::Plain(stream)) => {
-                let (read, write) = socket::split(stream);
-                queue.set_direct_writer(write.direct_writer());
+                let (read, write) = stream.into_split();
                 task.run(read, write, stop).await
             }
             DialedConnection::Socket(RawConnection::Unix(stream)) => {

@@ -1,7 +1,5 @@
 //! Events of the connections.
 
-use std::sync::Arc;
-
 use super::budget::MessageMemory;
 use super::identity::PeerRejection;
 use crate::entry::ServerId;
@@ -14,7 +12,7 @@ pub struct ConnectionId(pub u64);
 /// Event of a connection or a connection attempt.
 ///
 /// The events of a connection arrive in order, from [`ConnectionEvent::Connected`] to
-/// [`ConnectionEvent::Disconnected`]. Messages that a [`MessageHandler`] accepts are not events and can overtake them.
+/// [`ConnectionEvent::Disconnected`].
 #[derive(Debug, Clone)]
 pub enum ConnectionEvent {
     /// A connection is ready for use. This does not prove that the peer's process responds, because its kernel accepts
@@ -77,20 +75,6 @@ pub enum ConnectionEvent {
         /// Reason for the rejection.
         refusal: PeerRejection,
     },
-}
-
-/// Handler that receives messages directly in the task that reads them.
-///
-/// It suits messages that need no order relative to other events, because it avoids waking the task that reads the
-/// events.
-pub trait MessageHandler: Send + Sync {
-    /// Handles a message, or returns it to have it sent as a [`ConnectionEvent::Received`]. Must not block.
-    fn try_handle(
-        self: Arc<Self>,
-        link: ConnectionId,
-        message: Message,
-        held: MessageMemory,
-    ) -> Option<(Message, MessageMemory)>;
 }
 
 /// Reason for closing a connection.

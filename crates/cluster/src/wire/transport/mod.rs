@@ -22,12 +22,11 @@ mod message_reader;
 mod network;
 mod peer_connections;
 mod send_queue;
-mod socket;
 mod traffic;
 
 pub use budget::MessageMemory;
 pub use config::TransportConfig;
-pub use event::{CloseReason, ConnectionEvent, ConnectionId, MessageHandler};
+pub use event::{CloseReason, ConnectionEvent, ConnectionId};
 pub use identity::{LocalMember, PeerRejection};
 pub use network::{Connecting, Incoming, ListenAddress, Network};
 pub use peer_connections::{ConnectionInfo, PeerConnections, SendError};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -13,7 +13,7 @@ use super::accept;
 use super::config::TransportConfig;
 use super::connection_table::{DialTarget, PeerConnection, Shared, State};
 use super::dial;
-use super::event::{ConnectionEvent, ConnectionId, MessageHandler};
+use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::LocalMember;
 use super::listen::Listener;
 use super::network::ListenAddress;
@@ -103,11 +103,6 @@ impl PeerConnections {
         };
         peers.set_members(members, &[]);
         Ok(peers)
-    }
-
-    /// Sets the handler that can receive messages before they become events. Only the first call has an effect.
-    pub fn set_message_handler(&self, handler: Weak<dyn MessageHandler>) {
-        let _ = self.shared.message_handler.set(handler);
     }
 
     /// Sets the servers to connect to: all other members, and addresses whose server ID is unknown.
@@ -221,7 +216,7 @@ impl PeerConnections {
         if frame.len() > self.shared.config.max_message {
             return Err(SendError::TooLong(frame.len()));
         }
-        match route.queue.send(OverflowPolicy::of(body), frame) {
+        match route.queue.push(OverflowPolicy::of(body), frame) {
             true => Ok(()),
             false => Err(SendError::QueueFull),
         }

@@ -1,0 +1,180 @@
+//! When a member campaigns, which candidate it considers, and which member succeeds it as the leader.
+//!
+//! openraft compares the logs and stores the vote. Its own timers and its lease are off.
+
+use std::time::{Duration, Instant};
+
+use super::{MemberCore, RaftState};
+use crate::entry::{Index, ServerId};
+use crate::wire::message::VoteRequest;
+
+/// Number of heartbeats that a leader sends per election timer.
+const HEARTBEATS_PER_TIMER: u32 = 4;
+/// Size of unhandled messages in bytes from which heartbeats may be delayed. The election is then postponed.
+const LARGE_BACKLOG_BYTES: usize = 8 << 20;
+/// Maximum number of members that campaign before this one when the leader's process has ended.
+const MAX_RANK: u32 = 16;
+/// Minimum time without a message after which a member cannot become the next leader. A longer election timer replaces
+/// it.
+const MIN_SILENCE: Duration = Duration::from_secs(1);
+
+/// An election that this server has started.
+#[derive(Debug, Clone)]
+pub struct LastElection {
+    /// Time of its start.
+    pub started: Instant,
+    /// Time at which this server won it, or `None` if it did not.
+    pub won: Option<Instant>,
+    /// Reason for the election: `timeout` or `leadership_transfer`.
+    pub reason: &'static str,
+}
+
+/// What is due at a member's deadline.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::node) enum TimerAction {
+    SendHeartbeat,
+    Campaign,
+    Wait,
+}
+
+/// The handling of a vote request or a pre-vote request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::node) enum VoteDecision {
+    /// The candidate gets the vote if its log is up to date, and if this server has not voted in that term.
+    ConsiderVote,
+    /// The candidate gets the pre-vote if its log is up to date.
+    ConsiderPreVote,
+    /// A vote request gets no reply, because the leader is alive.
+    IgnoreWhileLeaderIsAlive,
+    /// A pre-vote request of an earlier term gets no reply.
+    IgnoreOutdated,
+    /// A pre-vote request is rejected with this server's term, so that a candidate in an earlier term can adopt it.
+    RejectPreVote,
+}
+
+impl MemberCore {
+    /// Returns when [`on_deadline`](Self::on_deadline) is due.
+    pub fn deadline(&self, is_leader: bool) -> Instant {
+        match is_leader {
+            true => self.next_heartbeat,
+            false => self.timer.deadline(),
+        }
+    }
+
+    /// Decides what is due now. The deadline may have moved since the caller has read it.
+    pub fn on_deadline(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
+        if now < self.deadline(raft.is_leader) {
+            TimerAction::Wait
+        } else if raft.is_leader {
+            self.next_heartbeat = now + self.timer.timer() / HEARTBEATS_PER_TIMER;
+            // After this server steps down, the next leader needs time for its election.
+            self.timer.postpone(now, chance);
+            TimerAction::SendHeartbeat
+        } else if self.may_have_unread_heartbeats(raft, now) {
+            self.timer.listen(now);
+            TimerAction::Wait
+        } else {
+            self.campaign(raft, now, chance)
+        }
+    }
+
+    /// Starts an election, unless this server is not a member.
+    pub fn campaign(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
+        self.timer.campaign_started(now, chance);
+        if !raft.members.contains_key(&self.own_id) {
+            return TimerAction::Wait;
+        }
+        self.election_started("timeout", now);
+        TimerAction::Campaign
+    }
+
+    /// Records the start of an election, for `cluster/status`.
+    pub fn election_started(&mut self, reason: &'static str, now: Instant) {
+        self.election = Some(LastElection {
+            started: now,
+            won: None,
+            reason,
+        });
+    }
+
+    /// Handles the end of a peer's process. If it was the leader, the other members campaign at once, one after the
+    /// other in the order of their IDs.
+    pub fn on_process_ended(
+        &mut self,
+        raft: &RaftState,
+        server: ServerId,
+        now: Instant,
+        chance: f64,
+    ) {
+        if raft.leader == Some(server) {
+            let others = raft.members.keys().filter(|id| **id != server);
+            let rank = others.take_while(|id| **id != self.own_id).count();
+            let rank = u32::try_from(rank).unwrap_or(MAX_RANK).min(MAX_RANK);
+            self.timer.leader_disconnected(now, rank, chance);
+        }
+    }
+
+    /// Returns whether there is a leader that is alive, which may be this server.
+    pub fn has_leader(&self, raft: &RaftState, now: Instant) -> bool {
+        match raft.is_leader {
+            true => self.has_replies_of_quorum(raft),
+            false => self.timer.has_leader(now) || self.may_have_unread_heartbeats(raft, now),
+        }
+    }
+
+    fn may_have_unread_heartbeats(&self, raft: &RaftState, now: Instant) -> bool {
+        raft.unhandled_bytes >= LARGE_BACKLOG_BYTES && self.timer.may_have_unread_heartbeats(now)
+    }
+
+    /// Decides about a candidate's request. `is_legacy` is whether the candidate is an `ovsdb-server`.
+    pub fn on_vote_request(
+        &self,
+        raft: &RaftState,
+        request: &VoteRequest,
+        is_legacy: bool,
+        now: Instant,
+    ) -> VoteDecision {
+        let has_leader = self.has_leader(raft, now);
+        let is_outdated = request.term < raft.stored_term;
+        match request.is_prevote {
+            false if has_leader && !request.leadership_transfer => {
+                VoteDecision::IgnoreWhileLeaderIsAlive
+            }
+            false => VoteDecision::ConsiderVote,
+            // `ovsdb-server` sends no reply either. The sender learns the later term from this server's own requests.
+            true if is_outdated && is_legacy => VoteDecision::IgnoreOutdated,
+            true if is_outdated || has_leader => VoteDecision::RejectPreVote,
+            true => VoteDecision::ConsiderPreVote,
+        }
+    }
+
+    /// Returns whether a non-member may act as a leader or a candidate. It may have been added after the last entry of
+    /// this server's log. It must not disturb a leader that is alive, because server IDs can be made up.
+    pub fn accepts_nonmember(&self, raft: &RaftState, server: ServerId, now: Instant) -> bool {
+        // A file with a single member may be an old copy, from before the other members were added.
+        raft.leader == Some(server) || !self.has_leader(raft, now) || raft.members.len() <= 1
+    }
+
+    /// Returns the candidate that should take over from this leader, or `None` if none is alive. Each candidate is a
+    /// member with the index of its last entry.
+    pub fn successor(
+        &self,
+        candidates: Vec<(ServerId, Index)>,
+        now: Instant,
+    ) -> Option<(ServerId, Index)> {
+        // Each member replies to several heartbeats per election timer.
+        let limit = MIN_SILENCE.max(self.timer.timer());
+        candidates
+            .into_iter()
+            .filter(|(server, _)| {
+                *server != self.own_id && self.was_seen_within(*server, limit, now)
+            })
+            .max_by_key(|(_, matched)| *matched)
+    }
+
+    /// Returns whether this server has won its last election within the last `timers` election timers.
+    pub fn became_leader_within(&self, timers: u32, now: Instant) -> bool {
+        let won = self.election.as_ref().and_then(|election| election.won);
+        won.is_some_and(|won| now - won < self.timer.timer() * timers)
+    }
+}

@@ -1,0 +1,166 @@
+//! Runs the scripts in `testdata/core`. Servers are numbers, the election timer is 1000 ms, and nothing is random.
+//!
+//! `server ID` starts a member of the cluster 1, 2, 3. Each other line is `MILLISECONDS EVENT`, see [`handle`]. The
+//! output has the decision, the new deadline, and the new report for clients.
+
+use std::time::{Duration, Instant};
+
+use ovsdb_scripts::{Line, check_directory};
+use uuid::Uuid;
+
+use super::removal::RemovalNotice;
+use super::{MemberCore, RaftState};
+use crate::entry::{ServerId, Servers};
+use crate::wire::message::VoteRequest;
+
+const TIMER: Duration = Duration::from_secs(1);
+
+#[test]
+fn decisions_match_scripts() {
+    let start = Instant::now();
+    let mut member = None;
+    check_directory(
+        concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/core"),
+        |line| {
+            if line.word(0) == "server" {
+                let mut core = MemberCore::new(id(line.number(1)), TIMER, start, 0.0);
+                let members = servers(vec![1, 2, 3]);
+                let raft = RaftState {
+                    applied_members: members.clone(),
+                    members,
+                    ..RaftState::default()
+                };
+                core.on_settings_changed(&raft, TIMER, start);
+                member = Some((core, raft));
+                return Vec::new();
+            }
+            let (core, raft) = member.as_mut().expect("a server first");
+            let now = start + Duration::from_millis(line.number(0));
+            let deadline = core.timer.deadline();
+            let mut output = Vec::from_iter(handle(core, raft, line, now));
+            if core.timer.deadline() != deadline && !raft.is_leader {
+                output.push(format!(
+                    "election at {}",
+                    (core.timer.deadline() - start).as_millis()
+                ));
+            }
+            if core.update_leadership(raft, now).previous.is_some() {
+                output.push(report(core));
+            }
+            if core.check_removal(raft, now) {
+                output.push("has left".to_owned());
+            }
+            output
+        },
+    );
+}
+
+fn handle(
+    core: &mut MemberCore,
+    raft: &mut RaftState,
+    line: Line<'_>,
+    now: Instant,
+) -> Option<String> {
+    let server = || id(line.number(2));
+    let shown = |decision: &dyn std::fmt::Debug| Some(format!("{decision:?}"));
+    match line.word(1) {
+        "raft" => {
+            change(raft, line);
+            raft.is_leader = raft.leader == Some(core.own_id);
+            core.on_settings_changed(raft, TIMER, now);
+        }
+        "heartbeat" => {
+            core.timer.appended(now, None, 0.0);
+            core.leadership.leader_reports(line.has("no-quorum"));
+        }
+        "message" => core.last_seen.heard(server(), now),
+        "process-ended" => core.on_process_ended(raft, server(), now, 0.0),
+        "removal-reply" => core.on_removal_reply(raft, server(), now),
+        "leave" => core.removal.is_leaving = true,
+        "suspend" => core.leadership.is_suspended = true,
+        "transfer" => {
+            core.leadership.is_transferring = true;
+            let candidates = (1..).map(id).zip(line.list("matched")?).collect();
+            return shown(
+                &core
+                    .successor(candidates, now)
+                    .map(|(server, _)| server.as_u128()),
+            );
+        }
+        "tick" => {}
+        "timer" => return shown(&core.on_deadline(raft, now, 0.0)),
+        "accepts-nonmember" => return shown(&core.accepts_nonmember(raft, server(), now)),
+        "candidate" => {
+            return shown(&core.notice_for(raft, server(), line.value("shared-index"), now));
+        }
+        kind @ ("vote" | "pre-vote") => {
+            let request = VoteRequest {
+                term: line.value("term")?,
+                last_log_index: 0,
+                last_log_term: 0,
+                leadership_transfer: line.has("transfer"),
+                is_prevote: kind == "pre-vote",
+            };
+            return shown(&core.on_vote_request(raft, &request, line.has("ovsdb-server"), now));
+        }
+        "notice" => {
+            let notice = RemovalNotice {
+                term: line.value("term")?,
+                index: line.value("index"),
+                all_committed: line.has("all-committed"),
+            };
+            return shown(&core.on_removal_notice(raft, notice));
+        }
+        other => panic!("unknown event {other}"),
+    }
+    None
+}
+
+/// Changes the parts of the state that a line names.
+fn change(raft: &mut RaftState, line: Line<'_>) {
+    if let Some(term) = line.value("term") {
+        (raft.term, raft.stored_term) = (term, term);
+        raft.leader = line.value("leader").map(id);
+    }
+    if let Some(index) = line.value("applied") {
+        (raft.applied_term, raft.applied_index) = (raft.term, index);
+    }
+    if let Some(members) = line.list("members") {
+        raft.members = servers(members);
+    }
+    if let Some(members) = line.list("applied-members") {
+        raft.applied_members = servers(members);
+    }
+    if let Some(silence) = line.value("quorum-silence") {
+        raft.quorum_silence = Some(Duration::from_millis(silence));
+    }
+    if let Some(bytes) = line.value("unhandled-bytes") {
+        raft.unhandled_bytes = bytes as usize;
+    }
+}
+
+fn report(core: &MemberCore) -> String {
+    let report = core.leadership.reported();
+    let role = match (report.leading, report.leader) {
+        (Some(_), _) => "leader".to_owned(),
+        (None, Some(leader)) => format!("follower of {}", leader.as_u128()),
+        (None, None) => "no leader".to_owned(),
+    };
+    let state = if report.connected {
+        "connected"
+    } else {
+        "disconnected"
+    };
+    format!("clients see: {role}, {state}")
+}
+
+fn id(number: u64) -> ServerId {
+    Uuid::from_u128(number.into())
+}
+
+fn servers(numbers: Vec<u64>) -> Servers {
+    numbers
+        .into_iter()
+        .map(|number| (id(number), String::new()))
+        .collect()
+}

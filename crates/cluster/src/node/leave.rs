@@ -1,0 +1,100 @@
+//! How this server leaves its cluster. `core::removal` decides when it has left.
+
+use std::time::Instant;
+
+use openraft::async_runtime::WatchReceiver;
+use tokio::sync::oneshot;
+
+use super::event_loop::ExitReason;
+use super::raft_instance::RaftInstance;
+use super::{Inner, Node, ReconfigureError};
+use crate::entry::ServerId;
+use crate::file::record::LEFT;
+use crate::wire::Body;
+use crate::wire::message::{RemoveServerReply, RemoveServerRequest};
+
+impl Node {
+    /// Starts to leave the cluster (`cluster/leave`). Does not wait until this server is removed.
+    pub async fn leave(&self) -> Result<(), ReconfigureError> {
+        let Some(instance) = self.inner.instance() else {
+            return Err(ReconfigureError::Failed("not yet a member".to_owned()));
+        };
+        if instance.members().len() <= 1 {
+            return Err(ReconfigureError::OnlyMember);
+        }
+        self.inner.core.lock().removal.is_leaving = true;
+        self.inner.ask_to_leave(&instance).await;
+        Ok(())
+    }
+}
+
+impl Inner {
+    /// Handles the leader's reply about the removal of a member.
+    pub(super) fn on_remove_server_reply(
+        &self,
+        instance: &RaftInstance,
+        from: ServerId,
+        reply: &RemoveServerReply,
+    ) {
+        let term = instance.store.term();
+        tracing::debug!(db = self.db(), "{reply:?} in term {term}");
+        // Without a target, the reply is about its receiver.
+        let is_this_server = reply
+            .target_server
+            .is_none_or(|target| target == self.identity.server_id);
+        if reply.success && is_this_server {
+            self.decide(instance, |core, raft, now| {
+                core.on_removal_reply(raft, from, now)
+            });
+        }
+    }
+
+    /// Repeats the request to leave the cluster. A server that was elected meanwhile transfers leadership again, but
+    /// not within its first election timer: if the others are leaving too, one of them has to remove the other.
+    pub(super) async fn ask_again_to_leave(&self, instance: &RaftInstance) {
+        if !instance.is_leader() || !self.core.lock().became_leader_within(1, Instant::now()) {
+            self.ask_to_leave(instance).await;
+        }
+    }
+
+    /// Asks the leader to remove this server. If this server is the leader, it transfers leadership first.
+    async fn ask_to_leave(&self, instance: &RaftInstance) {
+        if instance.is_leader() {
+            self.transfer_and_stay(instance, None).await;
+        }
+        let own = self.identity.server_id;
+        let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: own });
+        let leader = instance.raft.metrics().borrow_watched().current_leader;
+        match leader {
+            Some(leader) if leader != own => self.send_lossy(leader, &request, None),
+            // No other member has been elected yet.
+            Some(_) => {}
+            // The members may have removed this server already. It then receives no heartbeats, so it asks all of them.
+            None => {
+                for other in instance.members().keys().filter(|other| **other != own) {
+                    self.send_lossy(*other, &request, None);
+                }
+            }
+        }
+    }
+
+    /// Records in the file that this server has left its cluster, so that the file is not used for a member again.
+    pub(super) async fn note_left(&self, instance: &RaftInstance) -> ExitReason {
+        let (sender, receiver) = oneshot::channel();
+        let noted = instance.store.note(
+            LEFT,
+            None,
+            Box::new(move |result| {
+                let _ = sender.send(result);
+            }),
+        );
+        if let Err(rejected) = noted {
+            return ExitReason::Failed(rejected.reason.to_string());
+        }
+        match receiver.await {
+            Ok(Ok(())) => ExitReason::Left,
+            Ok(Err(error)) => ExitReason::Failed(error.to_string()),
+            Err(_) => ExitReason::Failed("the log has stopped".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,251 @@
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use openraft::error::NetworkError;
+use parking_lot::Mutex;
+use tokio::sync::{mpsc, oneshot};
+use uuid::Uuid;
+
+use super::*;
+use crate::entry::{Entry, Payload};
+use crate::raft::{Vote, to_raft};
+
+const SHORT_DELAY: Duration = Duration::from_millis(4);
+const LONG_DELAY: Duration = Duration::from_secs(3600);
+
+/// A peer whose responses the test controls.
+#[derive(Default)]
+struct MockPeer {
+    unanswered: Mutex<Vec<oneshot::Sender<AppendEntriesResponse<TypeConfig>>>>,
+    max_commit_delay: Duration,
+}
+
+impl MockPeer {
+    fn with_delay(max_commit_delay: Duration) -> MockPeer {
+        MockPeer {
+            max_commit_delay,
+            ..MockPeer::default()
+        }
+    }
+
+    fn unanswered(&self) -> usize {
+        self.unanswered.lock().len()
+    }
+
+    /// Responds to the oldest request without a response.
+    fn respond(&self, response: AppendEntriesResponse<TypeConfig>) {
+        let sent = self.unanswered.lock().remove(0).send(response);
+        assert!(sent.is_ok(), "the pipeline does not wait for the response");
+    }
+
+    fn disconnect(&self) {
+        self.unanswered.lock().clear();
+    }
+}
+
+impl AppendTransport for Arc<MockPeer> {
+    type Sent = oneshot::Receiver<AppendEntriesResponse<TypeConfig>>;
+
+    fn send(&self, _: Request) -> Result<Self::Sent, RPCError<TypeConfig>> {
+        let (sender, receiver) = oneshot::channel();
+        self.unanswered.lock().push(sender);
+        Ok(receiver)
+    }
+
+    fn max_commit_delay(&self) -> Duration {
+        self.max_commit_delay
+    }
+}
+
+impl AwaitResponse for oneshot::Receiver<AppendEntriesResponse<TypeConfig>> {
+    async fn response(&mut self) -> Response {
+        let lost = |error| RPCError::Network(NetworkError::new(&error));
+        self.await.map_err(lost)
+    }
+}
+
+/// A pipeline to a mock peer, with openraft's end of it.
+struct TestPipeline {
+    peer: Arc<MockPeer>,
+    requests: mpsc::UnboundedSender<Request>,
+    responses: mpsc::UnboundedReceiver<StreamResponse>,
+}
+
+impl TestPipeline {
+    fn start(peer: MockPeer) -> TestPipeline {
+        let peer = Arc::new(peer);
+        let (requests, mut request_receiver) = mpsc::unbounded_channel();
+        let (response_sender, responses) = mpsc::unbounded_channel();
+        let transport = peer.clone();
+        tokio::spawn(async move {
+            let requests = stream::poll_fn(move |context| request_receiver.poll_recv(context));
+            let mut responses = Box::pin(super::responses(&transport, requests));
+            while let Some(response) = responses.next().await {
+                let _ = response_sender.send(response);
+            }
+        });
+        TestPipeline {
+            peer,
+            requests,
+            responses,
+        }
+    }
+
+    /// Queues a request with so many entries after the index `prev`.
+    fn request(&self, prev: u64, entries: u64) {
+        let entry = |index| {
+            to_raft(Entry {
+                term: 1,
+                index,
+                payload: Payload::Empty,
+            })
+        };
+        let entries = (prev + 1..=prev + entries).map(entry);
+        let request = AppendEntriesRequest {
+            vote: Vote::new_committed(1, Uuid::from_u128(1)),
+            prev_log_id: Some(LogId::new(1, prev)),
+            entries: entries.collect::<Result<_, _>>().expect("entries"),
+            leader_commit: None,
+        };
+        self.requests.send(request).expect("a running pipeline");
+    }
+
+    /// Waits for the next response, and returns the last index that it confirms.
+    async fn confirmed_index(&mut self) -> u64 {
+        let response = self.responses.recv().await.expect("a response");
+        let last = response.expect("no error").expect("success");
+        last.expect("a log ID").index
+    }
+
+    /// Sends entries that follow each other closely, up to index 5.
+    async fn send_frequent_entries(&mut self) {
+        for prev in [3, 4] {
+            self.request(prev, 1);
+            run_other_tasks().await;
+            self.peer.respond(AppendEntriesResponse::Success);
+            assert_eq!(self.confirmed_index().await, prev + 1);
+        }
+    }
+}
+
+async fn run_other_tasks() {
+    for _ in 0..20 {
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn only_requests_with_entries_delay_later_ones() {
+    let mut pipeline = TestPipeline::start(MockPeer::default());
+    for (prev, entries) in [(5, 0), (5, 0), (5, 2), (7, 1)] {
+        pipeline.request(prev, entries);
+    }
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 3);
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    run_other_tasks().await;
+    assert_eq!(
+        pipeline.peer.unanswered(),
+        1,
+        "the second entries wait for the first"
+    );
+    assert_eq!(pipeline.confirmed_index().await, 5);
+    assert_eq!(pipeline.confirmed_index().await, 5);
+    assert!(pipeline.responses.recv().now_or_never().is_none());
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 1);
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    assert_eq!(pipeline.confirmed_index().await, 7);
+    assert_eq!(pipeline.confirmed_index().await, 8);
+    drop(pipeline.requests);
+    assert!(
+        pipeline.responses.recv().await.is_none(),
+        "the responses end with the requests"
+    );
+}
+
+#[tokio::test]
+async fn commit_index_is_sent_with_next_entries() {
+    let mut pipeline = TestPipeline::start(MockPeer::with_delay(LONG_DELAY));
+    pipeline.send_frequent_entries().await;
+    pipeline.request(5, 0);
+    pipeline.request(5, 0);
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 0);
+    pipeline.request(5, 2);
+    run_other_tasks().await;
+    assert_eq!(
+        pipeline.peer.unanswered(),
+        1,
+        "one request replaces all three"
+    );
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    assert_eq!(pipeline.confirmed_index().await, 7);
+    // A delayed request is sent when the requests end.
+    pipeline.request(7, 0);
+    drop(pipeline.requests);
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 1);
+}
+
+#[tokio::test]
+async fn commit_index_is_sent_alone_after_maximum_delay() {
+    let mut pipeline = TestPipeline::start(MockPeer::with_delay(SHORT_DELAY));
+    // The second round checks that the timer is set again.
+    for _ in 0..2 {
+        pipeline.send_frequent_entries().await;
+        pipeline.request(5, 0);
+        while pipeline.peer.unanswered() == 0 {
+            tokio::time::sleep(SHORT_DELAY).await;
+        }
+        pipeline.peer.respond(AppendEntriesResponse::Success);
+        assert_eq!(pipeline.confirmed_index().await, 5);
+    }
+}
+
+#[tokio::test]
+async fn commit_index_is_sent_immediately_after_single_entry() {
+    let mut pipeline = TestPipeline::start(MockPeer::with_delay(LONG_DELAY));
+    pipeline.request(4, 1);
+    pipeline.request(5, 0);
+    run_other_tasks().await;
+    for _ in 0..2 {
+        assert_eq!(pipeline.peer.unanswered(), 1);
+        pipeline.peer.respond(AppendEntriesResponse::Success);
+        assert_eq!(pipeline.confirmed_index().await, 5);
+        run_other_tasks().await;
+    }
+}
+
+#[tokio::test]
+async fn conflict_and_lost_connection_end_responses() {
+    let mut pipeline = TestPipeline::start(MockPeer::default());
+    pipeline.request(5, 0);
+    pipeline.request(5, 1);
+    run_other_tasks().await;
+    pipeline.peer.respond(AppendEntriesResponse::Conflict);
+    let response = pipeline.responses.recv().await.expect("a response");
+    assert!(response.is_ok_and(|result| result.is_err()));
+    assert!(pipeline.responses.recv().await.is_none());
+
+    let mut pipeline = TestPipeline::start(MockPeer::default());
+    pipeline.request(5, 0);
+    pipeline.request(5, 1);
+    run_other_tasks().await;
+    pipeline.peer.disconnect();
+    let response = pipeline.responses.recv().await.expect("a response");
+    assert!(response.is_err());
+    assert!(pipeline.responses.recv().await.is_none());
+}
+
+#[tokio::test]
+async fn requests_in_flight_are_limited() {
+    let pipeline = TestPipeline::start(MockPeer::default());
+    for _ in 0..2 * MAX_IN_FLIGHT_APPENDS {
+        pipeline.request(5, 0);
+    }
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), MAX_IN_FLIGHT_APPENDS);
+}
