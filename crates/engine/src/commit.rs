@@ -1,10 +1,8 @@
 //! The checks at the end of a transaction, in the same order as in `ovsdb-server`.
 
-use std::sync::Arc;
-
 use ovsdb::{Error, Uuid};
 
-use crate::changes::{Changes, RowChange};
+use crate::changes::Changes;
 use crate::draft::Draft;
 use crate::version::Version;
 use crate::{references, unique};
@@ -33,20 +31,20 @@ fn finish(
     }
     references::check_references(&mut draft)?;
     draft.drop_unchanged();
-    unique::check_indexes(&mut draft)?;
+    unique::check_indexes(&draft)?;
     let Draft {
         mut version,
         touched,
     } = draft;
-    let mut rows = Vec::with_capacity(touched.len());
-    for ((table, uuid), old) in touched {
-        let mut new = version.row(table, &uuid).cloned();
-        if let (Some(_), Some(row), Some(new_uuid)) = (&old, &mut new, &mut new_uuid) {
-            Arc::make_mut(row).set_version(new_uuid());
-            version.table_mut(table).insert(row.clone());
+    let rows = touched.into_iter().map(|((table, uuid), mut change)| {
+        // Without this reference to it, the row is modified in place.
+        if let (Some(_), Some(new_uuid)) = (&change.old, &mut new_uuid)
+            && change.new.take().is_some()
+        {
+            change.new = version.table_mut(table).set_version(uuid, new_uuid());
         }
-        rows.push((table, RowChange { uuid, old, new }));
-    }
+        (table, change)
+    });
     let changes = Changes::from_sorted(schema, rows);
     if !changes.is_empty() {
         version.advance();

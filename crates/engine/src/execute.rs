@@ -258,7 +258,7 @@ impl Execution<'_, '_> {
         let mut rows = query::find_rows(&self.draft, table, condition);
         if !columns.contains(&ColumnId::UUID) {
             let mut seen = HashSet::new();
-            rows.retain(|row| seen.insert(project(row.columns(), columns)));
+            rows.retain(|row| seen.insert(project(row, columns)));
         }
         if !sort.is_empty() {
             rows.sort_by(|a, b| {
@@ -378,15 +378,8 @@ impl Execution<'_, '_> {
             })
             .collect();
         let actual = query::find_rows(&self.draft, table, condition);
-        let expected: HashSet<_> = expected
-            .iter()
-            .map(|row| project(row.columns(), columns))
-            .collect();
-        let actual: HashSet<_> = actual
-            .iter()
-            .map(|row| project(row.columns(), columns))
-            .collect();
-        expected == actual
+        let expected: HashSet<_> = expected.iter().map(|row| project(row, columns)).collect();
+        expected == actual.iter().map(|row| project(row, columns)).collect()
     }
 
     /// Returns the consequence of a `wait` whose condition is not true.
@@ -407,11 +400,8 @@ impl Execution<'_, '_> {
 }
 
 /// Returns the values of some columns of a row.
-fn project(columns: &[Datum], wanted: &[ColumnId]) -> Vec<Datum> {
-    wanted
-        .iter()
-        .map(|column| columns[column.index()].clone())
-        .collect()
+fn project(row: &Row, columns: &[ColumnId]) -> Vec<Datum> {
+    row.values(columns).cloned().collect()
 }
 
 fn write_row(out: &mut Vec<u8>, row: &Row, columns: &[ColumnId], table: &TableSchema) {

@@ -25,6 +25,7 @@ pub mod row;
 mod scan;
 mod table;
 pub mod transaction;
+mod unblock;
 mod unique;
 pub mod updates;
 pub mod version;

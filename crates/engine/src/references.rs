@@ -18,10 +18,6 @@ type RowId = (TableId, Uuid);
 /// weak references.
 pub(crate) fn check_references(draft: &mut Draft) -> Result<(), Error> {
     let schema = draft.version.schema().clone();
-    if !schema.tables.iter().any(has_references) {
-        delete_unreferenced_rows(draft, &schema, &mut StrongCounts::default())?;
-        return check_row_counts(draft, &schema);
-    }
     let mut counts = StrongCounts::default();
     count_strong_references(draft, &schema, &mut counts)?;
     check_deleted_rows(draft, &schema, &counts)?;
@@ -42,11 +38,9 @@ pub(crate) fn check_references(draft: &mut Draft) -> Result<(), Error> {
     Ok(())
 }
 
-fn has_references(table: &ovsdb::TableSchema) -> bool {
-    table.columns.iter().any(|column| {
-        let column_type = &column.column_type;
-        column_type.has_strong_references() || column_type.has_weak_references()
-    })
+fn has_weak_references(schema: &Schema, table: TableId) -> bool {
+    let mut columns = schema.table(table).columns.iter();
+    columns.any(|column| column.column_type.has_weak_references())
 }
 
 /// The numbers of strong references to rows, for rows where the transaction changes them.
@@ -118,14 +112,13 @@ fn count_strong_references(
     schema: &Schema,
     counts: &mut StrongCounts,
 ) -> Result<(), Error> {
-    for ((table, uuid), old) in &draft.touched {
-        let new = draft.row(*table, uuid);
+    for ((table, uuid), change) in &draft.touched {
         let table_schema = schema.table(*table);
         for (id, column) in table_schema.own_columns() {
             if !column.column_type.has_strong_references() {
                 continue;
             }
-            let (before, after) = values(old.as_ref(), new, id);
+            let (before, after) = values(change.old.as_ref(), change.new.as_ref(), id);
             let (mut added, mut removed) = (Vec::new(), Vec::new());
             Datum::compare(
                 before,
@@ -173,8 +166,8 @@ fn values<'a>(
 
 /// Checks that the transaction deletes no rows with strong references.
 fn check_deleted_rows(draft: &Draft, schema: &Schema, counts: &StrongCounts) -> Result<(), Error> {
-    for (table, uuid) in draft.touched.keys() {
-        if draft.row(*table, uuid).is_some() {
+    for ((table, uuid), change) in &draft.touched {
+        if change.new.is_some() {
             continue;
         }
         let count = counts.get(draft, (*table, *uuid));
@@ -202,6 +195,7 @@ fn delete_unreferenced_rows(
         .touched
         .keys()
         .chain(counts.0.keys())
+        .filter(|(table, _)| !schema.table(*table).is_root)
         .copied()
         .collect();
     let mut candidates: Vec<RowId> = candidates.into_iter().collect();
@@ -259,9 +253,11 @@ fn remove_dangling_weak_references(
     counts: &mut StrongCounts,
 ) -> Result<bool, Error> {
     let mut candidates: BTreeSet<RowId> = BTreeSet::new();
-    for (table, uuid) in draft.touched.keys() {
-        if draft.row(*table, uuid).is_some() {
-            candidates.insert((*table, *uuid));
+    for ((table, uuid), change) in &draft.touched {
+        if change.new.is_some() {
+            if has_weak_references(schema, *table) {
+                candidates.insert((*table, *uuid));
+            }
             continue;
         }
         let sources = draft.version.table(*table).weak_references(*uuid);
@@ -355,7 +351,10 @@ fn empty_column_error(
 /// Updates the tables' indexes of weak references.
 fn update_weak_references(draft: &mut Draft, schema: &Schema) {
     let mut updates: Vec<(TableId, WeakReference, bool)> = Vec::new();
-    for ((table, uuid), old) in &draft.touched {
+    for ((table, uuid), change) in &draft.touched {
+        if !has_weak_references(schema, *table) {
+            continue;
+        }
         let all_referenced_rows = |row: Option<&Arc<Row>>| {
             let mut all = BTreeSet::new();
             let Some(row) = row else { return all };
@@ -370,8 +369,8 @@ fn update_weak_references(draft: &mut Draft, schema: &Schema) {
             all.remove(&(*table, *uuid));
             all
         };
-        let before = all_referenced_rows(old.as_ref());
-        let after = all_referenced_rows(draft.row(*table, uuid));
+        let before = all_referenced_rows(change.old.as_ref());
+        let after = all_referenced_rows(change.new.as_ref());
         let reference = |target: &RowId| WeakReference {
             target: target.1,
             source_table: *table,

@@ -38,6 +38,16 @@ impl Row {
         &self.columns[column.index()]
     }
 
+    /// Returns the values of some columns.
+    pub(crate) fn values(&self, columns: &[ColumnId]) -> impl Iterator<Item = &Datum> {
+        columns.iter().map(|column| self.get(*column))
+    }
+
+    /// Returns whether another row has the same values in some columns.
+    pub(crate) fn is_equal_in(&self, columns: &[ColumnId], other: &Row) -> bool {
+        self.values(columns).eq(other.values(columns))
+    }
+
     /// Replaces the value of a column.
     pub fn set(&mut self, column: ColumnId, value: Datum) {
         self.columns[column.index()] = value;

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, OnceLock};
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
-use ovsdb::{ColumnId, TableId, TableSchema, Uuid};
+use ovsdb::{ColumnId, Datum, TableId, TableSchema, Uuid};
 
 use crate::changes::RowChange;
 use crate::row::Row;
@@ -23,13 +23,16 @@ pub(crate) struct WeakReference {
     pub(crate) source: Uuid,
 }
 
+/// A row's UUID as two numbers, which have the same order as its bytes and compare faster.
+type RowKey = (u64, u64);
+
 /// A table of a version. Clones are cheap, as they share unchanged data.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
-    rows: OrdMap<Uuid, Arc<Row>>,
+    rows: OrdMap<RowKey, Arc<Row>>,
     /// For each unique index, pairs of a row's hash over the index columns and its UUID. Rows with equal hashes must be
     /// compared by value.
-    indexes: Vec<OrdSet<(u64, Uuid)>>,
+    indexes: Vec<OrdSet<(u64, RowKey)>>,
     /// The number of strong references from other rows to each row; rows without references are omitted.
     strong: OrdMap<Uuid, u64>,
     /// The weak references from other rows to rows of this table.
@@ -65,12 +68,10 @@ impl NameIndex {
 /// The hasher for indexes. It has a random key, so that clients cannot choose values that collide.
 static INDEX_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-/// Returns the hash of a row's values in the columns of an index.
-pub(crate) fn index_hash(row: &Row, index: &[ColumnId]) -> u64 {
+/// Returns the hash of the values in the columns of an index.
+fn index_hash<'a>(values: impl Iterator<Item = &'a Datum>) -> u64 {
     let mut hasher = INDEX_HASHER.build_hasher();
-    for column in index {
-        row.get(*column).hash(&mut hasher);
-    }
+    values.for_each(|value| value.hash(&mut hasher));
     hasher.finish()
 }
 
@@ -94,7 +95,7 @@ impl Table {
 
     /// Returns the row with a UUID, or `None` if there is none.
     pub fn get(&self, uuid: &Uuid) -> Option<&Arc<Row>> {
-        self.rows.get(uuid)
+        self.rows.get(&uuid.as_u64_pair())
     }
 
     /// Returns all rows, sorted by UUID.
@@ -128,34 +129,58 @@ impl Table {
         self.rows
             .diff(&new.rows)
             .map(change)
-            .map(|(uuid, old, new)| RowChange { uuid, old, new })
+            .map(|((high, low), old, new)| RowChange {
+                uuid: Uuid::from_u64_pair(high, low),
+                old,
+                new,
+            })
             .collect()
     }
 
-    pub(crate) fn insert(&mut self, row: Arc<Row>) {
+    /// Inserts, replaces or, for `None`, deletes a row. Returns the previous one.
+    pub(crate) fn set(
+        &mut self,
+        schema: &TableSchema,
+        uuid: Uuid,
+        new: Option<&Arc<Row>>,
+    ) -> Option<Arc<Row>> {
         self.names.take();
-        self.rows.insert(row.uuid(), row);
+        let key = uuid.as_u64_pair();
+        let old = match new {
+            Some(new) => self.rows.insert(key, new.clone()),
+            None => self.rows.remove(&key),
+        };
+        for (index, columns) in self.indexes.iter_mut().zip(&schema.indexes) {
+            if matches!((&old, new), (Some(old), Some(new)) if old.is_equal_in(columns, new)) {
+                continue;
+            }
+            if let Some(old) = &old {
+                index.remove(&(index_hash(old.values(columns)), key));
+            }
+            if let Some(new) = new {
+                index.insert((index_hash(new.values(columns)), key));
+            }
+        }
+        old
     }
 
-    pub(crate) fn remove(&mut self, uuid: &Uuid) {
-        self.names.take();
-        self.rows.remove(uuid);
+    /// Sets the column `_version` of a row, and returns the row.
+    pub(crate) fn set_version(&mut self, uuid: Uuid, version: Uuid) -> Option<Arc<Row>> {
+        let row = self.rows.get_mut(&uuid.as_u64_pair())?;
+        Arc::make_mut(row).set_version(version);
+        Some(row.clone())
     }
 
-    /// Returns the rows with a hash in an index. The index does not contain changes of a transaction that has not
-    /// committed.
-    pub(crate) fn index_matches(&self, index: usize, hash: u64) -> impl Iterator<Item = Uuid> {
+    /// Returns the rows that may have these values in the columns of an index.
+    pub(crate) fn index_matches<'a>(
+        &self,
+        index: usize,
+        values: impl Iterator<Item = &'a Datum>,
+    ) -> impl Iterator<Item = Uuid> {
+        let hash = index_hash(values);
         self.indexes[index]
-            .range((hash, Uuid::nil())..=(hash, Uuid::max()))
-            .map(|(_, uuid)| *uuid)
-    }
-
-    pub(crate) fn index_insert(&mut self, index: usize, hash: u64, uuid: Uuid) {
-        self.indexes[index].insert((hash, uuid));
-    }
-
-    pub(crate) fn index_remove(&mut self, index: usize, hash: u64, uuid: Uuid) {
-        self.indexes[index].remove(&(hash, uuid));
+            .range((hash, (0, 0))..=(hash, (u64::MAX, u64::MAX)))
+            .map(|(_, (high, low))| Uuid::from_u64_pair(*high, *low))
     }
 
     /// Returns the number of strong references from other rows to a row.

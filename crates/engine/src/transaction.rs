@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ovsdb::json::Json;
 use ovsdb::names::SymbolTable;
-use ovsdb::{Error, Schema, TableId, Tag, Uuid};
+use ovsdb::{Error, Schema, Tag, Uuid};
 
 use crate::changes::Changes;
 use crate::operation::{self, Operation};
@@ -158,26 +158,5 @@ impl Transaction {
                 Operation::Assert { lock } => Some(&**lock),
                 _ => None,
             })
-    }
-
-    /// Returns whether a change of these tables can end a blocked transaction: a `wait` can become true, or an
-    /// operation before it can fail.
-    pub fn may_unblock_after(&self, changed: &[TableId]) -> bool {
-        let is_wait = |operation: &Operation| matches!(operation, Operation::Wait { .. });
-        let last = self.operations.iter().rposition(is_wait);
-        let up_to_wait = &self.operations[..last.map_or(0, |last| last + 1)];
-        up_to_wait.iter().any(|operation| match operation {
-            Operation::Insert { table, .. }
-            | Operation::Update { table, .. }
-            | Operation::Mutate { table, .. }
-            | Operation::Delete { table, .. }
-            | Operation::Wait { table, .. } => changed.contains(table),
-            // The loss of a lock is detected at the next change of any table.
-            Operation::Assert { .. } => true,
-            Operation::Select { .. }
-            | Operation::Commit { .. }
-            | Operation::Abort
-            | Operation::Comment(_) => false,
-        })
     }
 }

@@ -5,87 +5,41 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use ovsdb::{AtomicType, ColumnId, Error, TableId, TableSchema, Uuid};
-use rustc_hash::FxHashMap;
+use ovsdb::{AtomicType, ColumnId, Error, TableId, TableSchema};
 
+use crate::changes::RowChange;
 use crate::draft::Draft;
 use crate::row::Row;
-use crate::table::index_hash;
 
-/// Checks and updates the unique indexes for the modified rows of a draft.
-pub(crate) fn check_indexes(draft: &mut Draft) -> Result<(), Error> {
-    let schema = draft.version.schema().clone();
-    let mut updates: Vec<(TableId, usize, u64, Uuid, bool)> = Vec::new();
-    for (table, table_schema) in schema.all_tables() {
-        let first = (table, Uuid::nil());
-        let last = (table, Uuid::max());
-        for (index_number, index) in table_schema.indexes.iter().enumerate() {
-            let mut seen: FxHashMap<u64, Vec<Arc<Row>>> = FxHashMap::default();
-            for ((_, uuid), old) in draft.touched.range(first..=last) {
-                let new = draft.row(table, uuid);
-                if let (Some(old), Some(new)) = (old, new)
-                    && index
-                        .iter()
-                        .all(|column| old.get(*column) == new.get(*column))
-                {
-                    // The indexed values are unchanged. A conflict is found when the other row, which
-                    // must have changed, is checked.
-                    continue;
-                }
-                if let Some(old) = old {
-                    updates.push((table, index_number, index_hash(old, index), *uuid, false));
-                }
-                let Some(new) = new else { continue };
-                let hash = index_hash(new, index);
-                let same = seen.entry(hash).or_default();
-                let conflict = same
-                    .iter()
-                    .find(|row| has_equal_values(row, new, index))
-                    .cloned()
-                    .or_else(|| {
-                        find_unmodified_conflict(draft, table, index_number, index, new, hash)
-                    });
-                if let Some(conflict) = conflict {
-                    return Err(duplicate_error(draft, table, index, &conflict, new));
-                }
-                same.push(new.clone());
-                updates.push((table, index_number, hash, *uuid, true));
+/// Checks the unique indexes for the modified rows of a draft.
+pub(crate) fn check_indexes(draft: &Draft) -> Result<(), Error> {
+    for (&(table, _), RowChange { uuid, old, new }) in &draft.touched {
+        let Some(new) = new else { continue };
+        let (rows, schema) = (
+            draft.version.table(table),
+            draft.version.schema().table(table),
+        );
+        for (number, index) in schema.indexes.iter().enumerate() {
+            // A conflict with unchanged values is found at the other row, which must have changed.
+            if old.as_ref().is_some_and(|old| old.is_equal_in(index, new)) {
+                continue;
+            }
+            let is_modified = |row: &&Arc<Row>| draft.touched.contains_key(&(table, row.uuid()));
+            // As in `ovsdb-server`, the error prefers a row that the transaction has not modified.
+            let conflict = rows
+                .index_matches(number, new.values(index))
+                .filter(|other| other != uuid)
+                .filter_map(|other| rows.get(&other))
+                .filter(|other| other.is_equal_in(index, new))
+                .min_by_key(is_modified);
+            if let Some(conflict) = conflict {
+                let mut pair = [new, conflict];
+                pair.sort_by_key(is_modified);
+                return Err(duplicate_error(draft, table, index, pair[0], pair[1]));
             }
         }
     }
-    for (table, index_number, hash, uuid, added) in updates {
-        let table = draft.version.table_mut(table);
-        if added {
-            table.index_insert(index_number, hash, uuid);
-        } else {
-            table.index_remove(index_number, hash, uuid);
-        }
-    }
     Ok(())
-}
-
-fn has_equal_values(a: &Row, b: &Row, index: &[ColumnId]) -> bool {
-    index.iter().all(|column| a.get(*column) == b.get(*column))
-}
-
-/// Returns another row that has had the same indexed values since before the transaction.
-fn find_unmodified_conflict(
-    draft: &Draft,
-    table: TableId,
-    index_number: usize,
-    index: &[ColumnId],
-    row: &Row,
-    hash: u64,
-) -> Option<Arc<Row>> {
-    let uuid = row.uuid();
-    draft
-        .version
-        .table(table)
-        .index_matches(index_number, hash)
-        .filter(|other| *other != uuid)
-        .filter_map(|other| draft.row(table, &other))
-        .find(|other| has_equal_values(other, row, index))
-        .cloned()
 }
 
 /// Returns the error for two rows with the same indexed values.
@@ -161,12 +115,12 @@ fn describe_origin(
 ) -> String {
     let uuid = row.uuid();
     let table_schema = draft.version.schema().table(table);
-    let origin = match draft.touched.get(&(table, uuid)) {
+    let origin = match draft.touched.get(&(table, uuid)).map(|change| &change.old) {
         None => "existed in the database before this transaction and was not modified by the \
                  transaction."
             .to_owned(),
         Some(None) => "was inserted by this transaction.".to_owned(),
-        Some(Some(old)) if has_equal_values(old, row, index) => {
+        Some(Some(old)) if old.is_equal_in(index, row) => {
             "existed in the database before this transaction, which modified some of the row's \
              columns but not any columns in this index."
                 .to_owned()

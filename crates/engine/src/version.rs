@@ -12,7 +12,7 @@ use crate::table::Table;
 #[derive(Debug, Clone)]
 pub struct Version {
     schema: Arc<Schema>,
-    tables: Vec<Arc<Table>>,
+    tables: Arc<[Arc<Table>]>,
     sequence: u64,
     id: Uuid,
 }
@@ -112,7 +112,18 @@ impl Version {
     }
 
     pub(crate) fn table_mut(&mut self, id: TableId) -> &mut Table {
-        Arc::make_mut(&mut self.tables[id.index()])
+        Arc::make_mut(&mut Arc::make_mut(&mut self.tables)[id.index()])
+    }
+
+    /// Inserts, replaces or, for `None`, deletes a row. Returns the previous one.
+    pub(crate) fn set_row(
+        &mut self,
+        table: TableId,
+        uuid: Uuid,
+        row: Option<&Arc<Row>>,
+    ) -> Option<Arc<Row>> {
+        let schema = self.schema.table(table);
+        Arc::make_mut(&mut Arc::make_mut(&mut self.tables)[table.index()]).set(schema, uuid, row)
     }
 
     /// Increments the sequence number.

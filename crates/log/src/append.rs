@@ -11,6 +11,7 @@ use std::sync::Arc;
 use tracing::Span;
 
 use crate::file_system::{read_full_at, write_all_at};
+use crate::record::MAX_RETAINED_CAPACITY;
 use crate::{Access, Counters, FileSystem, Lock, LogEnd, LogError, LogFile, Magic, RecordBuffer};
 
 /// The size of a page, which a failed write can damage as a whole, in bytes.
@@ -277,7 +278,7 @@ impl Appender {
         let keep_from = self.synced / BLOCK_SIZE * BLOCK_SIZE;
         let gone = usize::try_from(keep_from.saturating_sub(self.tail_at)).unwrap_or(usize::MAX);
         self.tail.drain(..gone.min(self.tail.len()));
-        self.tail.shrink_to(1 << 20);
+        self.tail.shrink_to(MAX_RETAINED_CAPACITY);
         self.tail_at = keep_from;
     }
 

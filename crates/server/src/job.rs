@@ -67,8 +67,8 @@ impl Job {
     /// Returns whether the job needs no execution any more. A job is still executed if its client disconnects
     /// right after the request. After a longer delay the client may have sent the transaction to another
     /// server.
-    pub(crate) fn is_abandoned(&self) -> bool {
-        self.answer.is_over() || self.answer.is_gone() && self.arrived.elapsed() > MAX_ABANDONED_AGE
+    pub(crate) fn is_abandoned(&self, now: Instant) -> bool {
+        self.answer.is_over() || self.answer.is_gone() && now - self.arrived > MAX_ABANDONED_AGE
     }
 
     /// Executes the transaction on a version of the database, which stays unchanged.

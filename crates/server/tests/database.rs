@@ -8,9 +8,10 @@ use ovsdb::json::Document;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{Transaction, Version};
 use ovsdb_server::commit_log::{CommitCallback, CommitLog, ForwardTarget, InMemoryLog, Proposal};
-use ovsdb_server::database::Database;
+use ovsdb_server::database::{Database, ExecutedTransaction};
 use ovsdb_server::job::{Job, JobCallbacks, JobKey};
 use parking_lot::Mutex;
+use proptest::prelude::*;
 
 const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
     "T":{"columns":{"n":{"type":"integer"}}},
@@ -135,6 +136,69 @@ fn blocked_wait_is_retried_when_its_table_changes() {
     submit(&database, &insert("T", 2));
     assert!(waiting.done.lock()[0].starts_with(r#"[{},{"uuid":"#));
     assert_eq!(database.committed().version.row_count(), 3);
+}
+
+#[test]
+fn transaction_of_legacy_follower_unblocks_wait() {
+    let (database, _) = open(Box::new(InMemoryLog));
+    let waiting = submit(&database, WAIT);
+    let id = Uuid::new_v4();
+    let executed = ExecutedTransaction {
+        prerequisite: Uuid::nil(),
+        id,
+        data: format!(r#"[null,{{"T":{{"{id}":{{"n":2}}}}}}]"#).into(),
+    };
+    database.commit_executed(executed, |_| {});
+    assert_eq!(waiting.done.lock().len(), 1);
+}
+
+#[test]
+fn rollback_unblocks_wait() {
+    let held = HeldLog::default();
+    let (database, _) = open(Box::new(held.clone()));
+    submit(&database, &insert("T", 1));
+    let empty = r#"{"op":"wait","table":"T","where":[],"columns":["n"],"until":"==","rows":[]}"#;
+    let waiting = submit(&database, empty);
+    held.complete(&Err(Error::new(Tag::IoError, "no space")));
+    let deadline = Instant::now() + Duration::from_secs(10);
+    while waiting.done.lock().is_empty() {
+        assert!(Instant::now() < deadline, "the wait is still blocked");
+        held.complete(&Ok(()));
+        std::thread::yield_now();
+    }
+    assert_eq!(waiting.done.lock()[0], "[{}]");
+}
+
+/// Returns operations on a few values, so that they often concern the same rows.
+fn operation() -> impl Strategy<Value = String> {
+    (0..7, "[TU]", "==|==|!=|<", 0..3, 0..3_i64, "==|!=").prop_map(|(kind, table, function, selected, n, until)| {
+        let rows = format!(r#""table":"{table}","where":[["n","{function}",{selected}]]"#);
+        match kind {
+            0 | 1 => insert(&table, n),
+            2 => format!(r#"{{"op":"update",{rows},"row":{{"n":{n}}}}}"#),
+            3 => format!(r#"{{"op":"delete",{rows}}}"#),
+            4 => format!(r#"{{"op":"wait",{rows},"columns":["n"],"until":"{until}","rows":[]}}"#),
+            _ => format!(r#"{{"op":"wait",{rows},"columns":["n"],"until":"{until}","rows":[{{"n":{n}}}]}}"#),
+        }
+    })
+}
+
+proptest! {
+    #[test]
+    fn no_transaction_stays_blocked_that_could_finish(
+        transactions in prop::collection::vec(prop::collection::vec(operation(), 1..4), 1..30),
+    ) {
+        let (database, _) = open(Box::new(InMemoryLog));
+        let mut all = Vec::new();
+        for operations in transactions {
+            all.push(submit(&database, &operations.join(",")));
+            let finished = || all.iter().filter(|it| !it.done.lock().is_empty()).count();
+            let before = finished();
+            // This executes every blocked transaction again.
+            database.become_leader(0, None);
+            prop_assert_eq!(finished(), before);
+        }
+    }
 }
 
 /// A log whose proposals wait until the test completes them.

@@ -5,6 +5,8 @@ use super::token::{JsonKind, Token};
 
 /// Maximum nesting depth of arrays and objects, as in `ovsdb-server`. Deeper texts are syntax errors.
 pub const MAX_DEPTH: usize = 1000;
+/// Initial capacity of the index, which suffices for a small transaction.
+const INITIAL_TOKENS: usize = 64;
 
 /// A syntax error in a JSON text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -141,10 +143,7 @@ impl Scanner {
         self.position += 1;
         match (byte, self.state) {
             (b' ' | b'\t' | b'\n' | b'\r', _) => Ok(()),
-            (b'"', State::FirstName | State::Name) => {
-                self.begin_string(at, true);
-                Ok(())
-            }
+            (b'"', State::FirstName | State::Name) => self.begin_string(text, true),
             (b'}', State::FirstName) => self.close(at, JsonKind::Object),
             (_, State::FirstName | State::Name) => {
                 self.fail(at, "syntax error parsing object expecting string")
@@ -167,10 +166,7 @@ impl Scanner {
             (b'{', _) => self.open(at, JsonKind::Object),
             (b'[', _) => self.open(at, JsonKind::Array),
             (_, State::Start) => self.fail(at, "syntax error at beginning of input"),
-            (b'"', _) => {
-                self.begin_string(at, false);
-                Ok(())
-            }
+            (b'"', _) => self.begin_string(text, false),
             (b'-' | b'0'..=b'9', _) => {
                 self.lexeme = Lexeme::Number { start: at };
                 Ok(())
@@ -183,13 +179,14 @@ impl Scanner {
         }
     }
 
-    fn begin_string(&mut self, quote: usize, is_name: bool) {
-        self.lexeme = Lexeme::String(OpenString {
-            start: quote + 1,
+    fn begin_string(&mut self, text: &[u8], is_name: bool) -> Result<(), SyntaxError> {
+        let string = OpenString {
+            start: self.position,
             escaped: false,
             after_backslash: false,
             is_name,
-        });
+        };
+        self.string(text, string)
     }
 
     fn innermost(&self) -> Option<JsonKind> {
@@ -202,6 +199,9 @@ impl Scanner {
             return self.fail(at, "input exceeds maximum nesting depth 1000");
         }
         let index = self.tokens.len() as u32;
+        if index == 0 {
+            self.tokens.reserve(INITIAL_TOKENS);
+        }
         self.value(kind, at, at, false);
         self.open.push(index);
         self.state = match kind {
@@ -250,6 +250,7 @@ impl Scanner {
         });
     }
 
+    #[inline(always)]
     fn string(&mut self, text: &[u8], mut string: OpenString) -> Result<(), SyntaxError> {
         if std::mem::take(&mut string.after_backslash) {
             self.position += 1;
@@ -285,6 +286,7 @@ impl Scanner {
         }
     }
 
+    #[inline(always)]
     fn end_string(
         &mut self,
         text: &[u8],

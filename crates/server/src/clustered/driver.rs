@@ -172,7 +172,7 @@ impl ClusteredDatabase {
                 // It can only fail, and needs no leader for that.
                 (Some(database), true) => {
                     database.requeue(job);
-                    database.resume_work();
+                    database.run_queue();
                 }
                 _ => {
                     self.forwarded.add(job.key.session);
@@ -239,7 +239,7 @@ impl ClusteredDatabase {
             }
         }
         if has_requeued && let Some(database) = self.database.get() {
-            database.resume_work();
+            database.run_queue();
         }
     }
 

@@ -34,7 +34,7 @@ fn execute(database: &Database, job: Job) -> Option<ExecutedForLeader> {
         // The database executes it again after a change.
         Outcome::Blocked { .. } => {
             database.requeue(job);
-            database.resume_work();
+            database.run_queue();
             None
         }
         Outcome::Done { changes, reply, .. } if changes.is_empty() => {

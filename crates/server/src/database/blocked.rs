@@ -1,10 +1,15 @@
 //! Jobs that are blocked in a `wait`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
-use ovsdb::TableId;
+use ovsdb::{ColumnId, Datum, TableId};
+use ovsdb_engine::{Changes, Row};
 
 use crate::job::{Job, JobKey};
+
+/// Orders of jobs by the value that their rows have in a column. Without a column, the only value is the empty one.
+type ValueIndex = HashMap<Datum, BTreeSet<u64>>;
 
 /// Blocked jobs in the order of their arrival, and those of them that may be unblocked.
 ///
@@ -13,6 +18,8 @@ use crate::job::{Job, JobKey};
 #[derive(Default)]
 pub(super) struct Blocked {
     jobs: BTreeMap<u64, Job>,
+    /// The jobs by the rows that they wait for.
+    awaited: BTreeMap<(TableId, Option<ColumnId>), ValueIndex>,
     released: BTreeSet<u64>,
     /// Order of the last job that was executed in the current round.
     last: Option<u64>,
@@ -20,17 +27,61 @@ pub(super) struct Blocked {
 
 impl Blocked {
     pub(super) fn insert(&mut self, job: Job) {
+        for (table, rows) in job.transaction.awaited_rows() {
+            let (column, value) = rows.unzip();
+            let index = self.awaited.entry((table, column)).or_default();
+            index
+                .entry(value.unwrap_or_default())
+                .or_default()
+                .insert(job.order);
+        }
         self.jobs.insert(job.order, job);
     }
 
-    /// Marks the jobs that may be unblocked by changes to these tables.
-    pub(super) fn release(&mut self, changed: &[TableId]) {
-        if changed.is_empty() {
-            return;
+    fn remove_at(&mut self, order: u64) -> Option<Job> {
+        self.released.remove(&order);
+        let job = self.jobs.remove(&order)?;
+        for (table, rows) in job.transaction.awaited_rows() {
+            let (column, value) = rows.unzip();
+            let index = self.awaited.entry((table, column)).or_default();
+            let value = value.unwrap_or_default();
+            if index
+                .get_mut(&value)
+                .is_some_and(|orders| orders.remove(&order) && orders.is_empty())
+            {
+                index.remove(&value);
+            }
         }
-        for (order, job) in &self.jobs {
-            if job.transaction.may_unblock_after(changed) {
-                self.released.insert(*order);
+        self.awaited.retain(|_, index| !index.is_empty());
+        Some(job)
+    }
+
+    /// Marks the jobs that may be unblocked by changes.
+    pub(super) fn release(&mut self, changes: &Changes) {
+        for (&(table, column), index) in &self.awaited {
+            for change in changes.table(table).iter().flat_map(|table| &table.rows) {
+                let value =
+                    |row: &Arc<Row>| column.map_or(Datum::Empty, |column| row.get(column).clone());
+                let old = change.old.as_ref().map(value);
+                let new = change
+                    .new
+                    .as_ref()
+                    .map(value)
+                    .filter(|new| old.as_ref() != Some(new));
+                for order in old
+                    .iter()
+                    .chain(&new)
+                    .filter_map(|value| index.get(value))
+                    .flatten()
+                {
+                    if self
+                        .jobs
+                        .get(order)
+                        .is_some_and(|job| job.transaction.may_unblock_after(table, change))
+                    {
+                        self.released.insert(*order);
+                    }
+                }
             }
         }
     }
@@ -50,31 +101,25 @@ impl Blocked {
         let last = self.last.unwrap_or_default();
         let later = self.released.range(last..).next().copied();
         self.last = later.or_else(|| self.released.first().copied());
-        let order = self.last?;
-        self.released.remove(&order);
-        self.jobs.remove(&order)
+        self.remove_at(self.last?)
     }
 
-    /// Removes and returns a job.
-    pub(super) fn remove(&mut self, key: JobKey) -> Option<Job> {
-        let mut jobs = self.jobs.iter();
-        let (order, _) = jobs.find(|(_, job)| job.key == key)?;
-        let order = *order;
-        self.released.remove(&order);
-        self.jobs.remove(&order)
+    /// Marks a job.
+    pub(super) fn release_job(&mut self, key: JobKey) {
+        let job = self.jobs.values().find(|job| job.key == key);
+        self.released.extend(job.map(|job| job.order));
     }
 
     /// Removes the jobs that `which` selects. Returns whether there were any.
     pub(super) fn forget(&mut self, mut which: impl FnMut(JobKey) -> bool) -> bool {
-        let before = self.jobs.len();
-        self.jobs.retain(|_, job| !which(job.key));
-        self.released.retain(|order| self.jobs.contains_key(order));
-        self.jobs.len() < before
+        let selected = self.jobs.values().filter(|job| which(job.key));
+        let orders: Vec<u64> = selected.map(|job| job.order).collect();
+        orders.iter().for_each(|order| drop(self.remove_at(*order)));
+        !orders.is_empty()
     }
 
     /// Removes and returns all jobs.
     pub(super) fn take(&mut self) -> impl Iterator<Item = Job> {
-        self.released.clear();
-        std::mem::take(&mut self.jobs).into_values()
+        std::mem::take(self).jobs.into_values()
     }
 }

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_cluster::database_snapshot::{self, ApplyOutcome};
-use ovsdb_engine::{Changes, Commit, Outcome, Version};
-use parking_lot::MutexGuard;
+use ovsdb_engine::{Changes, Outcome, Version};
 
+use super::execution::WriterGuard;
 use super::{Committed, Database, ExecutionSite, Writer};
-use crate::commit_log::{CommitCallback, LossCallback, LossKind, Proposal};
+use crate::commit_log::{LossCallback, LossKind, Proposal};
 use crate::job::Job;
 use crate::locks::SessionId;
 
@@ -25,8 +25,7 @@ impl Database {
     pub fn become_leader(&self, term: u64, first: Option<ExecutedTransaction>) {
         let mut writer = self.writer();
         if !self.enter(&mut writer, ExecutionSite::Local, term) {
-            drop(writer);
-            return self.run_queue();
+            return;
         }
         if let Some(first) = first {
             // No callback is needed: the log shows the outcome.
@@ -34,8 +33,6 @@ impl Database {
             writer = self.writer();
         }
         self.try_blocked(&mut writer);
-        drop(writer);
-        self.run_queue();
     }
 
     /// Makes this server a follower, which forwards transactions to another server.
@@ -59,8 +56,6 @@ impl Database {
         if self.enter(&mut writer, site, term) {
             self.try_blocked(&mut writer);
         }
-        drop(writer);
-        self.run_queue();
     }
 
     /// Continues from the committed version at another execution site. Returns false if execution has stopped
@@ -85,16 +80,14 @@ impl Database {
             writer.head = self.committed().version.clone();
             self.try_blocked(&mut writer);
         }
-        drop(writer);
-        self.run_queue();
     }
 
     /// Executes all blocked jobs again, as the head has changed.
-    fn try_blocked(&self, writer: &mut Writer) {
+    pub(super) fn try_blocked(&self, writer: &mut Writer) {
         // A conversion handles the blocked jobs at its end.
         if writer.site != ExecutionSite::Unknown && !writer.converting {
             writer.blocked.release_all();
-            self.execute_released(writer, false);
+            self.execute_released(writer);
         }
     }
 
@@ -106,20 +99,8 @@ impl Database {
             // Another server is the leader now. The new execution site will be set in a moment.
             writer.site = ExecutionSite::Unknown;
         }
-        writer.head = version.clone();
-        let changed: Vec<_> = changes.tables.iter().map(|table| table.table).collect();
-        let changes = changes.into();
-        self.publish(Arc::new(Commit { version, changes }), session);
-        self.release(&mut writer, &changed);
-        // A thread that found the writer locked relies on this call.
-        drop(writer);
-        self.run_queue();
-    }
-
-    /// Executes blocked jobs again that may be unblocked by changes to these tables.
-    pub(super) fn release(&self, writer: &mut Writer, changed: &[ovsdb::TableId]) {
-        writer.blocked.release(changed);
-        self.execute_released(writer, false);
+        self.publish(writer.advance(version, changes), session);
+        self.execute_released(&mut writer);
     }
 
     /// Replaces all data by a snapshot of another server. Returns whether the schema has changed, so that
@@ -135,14 +116,9 @@ impl Database {
         if version.schema() == old.schema() {
             let version = version.with_schema(old.schema().clone());
             let changes = old.changes_to(&version);
-            writer.head = version.clone();
             self.history.lock().clear();
-            let changed: Vec<_> = changes.tables.iter().map(|table| table.table).collect();
-            let changes = changes.into();
-            self.publish(Arc::new(Commit { version, changes }), None);
-            self.release(&mut writer, &changed);
-            drop(writer);
-            self.run_queue();
+            self.publish(writer.advance(version, changes), None);
+            self.execute_released(&mut writer);
             return false;
         }
         writer.head = version.clone();
@@ -152,8 +128,6 @@ impl Database {
         for job in writer.blocked.take() {
             job.answer.canceled();
         }
-        drop(writer);
-        self.run_queue();
         true
     }
 
@@ -168,7 +142,7 @@ impl Database {
 
     fn commit_next(
         &self,
-        mut writer: MutexGuard<'_, Writer>,
+        mut writer: WriterGuard<'_>,
         executed: ExecutedTransaction,
         done: impl FnOnce(CommitOutcome) + Send + 'static,
     ) {
@@ -179,12 +153,10 @@ impl Database {
         } = executed;
         if writer.site != ExecutionSite::Local || writer.converting {
             drop(writer);
-            self.run_queue();
             return done(CommitOutcome::NotHere);
         }
         if writer.head.id() != prerequisite {
             drop(writer);
-            self.run_queue();
             return done(CommitOutcome::Mismatch);
         }
         let (version, changes) = match database_snapshot::apply(Some(&writer.head), &data, id) {
@@ -202,7 +174,6 @@ impl Database {
             }
             Err(error) => {
                 drop(writer);
-                self.run_queue();
                 return done(CommitOutcome::Wrong(error));
             }
         };
@@ -210,19 +181,10 @@ impl Database {
             true => version.with_sequence(writer.head.sequence() + 1),
             false => version,
         };
-        writer.head = version.clone();
-        let commit = Arc::new(Commit {
-            version,
-            changes: changes.into(),
-        });
-        let database = self.weak_self.clone();
-        let proposed = commit.clone();
+        let commit = writer.advance(version, changes);
         let finish = Arc::new(parking_lot::Mutex::new(Some(done)));
         let lost = finish.clone();
-        let committed: CommitCallback = Box::new(move |result| {
-            if let (Ok(()), Some(database)) = (&result, database.upgrade()) {
-                database.publish(proposed, None);
-            }
+        let proposal = self.proposal(&writer, Some(commit), None, move |result| {
             if let Some(done) = finish.lock().take() {
                 done(match result {
                     Ok(()) => CommitOutcome::Kept,
@@ -231,20 +193,15 @@ impl Database {
             }
         });
         self.commit_log.propose(Proposal {
-            term: writer.term,
-            commit: Some(commit),
-            comment: None,
-            durable: true,
-            done: committed,
             lost: Some(Box::new(move |_| {
                 if let Some(done) = lost.lock().take() {
                     done(CommitOutcome::Lost);
                 }
                 None
             })),
+            ..proposal
         });
-        drop(writer);
-        self.run_queue();
+        self.execute_released(&mut writer);
     }
 
     /// Forwards a job, unless this server has to or can answer it itself. Only this server knows the client's
@@ -295,12 +252,8 @@ impl Database {
 
     /// Queues a job again that was not executed, or whose proposal was lost. It precedes all later jobs.
     pub fn requeue(&self, job: Job) {
-        self.requeued.lock().insert(job.order, job);
-    }
-
-    /// Executes requeued jobs, if that is possible now.
-    pub fn resume_work(&self) {
-        self.run_queue();
+        let jobs = &mut self.queue.lock().jobs;
+        jobs.insert(jobs.partition_point(|other| other.order < job.order), job);
     }
 }
 

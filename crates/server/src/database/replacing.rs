@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{Version, convert};
-use parking_lot::MutexGuard;
 
-use super::{Committed, Database, ExecutionSite, Writer};
+use super::execution::WriterGuard;
+use super::{Committed, Database, ExecutionSite};
 use crate::commit_log::CommitCallback;
 
 impl Database {
@@ -15,8 +15,6 @@ impl Database {
         let writer = self.writer();
         self.commit_log
             .replace(writer.term, writer.head.clone(), done);
-        drop(writer);
-        self.run_queue();
     }
 
     /// Converts the data to another schema. `done` is called when the conversion is durable or has failed. Jobs
@@ -28,7 +26,6 @@ impl Database {
         let is_done = writer.site == ExecutionSite::Local && **writer.head.schema() == *schema;
         if is_done && !writer.converting && self.commit_log.is_replicated() {
             drop(writer);
-            self.run_queue();
             return done(Ok(()));
         }
         let converted = if writer.converting {
@@ -55,7 +52,6 @@ impl Database {
             }
             Err(error) => {
                 drop(writer);
-                self.run_queue();
                 done(Err(error));
             }
         }
@@ -72,7 +68,7 @@ impl Database {
     /// Replaces the data by a version with another schema as soon as that is durable.
     pub(super) fn replace(
         &self,
-        mut writer: MutexGuard<'_, Writer>,
+        mut writer: WriterGuard<'_>,
         version: Version,
         done: CommitCallback,
     ) {
@@ -105,9 +101,7 @@ impl Database {
         } else {
             done(result);
             writer.blocked.release_all();
-            self.execute_released(&mut writer, false);
+            self.execute_released(&mut writer);
         }
-        drop(writer);
-        self.run_queue();
     }
 }

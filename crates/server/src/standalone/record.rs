@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ovsdb::datum::Datum;
 use ovsdb::{Atom, Error, Tag};
 use ovsdb_engine::record::write_contents;
-use ovsdb_engine::{Commit, Version};
+use ovsdb_engine::{Changes, Version};
 use ovsdb_log::{LogError, RecordBuffer, RecordWriter, os_error_text};
 
 use crate::file_form::write_changes;
@@ -15,16 +15,16 @@ use crate::file_form::write_changes;
 /// acknowledged transaction must be written again after a failure.
 #[derive(Debug)]
 pub(super) struct Record {
-    commit: Arc<Commit>,
+    changes: Arc<Changes>,
     comment: Option<String>,
     /// Time of the execution, in milliseconds since the epoch.
     date: u64,
 }
 
 impl Record {
-    pub(super) fn new(commit: Arc<Commit>, comment: Option<String>) -> Record {
+    pub(super) fn new(changes: Arc<Changes>, comment: Option<String>) -> Record {
         Record {
-            commit,
+            changes,
             comment,
             date: now(),
         }
@@ -32,14 +32,8 @@ impl Record {
 
     /// Appends the record to the buffer, unless only ephemeral columns have changed.
     pub(super) fn encode(&self, buffer: &mut RecordBuffer) {
-        buffer.record_if(|out| {
-            write_changes(
-                out,
-                &self.commit.changes,
-                self.date,
-                self.comment.as_deref(),
-            )
-        });
+        buffer
+            .record_if(|out| write_changes(out, &self.changes, self.date, self.comment.as_deref()));
     }
 
     /// Returns the approximate size of the record in bytes. The writer waits for this, so that it only checks
@@ -47,7 +41,7 @@ impl Record {
     pub(super) fn size_hint(&self) -> usize {
         const HEAD: usize = 150;
         const ROW: usize = 50;
-        let changes = &self.commit.changes;
+        let changes = &self.changes;
         let mut size = HEAD + self.comment.as_ref().map_or(0, String::len);
         for table in &changes.tables {
             let schema = changes.schema.table(table.table);

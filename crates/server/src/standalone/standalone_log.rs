@@ -236,7 +236,7 @@ impl StandaloneLog {
             });
         };
         let schema = commit.changes.schema.clone();
-        let record = Arc::new(Record::new(commit, comment));
+        let record = Arc::new(Record::new(commit.changes.clone(), comment));
         let size = record.size_hint();
         self.change_on(caller, |state| {
             let outcome = state.failed.clone().map(Err);

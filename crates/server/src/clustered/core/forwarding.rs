@@ -203,7 +203,7 @@ impl ForwardQueue {
             let order = self.numbers.get(&number).copied();
             if let Some(order) = order
                 && let Some(entry) = self.entries.get(&order)
-                && entry.job.is_abandoned()
+                && entry.job.is_abandoned(std::time::Instant::now())
             {
                 let entry = self.remove(order);
                 resolutions.extend(entry.map(|entry| ForwardResolution::Unknown(entry.job)));
@@ -233,7 +233,7 @@ impl ForwardQueue {
                 .asserted_locks()
                 .any(|lock| !(job.owns_lock)(lock));
             let has_other_schema = !Arc::ptr_eq(job.transaction.schema(), schema);
-            if misses_lock || has_other_schema || job.is_abandoned() {
+            if misses_lock || has_other_schema || job.is_abandoned(std::time::Instant::now()) {
                 let entry = self.remove(order);
                 resolutions.extend(entry.map(|entry| ForwardResolution::Again(entry.job)));
                 continue;
