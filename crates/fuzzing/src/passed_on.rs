@@ -244,7 +244,9 @@ impl Harness {
     /// Forwards the follower's transactions to the leader.
     fn forward(&mut self) {
         for _ in 0..MAX_MESSAGES {
-            let (request, resolutions) = self.follower.next_message(self.term, version().schema());
+            let (request, resolutions) =
+                self.follower
+                    .next_message(self.term, version().schema(), Instant::now());
             self.resolve(resolutions);
             let Some(request) = request else {
                 return;

@@ -1,14 +1,9 @@
-//! Schema conversions in a cluster. The new schema and the converted data are one entry of the log.
-//!
-//! A client can request a conversion from any member. The leader converts its data. A follower forwards the request, or
-//! sends the converted data if the leader is an `ovsdb-server`. The follower repeats this until its own data has the
-//! schema. That is safe, as data that has the schema already stays unchanged.
+//! Carries out schema conversions in a cluster. `core::conversion` decides about each step.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ovsdb::json::{Document, write};
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_cluster::database_snapshot::now;
 use ovsdb_cluster::file::create::{without_ephemeral, write_data};
@@ -17,49 +12,15 @@ use ovsdb_cluster::wire::message::{ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_cluster::wire::transport::MessageMemory;
 use ovsdb_engine::{Version, convert};
 use ovsdb_runtime::blocking::spawn_blocking_work;
-use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use super::ClusteredDatabase;
+use super::conversion_protocol::{
+    CONVERT, CONVERTED, read_conversion_reply, read_conversion_request, write_conversion_reply,
+    write_conversion_request,
+};
+use super::core::conversion::{Conversion, ConversionEvent, ConversionStep, Converter};
 use crate::commit_log::CommitCallback;
-
-/// Kind of the message that requests a conversion: `[ID, schema]`.
-pub(super) const CONVERT: &str = "convert";
-/// Kind of the reply to [`CONVERT`]: `[ID, whether the data was converted]`.
-pub(super) const CONVERTED: &str = "converted";
-
-/// Maximum duration of a conversion, with all attempts. After it, the client receives an error.
-const CONVERSION_TIMEOUT: Duration = Duration::from_secs(600);
-/// Time that a committed conversion may take to arrive from the leader. After it, the client is answered anyway.
-const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
-/// Interval between attempts.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-/// Time to wait for a reply from the leader. After it, the request is sent again.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Conversions in progress.
-#[derive(Default)]
-pub(super) struct Conversions {
-    /// Conversion for a client of this server.
-    own: Mutex<Option<ForwardedConversion>>,
-    /// Conversion that this server runs as the leader for another member: that member, and the ID of its request.
-    for_member: Mutex<Option<(Uuid, Uuid)>>,
-}
-
-struct ForwardedConversion {
-    /// ID of the request to the leader.
-    id: Uuid,
-    /// Channel for the leader's reply. `None` while no reply is expected.
-    reply: Option<oneshot::Sender<bool>>,
-}
-
-/// Outcome of one attempt to convert the data.
-enum ConversionAttempt {
-    Done,
-    Failed(Error),
-    /// The outcome is unknown, or no server could convert the data.
-    Retry,
-}
 
 impl ClusteredDatabase {
     /// Returns whether all other members are ovn-ic-db members that are connected to this server.
@@ -67,8 +28,7 @@ impl ClusteredDatabase {
         let Some(node) = self.node.get() else {
             return false;
         };
-        let others = node.members().into_keys().filter(|id| *id != self.server);
-        let mut others = others.peekable();
+        let mut others = node.members().into_keys().filter(|id| *id != self.server);
         // What a disconnected member announced last may be out of date.
         others.all(|id| node.is_connected(id) && self.has_extensions(id))
     }
@@ -106,15 +66,11 @@ impl ClusteredDatabase {
         let Some(itself) = self.itself.upgrade() else {
             return done(Err(Error::new(Tag::IoError, "the server is stopping")));
         };
-        let mut own = self.conversions.own.lock();
-        if own.is_some() {
-            drop(own);
+        let id = Uuid::new_v4();
+        if *self.core().conversions.own.get_or_insert(id) != id {
             let why = "another conversion is in progress";
             return done(Err(Error::new(Tag::ResourcesExhausted, why)));
         }
-        let id = Uuid::new_v4();
-        *own = Some(ForwardedConversion { id, reply: None });
-        drop(own);
         tokio::spawn(async move {
             let stop = itself.stop.clone();
             let result = tokio::select! {
@@ -123,7 +79,7 @@ impl ClusteredDatabase {
                     Err(Error::new(Tag::Canceled, "database conversion canceled because the server is stopping"))
                 }
             };
-            *itself.conversions.own.lock() = None;
+            itself.core().conversions.own = None;
             done(result);
         });
     }
@@ -138,21 +94,22 @@ impl ClusteredDatabase {
         }
         spawn_blocking_work(move || {
             let Some((id, schema)) = read_conversion_request(&data) else {
-                return itself
-                    .remark(|| format!("ignoring malformed request forwarded by server {from}"));
+                return itself.warn_limited(|| {
+                    format!("ignoring malformed request forwarded by server {from}")
+                });
             };
             drop((data, held));
-            let mut for_member = itself.conversions.for_member.lock();
-            match *for_member {
+            let mut core = itself.core();
+            match core.conversions.for_member {
                 // A repeated request: the reply follows when the conversion ends.
                 Some(current) if current == (from, id) => return,
                 Some(_) => {
-                    drop(for_member);
+                    drop(core);
                     return itself.reply_to_conversion_request(from, id, false);
                 }
-                None => *for_member = Some((from, id)),
+                None => core.conversions.for_member = Some((from, id)),
             }
-            drop(for_member);
+            drop(core);
             tokio::spawn(async move {
                 let converted = itself.convert(Arc::new(schema)).await;
                 if let Err(error) = &converted {
@@ -161,30 +118,23 @@ impl ClusteredDatabase {
                         itself.name
                     );
                 }
-                *itself.conversions.for_member.lock() = None;
+                itself.core().conversions.for_member = None;
                 itself.reply_to_conversion_request(from, id, converted.is_ok());
             });
         });
     }
 
     fn reply_to_conversion_request(&self, to: Uuid, id: Uuid, converted: bool) {
-        let mut data = vec![b'['];
-        write::string(&mut data, &id.to_string());
-        data.extend_from_slice(if converted { b",true]" } else { b",false]" });
         // If the reply is lost, the follower repeats its request.
-        let _ = self.send_extension(to, CONVERTED, data.into());
+        let _ = self.send_extension(to, CONVERTED, write_conversion_reply(id, converted));
     }
 
     /// Handles the leader's reply to a conversion request.
     pub(super) fn receive_converted(&self, data: &Bytes) {
-        let Some((id, converted)) = read_conversion_reply(data) else {
-            return;
-        };
-        if let Some(own) = &mut *self.conversions.own.lock()
-            && own.id == id
-            && let Some(reply) = own.reply.take()
+        if let Some((id, converted)) = read_conversion_reply(data)
+            && self.core().conversions.own == Some(id)
         {
-            let _ = reply.send(converted);
+            self.conversion_reply.send_replace(converted);
         }
     }
 
@@ -209,12 +159,8 @@ impl ClusteredDatabase {
             .is_some_and(|version| is_converted(&version, schema))
     }
 
-    /// Waits until the committed data meets a condition. Returns false after the timeout.
-    async fn wait_for_data(
-        &self,
-        timeout: Duration,
-        mut condition: impl FnMut(&Version) -> bool,
-    ) -> bool {
+    /// Waits until the committed data meets a condition, at most for `timeout`.
+    async fn wait_for_data(&self, timeout: Duration, mut condition: impl FnMut(&Version) -> bool) {
         let wait = async {
             loop {
                 let changed = self.service.database_changes().notified();
@@ -227,7 +173,7 @@ impl ClusteredDatabase {
                 changed.await;
             }
         };
-        tokio::time::timeout(timeout, wait).await.is_ok()
+        let _ = tokio::time::timeout(timeout, wait).await;
     }
 }
 
@@ -242,57 +188,104 @@ async fn run_conversion(
     id: Uuid,
     schema: Arc<Schema>,
 ) -> Result<(), Error> {
-    let deadline = Instant::now() + CONVERSION_TIMEOUT;
     // All members have the schema in this form.
     let schema = Arc::new(without_ephemeral(&schema));
     let mut changes = clustered.leadership.subscribe();
-    let mut was_forwarded = false;
-    while Instant::now() < deadline {
-        if was_forwarded && clustered.has_schema(&schema) {
-            return Ok(());
-        }
-        let leadership = changes.borrow_and_update().clone();
-        let attempt = async {
-            match (leadership.leading, leadership.leader) {
-                (Some(_), _) => convert_as_leader(clustered, &schema).await,
-                (None, Some(leader)) => {
-                    was_forwarded = true;
-                    match clustered.has_extensions(leader) {
-                        true => convert_at_leader(clustered, leader, id, &schema).await,
-                        false => convert_at_legacy_leader(clustered, leader, &schema).await,
-                    }
-                }
-                (None, None) => std::future::pending().await,
-            }
+    let mut replies = clustered.conversion_reply.subscribe();
+    let mut conversion = Conversion::new(Instant::now());
+    let mut event = ConversionEvent::Ready;
+    loop {
+        let leadership = changes.borrow().clone();
+        let converter = match leadership.leader {
+            _ if leadership.leading.is_some() => Some(Converter::ThisServer),
+            Some(leader) if clustered.has_extensions(leader) => Some(Converter::Leader(leader)),
+            leader => leader.map(Converter::LegacyLeader),
         };
-        let attempt = tokio::select! {
-            attempt = attempt => attempt,
-            // After a change of leader, the next attempt finds out whether the data was converted.
-            _ = changes.changed() => ConversionAttempt::Retry,
-        };
-        match attempt {
-            ConversionAttempt::Done => return Ok(()),
-            ConversionAttempt::Failed(error) => return Err(error),
-            ConversionAttempt::Retry => tokio::time::sleep(RETRY_INTERVAL).await,
+        let step = conversion.step(
+            event,
+            converter,
+            clustered.has_schema(&schema),
+            Instant::now(),
+        );
+        if let ConversionStep::Finish(result) = step {
+            return result;
         }
+        event = tokio::select! {
+            biased;
+            _ = changes.changed() => ConversionEvent::Ready,
+            event = run_step(clustered, step, id, &schema, &mut replies) => event,
+        };
     }
-    let why = "schema conversion timed out";
-    Err(Error::new(Tag::TimedOut, why))
 }
 
-async fn convert_as_leader(
+async fn run_step(
     clustered: &ClusteredDatabase,
+    step: ConversionStep,
+    id: Uuid,
     schema: &Arc<Schema>,
-) -> ConversionAttempt {
+    replies: &mut watch::Receiver<bool>,
+) -> ConversionEvent {
+    match step {
+        ConversionStep::Attempt(Converter::ThisServer) => {
+            return convert_as_leader(clustered, schema).await;
+        }
+        ConversionStep::Attempt(Converter::LegacyLeader(leader)) => {
+            return convert_at_legacy_leader(clustered, leader, schema).await;
+        }
+        ConversionStep::Attempt(Converter::Leader(leader)) => {
+            if let Err(event) = try_conversion(clustered, schema).await {
+                return event;
+            }
+            replies.mark_unchanged();
+            if clustered.send_extension(leader, CONVERT, write_conversion_request(id, schema)) {
+                return ConversionEvent::RequestSent;
+            }
+        }
+        ConversionStep::AwaitReply(timeout) => {
+            if tokio::time::timeout(timeout, replies.changed())
+                .await
+                .is_ok()
+                && *replies.borrow()
+            {
+                return ConversionEvent::Committed;
+            }
+        }
+        ConversionStep::AwaitSchema(timeout) => {
+            let mut checked: Option<Arc<Schema>> = None;
+            let has_arrived = |version: &Version| {
+                // Each commit calls this, and only a new schema is worth a comparison.
+                let previous = checked.replace(version.schema().clone());
+                previous.is_none_or(|it| !Arc::ptr_eq(&it, version.schema()))
+                    && is_converted(version, schema)
+            };
+            clustered.wait_for_data(timeout, has_arrived).await;
+        }
+        ConversionStep::AwaitCommit(after, timeout) => {
+            clustered
+                .wait_for_data(timeout, |version| version.id() != after)
+                .await;
+        }
+        ConversionStep::AwaitLeader(timeout) => {
+            let mut changes = clustered.leadership.subscribe();
+            let _ = tokio::time::timeout(timeout, changes.changed()).await;
+            return ConversionEvent::Ready;
+        }
+        ConversionStep::Finish(_) => {}
+    }
+    ConversionEvent::Inconclusive
+}
+
+async fn convert_as_leader(clustered: &ClusteredDatabase, schema: &Arc<Schema>) -> ConversionEvent {
     let term = clustered.leadership.borrow().leading;
     match clustered.convert(Arc::clone(schema)).await {
-        Ok(()) => ConversionAttempt::Done,
+        Ok(()) => ConversionEvent::Applied,
         Err(error)
-            if clustered.leadership.borrow().leading == term && error.tag != Tag::NotAllowed =>
+            if clustered.leadership.borrow().leading == term
+                && !matches!(error.tag, Tag::NotAllowed | Tag::ResourcesExhausted) =>
         {
-            ConversionAttempt::Failed(error)
+            ConversionEvent::Failed(error)
         }
-        Err(_) => ConversionAttempt::Retry,
+        Err(_) => ConversionEvent::Inconclusive,
     }
 }
 
@@ -301,9 +294,9 @@ async fn convert_as_leader(
 async fn try_conversion(
     clustered: &ClusteredDatabase,
     schema: &Arc<Schema>,
-) -> Result<(Uuid, Version), ConversionAttempt> {
+) -> Result<(Uuid, Version), ConversionEvent> {
     let Some(version) = clustered.version() else {
-        return Err(ConversionAttempt::Retry);
+        return Err(ConversionEvent::Inconclusive);
     };
     let schema = Arc::clone(schema);
     let converting = spawn_blocking_work(move || {
@@ -312,48 +305,12 @@ async fn try_conversion(
     });
     match converting.await {
         Ok(Ok(converted)) => Ok(converted),
-        Ok(Err(error)) => Err(ConversionAttempt::Failed(error)),
+        Ok(Err(error)) => Err(ConversionEvent::Failed(error)),
         Err(error) => {
             let error = Error::new(Tag::IoError, error.to_string());
-            Err(ConversionAttempt::Failed(error))
+            Err(ConversionEvent::Failed(error))
         }
     }
-}
-
-/// Forwards the conversion to a leader that is an ovn-ic-db member, and waits for the converted data.
-async fn convert_at_leader(
-    clustered: &ClusteredDatabase,
-    leader: Uuid,
-    id: Uuid,
-    schema: &Arc<Schema>,
-) -> ConversionAttempt {
-    if let Err(attempt) = try_conversion(clustered, schema).await {
-        return attempt;
-    }
-    let (sender, reply) = oneshot::channel();
-    if let Some(own) = &mut *clustered.conversions.own.lock() {
-        own.reply = Some(sender);
-    }
-    if !clustered.send_extension(leader, CONVERT, write_conversion_request(id, schema)) {
-        return ConversionAttempt::Retry;
-    }
-    match tokio::time::timeout(REPLY_TIMEOUT, reply).await {
-        Ok(Ok(true)) => {}
-        _ => return ConversionAttempt::Retry,
-    }
-    // The conversion is committed. This server may still never see the schema, if another conversion follows at once.
-    let mut checked: Option<Arc<Schema>> = None;
-    let arrived = clustered.wait_for_data(ARRIVAL_TIMEOUT, |version| {
-        // Each commit calls this, and only a new schema is worth a comparison.
-        let current = version.schema();
-        let is_checked = checked.as_ref().is_some_and(|it| Arc::ptr_eq(it, current));
-        if !is_checked {
-            checked = Some(current.clone());
-        }
-        !is_checked && is_converted(version, schema)
-    });
-    arrived.await;
-    ConversionAttempt::Done
 }
 
 /// Sends the converted data to a leader that is an `ovsdb-server`. The leader accepts it only if no transaction was
@@ -362,10 +319,10 @@ async fn convert_at_legacy_leader(
     clustered: &ClusteredDatabase,
     leader: Uuid,
     schema: &Arc<Schema>,
-) -> ConversionAttempt {
+) -> ConversionEvent {
     let (prereq, converted) = match try_conversion(clustered, schema).await {
         Ok(converted) => converted,
-        Err(attempt) => return attempt,
+        Err(event) => return event,
     };
     let writing = spawn_blocking_work(move || {
         let mut data = Vec::new();
@@ -373,7 +330,7 @@ async fn convert_at_legacy_leader(
         data
     });
     let Ok(data) = writing.await else {
-        return ConversionAttempt::Retry;
+        return ConversionEvent::Inconclusive;
     };
     let request = Body::ExecuteCommandRequest(ExecuteCommandRequest {
         data: data.into(),
@@ -382,14 +339,9 @@ async fn convert_at_legacy_leader(
     });
     let sent = clustered.node.get().map(|node| node.send(leader, &request));
     if sent.is_none_or(|sent| sent.is_err()) {
-        return ConversionAttempt::Retry;
+        return ConversionEvent::Inconclusive;
     }
-    // Either the next transaction after the prerequisite is this conversion, or the conversion is not committed.
-    let next = clustered.wait_for_data(REPLY_TIMEOUT, |version| version.id() != prereq);
-    match next.await && clustered.has_schema(schema) {
-        true => ConversionAttempt::Done,
-        false => ConversionAttempt::Retry,
-    }
+    ConversionEvent::DataSent(prereq)
 }
 
 /// Returns the error of `ovsdb-server` for a schema with an ephemeral column, or `None` if it has none.
@@ -403,55 +355,4 @@ fn ephemeral_column_error(schema: &Schema) -> Option<String> {
             table.name, column.name
         ))
     })
-}
-
-/// Returns the data of a message that requests a conversion.
-pub fn write_conversion_request(id: Uuid, schema: &Schema) -> Bytes {
-    let mut data = vec![b'['];
-    write::string(&mut data, &id.to_string());
-    data.push(b',');
-    schema.write_json(&mut data);
-    data.push(b']');
-    data.into()
-}
-
-/// Parses a conversion request. Returns its ID and the schema, or `None` if the message is malformed.
-pub fn read_conversion_request(data: &Bytes) -> Option<(Uuid, Schema)> {
-    let document = Document::parse(data.clone()).ok()?;
-    let root = document.root();
-    let id = root.element(0)?.string()?.parse().ok()?;
-    Some((id, Schema::parse(root.element(1)?).ok()?))
-}
-
-/// Parses the reply to a conversion request. Returns the ID of the request and whether the leader has converted the
-/// data, or `None` if the message is malformed.
-pub fn read_conversion_reply(data: &Bytes) -> Option<(Uuid, bool)> {
-    let document = Document::parse(data.clone()).ok()?;
-    let root = document.root();
-    let id = root.element(0)?.string()?.parse().ok()?;
-    Some((id, root.element(1)?.source() == b"true"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn conversion_messages_are_parsed() {
-        let text =
-            r#"{"name":"D","version":"1.0.0","tables":{"T":{"columns":{"a":{"type":"string"}}}}}"#;
-        let document = Document::parse(text).expect("JSON");
-        let schema = Schema::parse(document.root()).expect("a schema");
-        let id = Uuid::from_u128(7);
-        let read = read_conversion_request(&write_conversion_request(id, &schema));
-        assert_eq!(read, Some((id, schema.clone())));
-        let reply = Bytes::from_static(br#"["00000000-0000-0000-0000-000000000007",true]"#);
-        assert_eq!(read_conversion_reply(&reply), Some((id, true)));
-        assert_eq!(ephemeral_column_error(&schema), None);
-        for malformed in ["", "[]", "{}", r#"["x",true]"#, r#"["x"]"#] {
-            let data = Bytes::from_static(malformed.as_bytes());
-            assert_eq!(read_conversion_reply(&data), None, "{malformed}");
-            assert!(read_conversion_request(&data).is_none(), "{malformed}");
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Sends a follower's transactions to the leader, and receives the results.
 
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use bytes::Bytes;
 use ovsdb::Uuid;
@@ -11,22 +12,9 @@ use ovsdb_cluster::wire::transport::{ConnectionId, SendError};
 use ovsdb_runtime::blocking::block_if_large;
 
 use super::ClusteredDatabase;
-use super::core::Core;
+use super::core::sending::{LeaderConnection, SendStep};
 use super::legacy_leader;
 use super::protocol::{ForwardOutcome, ForwardReply, ForwardRequest, TRANSACTIONS};
-use crate::database::Database;
-
-/// What to do for the transactions that wait for the leader.
-enum NextStep {
-    /// Send these transactions.
-    Forward(ConnectionId, ForwardRequest),
-    /// Send the changes of a transaction that was executed here.
-    Execute(ConnectionId, Body),
-    /// Try again after a delay.
-    Retry,
-    /// Nothing before the next event.
-    Wait,
-}
 
 impl ClusteredDatabase {
     /// Sends all transactions that can be sent now. Returns whether the rest has to be tried again after a delay.
@@ -35,94 +23,77 @@ impl ClusteredDatabase {
             return false;
         };
         loop {
-            let next = self.next_step(&mut self.core(), node, database);
-            match next {
-                NextStep::Forward(link, request) => {
-                    let message = Body::Extension(ExtensionMessage {
-                        kind: TRANSACTIONS.to_owned(),
-                        data: block_if_large(request.length(), || request.write()),
-                    });
-                    match self.send_request(node, link, &message) {
-                        Ok(()) => {}
-                        Err(SendError::TooLong(length)) => {
-                            self.resolve_all(self.core().forwarding.too_long(&request, length));
-                        }
-                        Err(_) => {
-                            self.core().forwarding.send_again();
-                            return true;
-                        }
+            let mut core = self.core();
+            let Some((leader, _)) = core.role.leader() else {
+                return false;
+            };
+            let leader = LeaderConnection {
+                is_legacy: !self.has_extensions(leader),
+                link: node.link_to(leader),
+            };
+            let committed = database.committed();
+            match core.next_send_step(leader, committed.version.schema(), Instant::now()) {
+                SendStep::QueueForLegacy(jobs) => {
+                    for job in jobs {
+                        self.forwarded.remove(job.key.session);
+                        core.legacy.push(job);
                     }
                 }
-                NextStep::Execute(link, message) => {
+                SendStep::QueueForForwarding(jobs) => {
+                    for job in jobs {
+                        self.forwarded.add(job.key.session);
+                        core.forwarding.push(job, Uuid::new_v4());
+                    }
+                }
+                SendStep::Execute(job) => {
+                    if let Some(transaction) = legacy_leader::execute(database, job) {
+                        core.legacy.executed(transaction);
+                    }
+                }
+                SendStep::SendChanges(link, request) => {
+                    drop(core);
+                    let message = Body::ExecuteCommandRequest(request);
                     if let Err(error) = self.send_request(node, link, &message) {
-                        tracing::debug!(
-                            db = &*self.name,
-                            "{}: cannot send execute_command_request: {error}",
-                            self.name
-                        );
+                        let db = &*self.name;
+                        tracing::debug!(db, "{db}: cannot send execute_command_request: {error}");
                         self.core().legacy.send_again();
                         return true;
                     }
                 }
-                NextStep::Retry => return true,
-                NextStep::Wait => return false,
+                SendStep::Forward(link, request, resolutions) => {
+                    self.resolve_all(resolutions);
+                    drop(core);
+                    if request.is_some_and(|request| !self.send_transactions(node, link, &request))
+                    {
+                        self.core().forwarding.send_again();
+                        return true;
+                    }
+                }
+                SendStep::Retry => return true,
+                SendStep::Wait => return false,
             }
         }
     }
 
-    fn next_step(&self, core: &mut Core, node: &Node, database: &Database) -> NextStep {
-        let Some((leader, term)) = core.role.leader() else {
-            return NextStep::Wait;
-        };
-        if core.has_rejected() {
-            return NextStep::Retry;
-        }
-        let is_legacy = !self.has_extensions(leader);
-        match is_legacy {
-            true => {
-                for job in core.forwarding.take_unsent() {
-                    self.forwarded.remove(job.key.session);
-                    core.legacy.push(job);
-                }
-                if !core.has_open_transactions() {
-                    legacy_leader::execute_next(&mut core.legacy, database);
-                }
+    /// Sends a request. Returns false if it has to be sent again.
+    fn send_transactions(&self, node: &Node, link: ConnectionId, request: &ForwardRequest) -> bool {
+        let message = Body::Extension(ExtensionMessage {
+            kind: TRANSACTIONS.to_owned(),
+            data: block_if_large(request.length(), || request.write()),
+        });
+        match self.send_request(node, link, &message) {
+            Err(SendError::TooLong(length)) => {
+                self.resolve_all(self.core().forwarding.too_long(request, length));
+                true
             }
-            false => {
-                for job in core.legacy.take_queued() {
-                    self.forwarded.add(job.key.session);
-                    core.forwarding.push(job, Uuid::new_v4());
-                }
-            }
-        }
-        let Some(link) = node.link_to(leader) else {
-            return match core.has_work() {
-                true => NextStep::Retry,
-                false => NextStep::Wait,
-            };
-        };
-        // Any leader accepts a transaction that was executed here.
-        if let Some(request) = core.legacy.next_message() {
-            return NextStep::Execute(link, Body::ExecuteCommandRequest(request));
-        }
-        // Earlier transactions may have to be executed first. Their outcome is an event.
-        if is_legacy || core.proposals.is_open_before(term) || core.legacy.is_busy() {
-            return NextStep::Wait;
-        }
-        core.forwarding.use_connection(link);
-        let schema = database.committed().version.schema().clone();
-        let (request, resolutions) = core.forwarding.next_message(term, &schema);
-        self.resolve_all(resolutions);
-        match request {
-            Some(request) => NextStep::Forward(link, request),
-            None => NextStep::Wait,
+            result => result.is_ok(),
         }
     }
 
     /// Handles the leader's results for forwarded transactions.
     pub(super) fn receive_answers(&self, from: Uuid, data: &Bytes) {
         let Some(reply) = ForwardReply::read(data) else {
-            return self.remark(|| format!("ignoring malformed results from server {from}"));
+            return self.warn_limited(|| format!("ignoring malformed results from server {from}"));
         };
         let last_index = reply.all.iter().map(|result| result.index).max();
         if let (Some(last_index), Some(node)) = (last_index, self.node.get()) {

@@ -8,23 +8,14 @@ use ovsdb::Uuid;
 use ovsdb_engine::Outcome;
 use ovsdb_runtime::blocking::block_if_many_rows;
 
-use super::core::legacy::{ExecutedForLeader, LegacyQueue};
+use super::core::legacy::ExecutedForLeader;
 use super::log_data::log_data;
 use crate::database::{Database, ExecutedTransaction};
 use crate::job::Job;
 
-/// Executes queued transactions until one has changes, which the leader must get.
-pub(super) fn execute_next(queue: &mut LegacyQueue, database: &Database) {
-    while let Some(job) = queue.next() {
-        if let Some(transaction) = execute(database, job) {
-            queue.executed(transaction);
-        }
-    }
-}
-
 /// Executes a transaction on the committed version. Returns it if it has changes. Otherwise its session has the results,
 /// or the database keeps the job.
-fn execute(database: &Database, job: Job) -> Option<ExecutedForLeader> {
+pub(super) fn execute(database: &Database, job: Job) -> Option<ExecutedForLeader> {
     let version = database.committed().version.clone();
     if !Arc::ptr_eq(job.transaction.schema(), version.schema()) {
         job.answer.canceled();

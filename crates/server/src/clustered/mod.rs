@@ -9,6 +9,7 @@
 
 mod admin;
 mod conversion;
+mod conversion_protocol;
 mod core;
 mod driver;
 mod failure_injection;
@@ -39,7 +40,6 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use self::conversion::Conversions;
 use self::core::Core;
 use self::driver::Event;
 use self::forwarded_sessions::ForwardedSessions;
@@ -78,7 +78,8 @@ pub struct ClusteredDatabase {
     queued_requests: mpsc::Sender<QueuedRequest>,
     /// A permit is held for each transaction of an `ovsdb-server` follower.
     commands: Arc<Semaphore>,
-    conversions: Conversions,
+    /// Whether the leader has converted the data, by its last reply to this server's request.
+    conversion_reply: watch::Sender<bool>,
     stop: CancellationToken,
 }
 
@@ -152,7 +153,7 @@ impl ClusteredDatabase {
             forwarded: ForwardedSessions::default(),
             queued_requests,
             commands: Arc::new(Semaphore::new(MAX_LEGACY_REQUESTS)),
-            conversions: Conversions::default(),
+            conversion_reply: watch::Sender::default(),
             stop: CancellationToken::new(),
         });
         clustered.update_row(identity.cluster_id);

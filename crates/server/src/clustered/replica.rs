@@ -11,7 +11,7 @@ use ovsdb_cluster::wire::transport::MessageMemory;
 use ovsdb_engine::Version;
 
 use super::ClusteredDatabase;
-use super::conversion::{CONVERT, CONVERTED};
+use super::conversion_protocol::{CONVERT, CONVERTED};
 use super::core::Core;
 use super::driver::Event;
 use super::protocol::{ANSWERS, TRANSACTIONS};

@@ -110,7 +110,7 @@ impl ClusteredDatabase {
     }
 
     /// Logs a warning that a peer can cause, unless there are too many of them.
-    pub(super) fn remark(&self, text: impl FnOnce() -> String) {
+    pub(super) fn warn_limited(&self, text: impl FnOnce() -> String) {
         if self.node.get().is_some_and(|node| node.may_log()) {
             tracing::warn!(db = &*self.name, "{}: {}", self.name, text());
         }
@@ -118,7 +118,7 @@ impl ClusteredDatabase {
 
     fn execute(&self, from: Uuid, data: &Bytes) {
         let Some(request) = ForwardRequest::read(data) else {
-            self.remark(|| format!("ignoring malformed request forwarded by server {from}"));
+            self.warn_limited(|| format!("ignoring malformed request forwarded by server {from}"));
             return;
         };
         // The node can be the leader before the database executes transactions, so the role decides. A leader without a
@@ -271,11 +271,13 @@ impl ClusteredDatabase {
         let progress = itself.clone();
         let is_finished = finished.clone();
         tokio::spawn(async move {
+            let first = tokio::time::Instant::now() + PROGRESS_INTERVAL;
+            let mut ticks = tokio::time::interval_at(first, PROGRESS_INTERVAL);
             loop {
                 tokio::select! {
                     () = is_finished.notified() => return,
                     () = progress.stop.cancelled() => return,
-                    () = tokio::time::sleep(PROGRESS_INTERVAL) => {
+                    _ = ticks.tick() => {
                         progress.reply_command(from, result, CommandStatus::Incomplete, 0);
                     }
                 }

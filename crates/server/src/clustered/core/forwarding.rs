@@ -15,27 +15,11 @@
 //! 4. After a change of leader, the follower searches the log for the IDs. The first applied entry of the new term
 //!    decides: a transaction that is not in the log by then was not executed, and is sent again under a new number.
 //!
-//! # Events and decisions
-//!
-//! | Event | Method | Decision |
-//! |---|---|---|
-//! | a client's transaction | `push` | none |
-//! | the leader is reachable | `use_connection`, `next_message` | the next request |
-//! | a request is too long to send | `too_long` | an error for the client |
-//! | a result | `answer` | none until `applied` |
-//! | a reply without results | `reply_rejected` | `has_rejection` returns true until `retry_rejected` |
-//! | the connection is lost | `send_again` | the next request has the unanswered transactions |
-//! | an entry with a transaction ID | `seen` | none until `term_ended` |
-//! | an applied log index | `applied` | transactions whose result is now valid |
-//! | the term of an applied entry | `term_ended` | outcomes of transactions of earlier terms |
-//! | a snapshot replaces the data | `data_replaced` | transactions with an unknown outcome |
-//! | this server becomes the leader | `take_unsent` | the transactions that were not sent |
-//! | this server stops | `take_all` | all transactions |
-//!
 //! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_cluster::wire::transport::ConnectionId;
@@ -96,27 +80,14 @@ pub struct ForwardQueue {
     resend: BTreeSet<u64>,
     /// Transactions with a result, by the log index that the result needs.
     answered: BTreeSet<(u64, JobOrder)>,
-    /// Number of sent transactions per term.
-    terms: BTreeMap<u64, usize>,
+    /// Term in which the transactions of `numbers` were sent. None are sent in another term before these have ended.
+    sent_term: u64,
     /// Highest term of an applied entry. Leaders of earlier terms receive no new transactions.
     applied_term: u64,
     /// Whether the leader has rejected a request since the last [`retry_rejected`](Self::retry_rejected).
     rejected: bool,
     /// Connection of the last request.
     connection: Option<ConnectionId>,
-}
-
-fn increment<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
-    *counts.entry(key).or_default() += 1;
-}
-
-fn decrement<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K) {
-    if let Some(number) = counts.get_mut(&key) {
-        *number -= 1;
-        if *number == 0 {
-            counts.remove(&key);
-        }
-    }
 }
 
 impl ForwardQueue {
@@ -131,7 +102,7 @@ impl ForwardQueue {
             unsent: BTreeSet::new(),
             resend: BTreeSet::new(),
             answered: BTreeSet::new(),
-            terms: BTreeMap::new(),
+            sent_term: 0,
             applied_term: 0,
             rejected: false,
             connection: None,
@@ -161,7 +132,7 @@ impl ForwardQueue {
 
     /// Returns whether a sent transaction has no outcome yet.
     pub fn has_sent(&self) -> bool {
-        !self.terms.is_empty()
+        !self.numbers.is_empty()
     }
 
     /// Returns whether there are transactions to send, for the first time or again.
@@ -189,6 +160,7 @@ impl ForwardQueue {
         &mut self,
         term: u64,
         schema: &Arc<Schema>,
+        now: Instant,
     ) -> (Option<ForwardRequest>, Vec<ForwardResolution>) {
         let first_sent = self.numbers.keys().next().copied();
         let mut request = ForwardRequest {
@@ -203,7 +175,7 @@ impl ForwardQueue {
             let order = self.numbers.get(&number).copied();
             if let Some(order) = order
                 && let Some(entry) = self.entries.get(&order)
-                && entry.job.is_abandoned(std::time::Instant::now())
+                && entry.job.is_abandoned(now)
             {
                 let entry = self.remove(order);
                 resolutions.extend(entry.map(|entry| ForwardResolution::Unknown(entry.job)));
@@ -216,12 +188,12 @@ impl ForwardQueue {
                     return (Some(request), resolutions);
                 }
                 bytes += entry.job.text.len();
-                request.all.push(forwarded_transaction(entry, number));
+                request.all.push(forwarded_transaction(entry, number, now));
             }
             self.resend.remove(&number);
         }
         // Transactions that another leader received may have to be executed again, before all later ones.
-        let must_wait = self.terms.keys().any(|sent| *sent != term) || term < self.applied_term;
+        let must_wait = self.has_sent() && self.sent_term != term || term < self.applied_term;
         while !must_wait && let Some(order) = self.unsent.first().copied() {
             let Some(entry) = self.entries.get_mut(&order) else {
                 self.unsent.remove(&order);
@@ -233,7 +205,7 @@ impl ForwardQueue {
                 .asserted_locks()
                 .any(|lock| !(job.owns_lock)(lock));
             let has_other_schema = !Arc::ptr_eq(job.transaction.schema(), schema);
-            if misses_lock || has_other_schema || job.is_abandoned(std::time::Instant::now()) {
+            if misses_lock || has_other_schema || job.is_abandoned(now) {
                 let entry = self.remove(order);
                 resolutions.extend(entry.map(|entry| ForwardResolution::Again(entry.job)));
                 continue;
@@ -246,9 +218,9 @@ impl ForwardQueue {
             self.next_number += 1;
             entry.sent = Some((term, number));
             self.numbers.insert(number, order);
-            increment(&mut self.terms, term);
+            self.sent_term = term;
             bytes += entry.job.text.len();
-            request.all.push(forwarded_transaction(entry, number));
+            request.all.push(forwarded_transaction(entry, number, now));
         }
         ((!request.all.is_empty()).then_some(request), resolutions)
     }
@@ -337,10 +309,9 @@ impl ForwardQueue {
         if let Some((index, _)) = entry.answer.take() {
             self.answered.remove(&(index, order));
         }
-        if let Some((term, number)) = entry.sent.take() {
+        if let Some((_, number)) = entry.sent.take() {
             self.numbers.remove(&number);
             self.resend.remove(&number);
-            decrement(&mut self.terms, term);
         }
     }
 
@@ -382,7 +353,7 @@ impl ForwardQueue {
     /// executed after it, and so perhaps out of order.
     pub fn term_ended(&mut self, term: u64) -> Vec<ForwardResolution> {
         self.applied_term = self.applied_term.max(term);
-        if self.terms.keys().next().is_none_or(|first| *first >= term) {
+        if !self.has_sent() || self.sent_term >= term {
             return Vec::new();
         }
         let is_over = |entry: &QueuedForward| entry.sent.is_some_and(|(sent, _)| sent < term);
@@ -464,8 +435,8 @@ fn fits(request: &ForwardRequest, bytes: usize, entry: &QueuedForward) -> bool {
         || all.len() < MAX_REQUEST_TRANSACTIONS && bytes + entry.job.text.len() <= MAX_REQUEST_BYTES
 }
 
-fn forwarded_transaction(entry: &QueuedForward, number: u64) -> ForwardedTransaction {
-    let elapsed = entry.job.arrived.elapsed().as_millis();
+fn forwarded_transaction(entry: &QueuedForward, number: u64, now: Instant) -> ForwardedTransaction {
+    let elapsed = (now - entry.job.arrived).as_millis();
     ForwardedTransaction {
         number,
         id: entry.id,
@@ -477,6 +448,3 @@ fn forwarded_transaction(entry: &QueuedForward, number: u64) -> ForwardedTransac
         text: entry.job.text.clone(),
     }
 }
-
-#[cfg(test)]
-mod tests;

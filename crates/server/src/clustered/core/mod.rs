@@ -1,7 +1,7 @@
 //! What a clustered database does with transactions and when: pure state machines, without I/O, locks or timers.
 //!
 //! [`Core`] is the whole state, and one lock protects it. Each method reports an event, and returns what the caller has
-//! to do.
+//! to do. `tests/core` shows the rules as scripts.
 //!
 //! | Question | Module |
 //! |---|---|
@@ -10,16 +10,23 @@
 //! | What has this server forwarded to the leader? | [`forwarding`] |
 //! | What has this server executed for followers? | [`requests`] |
 //! | What waits for a leader that is an `ovsdb-server`? | `legacy` |
+//! | What is sent to the leader next? | `sending` |
+//! | What is the next step of a schema conversion? | `conversion` |
 
+pub(super) mod conversion;
 pub mod forwarding;
 pub(super) mod legacy;
 pub(super) mod proposals;
 pub mod requests;
 pub(super) mod role;
+#[cfg(test)]
+mod scripts;
+pub(super) mod sending;
 
 use ovsdb::Uuid;
 use ovsdb_cluster::replica::Leadership;
 
+use self::conversion::Conversions;
 use self::forwarding::ForwardQueue;
 use self::legacy::LegacyQueue;
 use self::proposals::InFlightProposals;
@@ -34,6 +41,7 @@ pub(super) struct Core {
     pub(super) forwarding: ForwardQueue,
     pub(super) legacy: LegacyQueue,
     pub(super) requests: FollowerRequests,
+    pub(super) conversions: Conversions,
 }
 
 impl Core {
@@ -45,6 +53,7 @@ impl Core {
             forwarding: ForwardQueue::new(incarnation),
             legacy: LegacyQueue::default(),
             requests: FollowerRequests::default(),
+            conversions: Conversions::default(),
         }
     }
 
@@ -63,11 +72,6 @@ impl Core {
         let mut jobs = self.forwarding.take_unsent();
         jobs.extend(self.legacy.take_queued());
         jobs
-    }
-
-    /// Returns whether the outcome of earlier transactions is open. They may have to be executed first.
-    pub(super) fn has_open_transactions(&self) -> bool {
-        self.proposals.is_open_before(u64::MAX) || self.forwarding.has_sent()
     }
 
     /// Returns whether a leader has rejected transactions, so that none are sent until

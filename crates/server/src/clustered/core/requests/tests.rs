@@ -1,0 +1,164 @@
+use bytes::Bytes;
+
+use super::super::super::protocol::ForwardedTransaction;
+use super::*;
+
+fn id(n: u128) -> Uuid {
+    Uuid::from_u128(n)
+}
+
+fn result(number: u64) -> ForwardResult {
+    ForwardResult {
+        number,
+        index: 9,
+        verdict: ForwardOutcome::NotExecuted,
+    }
+}
+
+fn request(incarnation: u128, term: u64, first_unanswered: u64, numbers: &[u64]) -> ForwardRequest {
+    let transaction = |number: &u64| ForwardedTransaction {
+        number: *number,
+        id: id(100 + u128::from(*number)),
+        elapsed: 0,
+        permissions: Default::default(),
+        text: Bytes::from_static(b"[\"D\"]"),
+    };
+    ForwardRequest {
+        incarnation: id(incarnation),
+        term,
+        first_unanswered,
+        all: numbers.iter().map(transaction).collect(),
+    }
+}
+
+/// Returns the numbers in the next reply.
+fn next_results(requests: &mut FollowerRequests) -> Vec<u64> {
+    let reply = requests.next_reply();
+    let all = reply.map_or_else(Vec::new, |(_, reply)| reply.all);
+    all.iter().map(|result| result.number).collect()
+}
+
+#[test]
+fn repeated_number_is_not_executed_again() {
+    let mut requests = FollowerRequests::default();
+    let (a, incarnation) = (id(1), id(11));
+    let new = requests.receive(a, &request(11, 1, 5, &[5, 6]));
+    assert_eq!(new, [5, 6].into());
+    assert!(requests.add_result(a, incarnation, 1, result(5)));
+    assert_eq!(next_results(&mut requests), [5]);
+    // After a lost connection: 5 has its result, 6 is in progress, 4 was answered before.
+    let new = requests.receive(a, &request(11, 1, 5, &[4, 5, 6, 7]));
+    assert_eq!(new, [7].into());
+    assert_eq!(next_results(&mut requests), [5]);
+    // The follower has received the result of 5.
+    assert!(requests.receive(a, &request(11, 1, 6, &[6])).is_empty());
+    assert!(!requests.add_result(a, incarnation, 1, result(5)));
+    assert!(requests.add_result(a, incarnation, 1, result(6)));
+    assert_eq!(next_results(&mut requests), [6]);
+    assert!(requests.next_reply().is_none());
+}
+
+#[test]
+fn new_incarnation_or_term_resets_numbers() {
+    let mut requests = FollowerRequests::default();
+    let a = id(1);
+    requests.receive(a, &request(11, 1, 1, &[1]));
+    let new = requests.receive(a, &request(12, 1, 1, &[1]));
+    assert_eq!(new, [1].into());
+    let new = requests.receive(a, &request(12, 2, 1, &[1]));
+    assert_eq!(new, [1].into());
+    assert!(!requests.add_result(a, id(12), 1, result(1)));
+    assert!(requests.add_result(a, id(12), 2, result(1)));
+}
+
+#[test]
+fn late_request_of_ended_process_repeats_nothing() {
+    let mut requests = FollowerRequests::default();
+    let a = id(1);
+    assert_eq!(requests.receive(a, &request(12, 1, 1, &[1])), [1].into());
+    assert_eq!(requests.receive(a, &request(11, 1, 1, &[1])), [1].into());
+    let new = requests.receive(a, &request(12, 1, 1, &[1, 2]));
+    assert_eq!(new, [2].into());
+    // The number of incarnations is limited, and the active one stays.
+    for other in 100..200 {
+        requests.receive(a, &request(other, 1, 1, &[1]));
+        let new = requests.receive(a, &request(12, 1, 1, &[1, 2]));
+        assert!(new.is_empty(), "{other}");
+    }
+    assert_eq!(requests.followers.len(), MAX_INCARNATIONS);
+}
+
+#[test]
+fn later_transactions_wait_for_rejected_one() {
+    let mut requests = FollowerRequests::default();
+    let a = id(1);
+    // 2 arrives before this server is the leader.
+    requests.reject(a, &request(11, 3, 1, &[2]));
+    assert!(requests.has_rejected(a, id(11)));
+    // 1 precedes the rejected transaction, 3 follows it.
+    let new = requests.receive(a, &request(11, 3, 1, &[1, 3]));
+    assert_eq!(new, [1].into());
+    assert!(requests.has_rejected(a, id(11)));
+    let new = requests.receive(a, &request(11, 3, 1, &[1, 2, 3]));
+    assert_eq!(new, [2, 3].into());
+    assert!(!requests.has_rejected(a, id(11)));
+    // The follower has dropped the rejected transaction.
+    requests.reject(a, &request(11, 3, 1, &[4]));
+    let new = requests.receive(a, &request(11, 3, 5, &[5]));
+    assert_eq!(new, [5].into());
+    // The follower has dropped the first rejected transaction, but not the second one.
+    requests.reject(a, &request(11, 3, 5, &[6]));
+    requests.reject(a, &request(11, 3, 5, &[7]));
+    assert!(requests.receive(a, &request(11, 3, 7, &[8])).is_empty());
+    let new = requests.receive(a, &request(11, 3, 7, &[7, 8]));
+    assert_eq!(new, [7, 8].into());
+    // A request of an earlier term has no effect on this one.
+    requests.reject(a, &request(11, 2, 1, &[1]));
+    let new = requests.receive(a, &request(11, 3, 8, &[8, 9]));
+    assert_eq!(new, [9].into());
+}
+
+#[test]
+fn transactions_rejected_before_membership_keep_their_order() {
+    let mut requests = FollowerRequests::default();
+    let a = id(1);
+    requests.reject_nonmember(a, &request(11, 3, 1, &[1, 2]));
+    assert!(requests.receive(a, &request(11, 3, 1, &[3])).is_empty());
+    assert!(requests.has_rejected(a, id(11)));
+    let new = requests.receive(a, &request(11, 3, 1, &[1, 2, 3]));
+    assert_eq!(new, [1, 2, 3].into());
+    // The server has dropped the rejected transaction.
+    requests.reject_nonmember(id(2), &request(11, 3, 1, &[1]));
+    let new = requests.receive(id(2), &request(11, 3, 2, &[2]));
+    assert_eq!(new, [2].into());
+    for made_up in 100..200 {
+        requests.reject_nonmember(id(made_up), &request(11, 3, 1, &[1]));
+    }
+    assert_eq!(requests.nonmembers.len(), MAX_NONMEMBER_REJECTIONS);
+}
+
+#[test]
+fn unreceived_results_limit_new_transactions() {
+    let mut requests = FollowerRequests::default();
+    let (a, incarnation) = (id(1), id(11));
+    let results = Bytes::from(vec![b' '; MAX_REMEMBERED_BYTES / 4]);
+    let large = |number| ForwardResult {
+        number,
+        index: 9,
+        verdict: ForwardOutcome::Results(results.clone()),
+    };
+    for number in 1..=4 {
+        let new = requests.receive(a, &request(11, 1, 1, &[number]));
+        assert_eq!(new, [number].into());
+        assert!(requests.add_result(a, incarnation, 1, large(number)));
+    }
+    assert!(requests.receive(a, &request(11, 1, 1, &[5])).is_empty());
+    assert!(requests.has_rejected(a, id(11)));
+    // The follower has received two of the results.
+    let new = requests.receive(a, &request(11, 1, 3, &[5, 6]));
+    assert_eq!(new, [5, 6].into());
+    let numbers: Vec<u64> = (3..MAX_REMEMBERED as u64 + 10).collect();
+    let new = requests.receive(a, &request(11, 1, 3, &numbers));
+    assert_eq!(new.last(), Some(&(MAX_REMEMBERED as u64 + 2)));
+    assert!(requests.has_rejected(a, id(11)));
+}
