@@ -153,6 +153,9 @@ pub struct RunFlags {
     /// Format of log lines: text or json [default: text]
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<String>,
+    /// Print only warnings and errors; the log files stay complete
+    #[arg(long, short = 'q')]
+    pub quiet: bool,
 }
 
 /// The flags that name the TLS files.

@@ -41,6 +41,7 @@ mod screen_output;
 mod service_manager;
 mod settings;
 mod shell_word;
+mod start_screen;
 mod status_command;
 mod stop_signals;
 mod switch_reconciler;
@@ -65,7 +66,7 @@ use tikv_jemallocator::Jemalloc;
 use command_line::{ClusterCommand, Command, CommandLine, RunFlags};
 use decision_command::Decision;
 use directories::Directories;
-use settings::{Environment, SettingError, Settings, variables};
+use settings::{ConsoleOutput, Environment, SettingError, Settings, variables};
 
 /// Returns the memory of deleted rows to the system, on a background thread. The allocator of glibc keeps most of it,
 /// and makes transactions slower.
@@ -164,6 +165,9 @@ fn run(flags: &RunFlags) -> ExitCode {
         Ok(logging) => logging,
         Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
     };
+    if ConsoleOutput::of_process(&settings) != ConsoleOutput::Log {
+        logging.limit_console_to_warnings();
+    }
     let directories = match Directories::find(&settings.directories, &environment) {
         Ok(directories) => directories,
         Err(error) => return program::fail_logged(&logging, &error.into()),

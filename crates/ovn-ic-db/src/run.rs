@@ -27,7 +27,8 @@ use crate::membership::{self, LocalFile};
 use crate::open_standalone;
 use crate::pending_decisions::{self, Decisions};
 use crate::pod_labels::PodLabels;
-use crate::settings::{ClusterSettings, Settings};
+use crate::settings::{ClusterSettings, ConsoleOutput, Settings};
+use crate::start_screen::StartScreen;
 use crate::switch_reconciler::SwitchReconciler;
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
@@ -123,10 +124,17 @@ async fn serve(
         watch_hosts: true,
     };
     let decisions: [Arc<Decisions>; 2] = Default::default();
-    for (database, decisions) in IcDatabase::BOTH.into_iter().zip(&decisions) {
+    let mut ports = [0; 2];
+    let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
+    for ((database, decisions), port) in databases.zip(&mut ports) {
         // Log lines about listeners and control sockets belong to this database.
         let _span = logging::of_database(database).entered();
         let resources = open_resources(database, settings, directories, tls)?;
+        *port = resources
+            .listeners
+            .iter()
+            .find_map(Listener::port)
+            .unwrap_or_default();
         let options = ServingOptions {
             version: VERSION.to_owned(),
             default_options,
@@ -168,14 +176,16 @@ async fn serve(
     *interconnection = Some(started);
     // Dropping the set stops the HTTP server when this function returns.
     let mut http = JoinSet::new();
-    if let Some(address) = settings.http {
+    let http_server = settings.http.map(HttpServer::open).transpose()?;
+    let http_origin = http_server.as_ref().map(HttpServer::origin);
+    if let Some(http_server) = http_server {
         let context = HttpContext {
             databases,
             tls: tls.clone(),
             interconnection: Some(handle),
             names: settings.http_names.clone(),
         };
-        http.spawn(HttpServer::open(address)?.serve(Arc::new(context)));
+        http.spawn(http_server.serve(Arc::new(context)));
     }
     if let (Some(pod), [northbound, southbound]) = (&settings.pod, servers.as_slice()) {
         let databases = [northbound, southbound].map(|server| &server.context().databases);
@@ -185,6 +195,9 @@ async fn serve(
     let (failed, mut failures) = mpsc::channel(1);
     load(settings, directories, tls, servers, &decisions, &failed).await?;
     crate::service_manager::report_ready();
+    if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
+        StartScreen::new(settings, directories, ports, http_origin).show();
+    }
     // The program exits if one database fails. Otherwise, the node would appear healthy without it.
     match failures.recv().await {
         Some(error) => Err(error),

@@ -14,6 +14,10 @@ use crate::view::{Connection, Database, Finding, View};
 const MAX_ZONES: usize = 8;
 /// Maximum number of listed findings, and of listed zones with findings.
 const MAX_FINDINGS: usize = 20;
+/// What to do with a server that works and has no zones.
+const FIRST_STEP: &str = "Next, give each zone the address of this server, or those of all nodes of its cluster. \
+    With Kube-OVN, set ic-db-host in the ConfigMap ovn-ic-config. With OVN alone, start ovn-ic with \
+    --ic-nb-db=tcp:ADDRESS:6645 and --ic-sb-db=tcp:ADDRESS:6646, if the ports are the default ones.";
 
 /// Returns the screen of `status`: the most important sentence, findings, zones and databases.
 pub fn status(view: &View) -> String {
@@ -36,6 +40,10 @@ pub fn status(view: &View) -> String {
     if !view.databases.is_empty() {
         out.push('\n');
         write_databases(&mut out, &view.databases);
+        if view.zones.is_empty() && view.databases.iter().all(|database| database.served) {
+            out.push('\n');
+            write_paragraph(&mut out, FIRST_STEP, PLAIN);
+        }
     }
     out
 }

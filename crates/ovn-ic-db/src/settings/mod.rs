@@ -24,6 +24,7 @@ use ovsdb_process::settings::{
 };
 
 mod cluster;
+mod console;
 #[cfg(test)]
 mod manifest_tests;
 mod pod;
@@ -32,6 +33,7 @@ mod tls;
 pub mod variables;
 
 pub use cluster::ClusterSettings;
+pub use console::ConsoleOutput;
 pub use pod::PodSettings;
 use switches::transit_switches;
 pub use tls::{TlsSettings, enabled as tls_enabled, files as key_files};
@@ -65,6 +67,10 @@ pub struct Settings {
     pub http_names: Vec<String>,
     /// The initial log level.
     pub log_level: LevelFilter,
+    /// Whether a flag or variable sets `log_level`.
+    is_log_level_set: bool,
+    /// Whether the console gets only warnings and errors.
+    quiet: bool,
     /// The format of log lines.
     pub log_shape: Shape,
     /// The transit switches to maintain.
@@ -125,11 +131,7 @@ impl Settings {
             Some(given) => given.socket_address()?,
             None => None,
         };
-        let log_level =
-            match sources.either("--log-level", &flags.log_level, "OVN_IC_DB_LOG_LEVEL")? {
-                None => LevelFilter::INFO,
-                Some(given) => level(&given)?,
-            };
+        let log_level = sources.either("--log-level", &flags.log_level, "OVN_IC_DB_LOG_LEVEL")?;
         let leader_probe_interval = match sources.variable("OVN_LEADER_PROBE_INTERVAL")? {
             None => 5,
             Some(given) => match given.number(MAX_INTERVAL_SECONDS)? {
@@ -170,7 +172,9 @@ impl Settings {
             probe_interval: (probe_interval > 0).then(|| Duration::from_secs(probe_interval)),
             http,
             http_names: http_names(&sources)?,
-            log_level,
+            log_level: log_level.as_ref().map_or(Ok(LevelFilter::INFO), level)?,
+            is_log_level_set: log_level.is_some(),
+            quiet: flags.quiet || is_quiet(&sources)?,
             log_shape: log_shape(&sources, &flags.log_format)?,
             transit_switches: transit_switches(&sources)?,
             leader_probe_interval: Duration::from_secs(leader_probe_interval),
@@ -228,6 +232,12 @@ impl Settings {
             IcDatabase::Southbound => self.sb_port,
         }
     }
+}
+
+/// Reads `OVN_IC_DB_QUIET`.
+fn is_quiet(sources: &Sources<'_>) -> Result<bool, SettingError> {
+    let given = sources.variable("OVN_IC_DB_QUIET")?;
+    given.map_or(Ok(false), |given| given.boolean())
 }
 
 /// Reads the host names in `OVN_IC_DB_HTTP_NAMES`, separated by commas or white space.

@@ -27,6 +27,7 @@ mod refusals;
 mod secrets;
 mod server_command;
 mod start;
+mod start_screen;
 mod status;
 mod switches;
 mod takeover;

@@ -202,6 +202,16 @@ impl Logging {
         DatabaseLog::new(self.clone(), database)
     }
 
+    /// Limits the console to warnings and errors, if it shows more. The log files keep their levels.
+    pub fn limit_console_to_warnings(&self) {
+        self.change_levels(|sinks| {
+            let levels = &sinks.console.levels;
+            if levels.most_detailed() > LevelFilter::WARN {
+                levels.set(None, levels::level_of(Level::WARN));
+            }
+        });
+    }
+
     /// Returns whether errors are logged to the console.
     pub fn console_shows_errors(&self) -> bool {
         self.sinks.console.levels.is_enabled(0, Level::ERROR)
