@@ -3,6 +3,8 @@
 #
 #   VERSION  [the program's]
 set -eu
+# The modes in the package must not depend on the user who builds it.
+umask 022
 if [ $# != 2 ] || [ ! -x "$1" ]; then
     echo "usage: $0 PROGRAM DIRECTORY; PROGRAM is the built ovn-ic-db" >&2
     exit 2
@@ -20,6 +22,7 @@ root=$work/root
 # Lines of the source stay, for reports of a failure.
 install -d "$root/usr/bin"
 objcopy --strip-debug "$program" "$root/usr/bin/ovn-ic-db"
+chmod 755 "$root/usr/bin/ovn-ic-db"
 install -D -m 644 "$here/ovn-ic-db.service" "$root/usr/lib/systemd/system/ovn-ic-db.service"
 install -D -m 644 "$here/sysusers.conf" "$root/usr/lib/sysusers.d/ovn-ic-db.conf"
 # The service applies these rules when it starts. At each boot they would also change the files of other servers.

@@ -29,8 +29,7 @@ fn check_served(host: &DebianHost) -> Result<()> {
     Ok(())
 }
 
-fn life_of_the_package(release: &str) -> Result<()> {
-    let host = DebianHost::start(release)?;
+fn life_of_the_package(host: &DebianHost) -> Result<()> {
     host.copy_package("0.0.1")?;
     host.copy_package("0.0.2")?;
     let output = host.apt("install /opt/0.0.1.deb")?;
@@ -38,10 +37,17 @@ fn life_of_the_package(release: &str) -> Result<()> {
         output.contains("systemctl enable --now ovn-ic-db"),
         "{output}"
     );
+    host.run(
+        "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz bash-completion/completions/ovn-ic-db \
+         zsh/vendor-completions/_ovn-ic-db fish/vendor_completions.d/ovn-ic-db.fish",
+    )?;
     host.run("systemctl enable --now ovn-ic-db")?;
-    host.run("ovn-ic-db health && ovn-ic-db status")?;
-    create_switch(&host)?;
-    check_served(&host)?;
+    let status = host.run("ovn-ic-db status")?;
+    for part in ["No zone is registered yet", "ic-db-host", "--ic-nb-db"] {
+        ensure!(status.contains(part), "{part} is missing in:\n{status}");
+    }
+    create_switch(host)?;
+    check_served(host)?;
     let user =
         host.run("stat --format=%U /proc/$(systemctl show --property=MainPID --value ovn-ic-db)")?;
     ensure!(user.trim() == "ovn-ic-db", "{user}");
@@ -51,33 +57,33 @@ fn life_of_the_package(release: &str) -> Result<()> {
     // A server that crashes is started again.
     host.run("systemctl kill --signal=KILL ovn-ic-db")?;
     host.wait_for("ovn-ic-db health")?;
-    check_served(&host)?;
+    check_served(host)?;
+
+    // The service starts with the machine, and creates the directories that are gone.
+    host.run("rm -r /var/log/ovn")?;
+    host.reboot()?;
+    check_served(host)?;
 
     host.run("echo OVN_IC_DB_LOG_LEVEL=debug >> /etc/default/ovn-ic-db")?;
     host.apt("install /opt/0.0.2.deb")?;
-    check_served(&host)?;
+    check_served(host)?;
     host.run("grep debug /etc/default/ovn-ic-db")?;
 
     host.run("logrotate --force /etc/logrotate.conf")?;
-    host.wait_for(
-        "test -e /var/log/ovn/ovsdb-server-ic-nb.log -a -e /var/log/ovn/ovsdb-server-ic-nb.log.1",
-    )?;
-
-    host.wait_for(
-        "ls -l /proc/$(systemctl show --property=MainPID --value ovn-ic-db)/fd | grep 'ovsdb-server-ic-nb.log$'",
-    )?;
+    host.run("test -e /var/log/ovn/ovsdb-server-ic-nb.log.1")?;
+    host.wait_for("grep 'opened log file' /var/log/ovn/ovsdb-server-ic-nb.log")?;
 
     host.apt("remove ovn-ic-db-server")?;
     host.run("! systemctl is-active ovn-ic-db")?;
     host.apt("install /opt/0.0.2.deb")?;
-    check_served(&host)?;
+    check_served(host)?;
 
     let output = host.apt("purge ovn-ic-db-server")?;
     ensure!(output.contains("The databases stay"), "{output}");
     host.run("test ! -e /etc/default/ovn-ic-db")?;
     host.apt("install /opt/0.0.2.deb")?;
     host.run("systemctl start ovn-ic-db")?;
-    check_served(&host)?;
+    check_served(host)?;
 
     host.run(
         "echo ovn-ic-db-server ovn-ic-db-server/remove-databases boolean true | debconf-set-selections",
@@ -87,8 +93,7 @@ fn life_of_the_package(release: &str) -> Result<()> {
     Ok(())
 }
 
-fn takeover_from_debian(release: &str) -> Result<()> {
-    let host = DebianHost::start(release)?;
+fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.copy_package("0.0.1")?;
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
@@ -96,14 +101,14 @@ fn takeover_from_debian(release: &str) -> Result<()> {
 
     let output = host.apt("install /opt/0.0.1.deb")?;
     ensure!(output.contains("copied to /etc/ovn"), "{output}");
-    check_served(&host)?;
+    check_served(host)?;
     ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
     // Both packages rotate logs in the same directory.
     host.run("logrotate --force /etc/logrotate.conf")?;
     // Removing the last settings of the old package does not disable the service.
     host.apt("purge ovn-ic-db")?;
     host.run("systemctl is-enabled ovn-ic-db")?;
-    check_served(&host)?;
+    check_served(host)?;
 
     host.apt("install ovn-ic-db")?;
     host.run("! test -e /usr/bin/ovn-ic-db")?;
@@ -118,26 +123,27 @@ fn takeover_from_debian(release: &str) -> Result<()> {
     host.run("! systemctl is-active ovn-ic-db")?;
     host.apt("install ovn-ic-db")?;
     host.apt("purge ovn-ic-db-server")?;
-    host.run("systemctl is-enabled ovn-ic-db && ovn-ic-nbctl ts-list")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
+    host.wait_for("ovn-ic-nbctl ts-list | grep later")?;
     Ok(())
 }
 
 #[test]
 fn debian_12_installs_upgrades_and_removes() -> Result<()> {
-    life_of_the_package("bookworm")
+    DebianHost::test("bookworm", life_of_the_package)
 }
 
 #[test]
 fn debian_13_installs_upgrades_and_removes() -> Result<()> {
-    life_of_the_package("trixie")
+    DebianHost::test("trixie", life_of_the_package)
 }
 
 #[test]
 fn debian_12_replaces_ovn_ic_db() -> Result<()> {
-    takeover_from_debian("bookworm")
+    DebianHost::test("bookworm", takeover_from_debian)
 }
 
 #[test]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
-    takeover_from_debian("trixie")
+    DebianHost::test("trixie", takeover_from_debian)
 }

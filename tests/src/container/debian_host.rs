@@ -4,6 +4,7 @@ use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
@@ -18,8 +19,12 @@ const INIT: &str = "umount --recursive /sys/fs/cgroup
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 exec /sbin/init";
 
-/// Apt does not ask, and uses the packages of the image.
-const INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet=2";
+/// Apt does not ask, and uses the packages of the image. Its files need no sync, as the kernel outlives the host.
+const INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet=2 \
+    --option=Dpkg::Options::=--force-unsafe-io";
+
+/// Pause between two attempts of a wait. Each attempt starts several processes.
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 /// One host. Its container is removed when it is dropped.
 #[derive(Debug)]
@@ -28,11 +33,20 @@ pub struct DebianHost {
 }
 
 impl DebianHost {
-    /// Starts a host with a release of Debian, such as `bookworm`.
+    /// Runs a test on a new host with a release of Debian, such as `bookworm`.
     ///
     /// # Errors
-    /// If the image cannot be made, or systemd does not start.
-    pub fn start(release: &str) -> Result<Self> {
+    /// If the host does not start, or the test fails. The error of a test contains the journal of the service.
+    pub fn test(release: &str, test: impl FnOnce(&Self) -> Result<()>) -> Result<()> {
+        let host = Self::start(release)?;
+        test(&host).with_context(|| {
+            let journal = host.run("journalctl --unit=ovn-ic-db --lines=40 --no-pager");
+            let journal = journal.unwrap_or_else(|error| format!("{error:#}"));
+            format!("journal of ovn-ic-db.service:\n{journal}")
+        })
+    }
+
+    fn start(release: &str) -> Result<Self> {
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("make-systemd-base.sh");
         let image = output_of(Command::new(script).arg(release))?;
         let name = format!("dist-test-{release}-{:08x}", fastrand::u32(..));
@@ -51,9 +65,22 @@ impl DebianHost {
         let host = Self {
             container: Container { name },
         };
-        host.container
-            .wait_for(&["systemctl", "is-system-running", "--wait"])?;
+        host.wait_for_boot()?;
         Ok(host)
+    }
+
+    /// Kills all processes and boots again, with an empty `/run`.
+    ///
+    /// # Errors
+    /// If systemd does not start, or a unit fails.
+    pub fn reboot(&self) -> Result<()> {
+        docker(&["restart", "-t", "0", &self.container.name])?;
+        self.wait_for_boot()
+    }
+
+    fn wait_for_boot(&self) -> Result<()> {
+        let line = ["systemctl", "is-system-running", "--wait"];
+        self.container.wait_for(&line).map(drop)
     }
 
     /// Runs a line of the shell, and returns its output with the errors.
@@ -83,10 +110,7 @@ impl DebianHost {
         let mut command = Command::new(script);
         command.arg(executable(Program::OvnIcDb)?).arg(dir.path());
         // Packages for tests need not be small.
-        command.envs([
-            ("DPKG_DEB_COMPRESSOR_TYPE", "gzip"),
-            ("DPKG_DEB_COMPRESSOR_LEVEL", "1"),
-        ]);
+        command.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
         let package = output_of(command.env("VERSION", version))?;
         let target = format!("{}:/opt/{version}.deb", self.container.name);
         docker(&["cp", &package, &target]).map(drop)
@@ -124,7 +148,10 @@ impl DebianHost {
     /// # Errors
     /// If it does not succeed in time.
     pub fn wait_for(&self, line: &str) -> Result<String> {
-        wait_for(line, super::docker::TIMEOUT, || Ok(self.run(line).ok()))
+        wait_for(line, super::docker::TIMEOUT, || {
+            let output = self.run(line);
+            Ok(output.inspect_err(|_| std::thread::sleep(RETRY_PAUSE)).ok())
+        })
     }
 }
 
