@@ -2,8 +2,7 @@
 # Makes the image: docker/make-image.sh [--minimal] PROGRAM TAG...
 #
 #   --minimal  without a shell and OVN's client programs
-#   BASE       the image to build upon [debian:trixie-slim if it is here or can be pulled, otherwise
-#              one that make-base.sh makes]
+#   BASE       the image to build upon [the one that find-base.sh names]
 set -eu
 file=Dockerfile
 if [ "${1:-}" = --minimal ]; then
@@ -17,12 +16,7 @@ fi
 here=$(cd "$(dirname "$0")" && pwd)
 program=$1
 shift
-usual=debian:trixie-slim
-if [ -z "${BASE:-}" ]; then
-    BASE=$usual
-    docker image inspect $usual >/dev/null 2>&1 || docker pull --quiet $usual >/dev/null 2>&1 ||
-        BASE=$("$here/make-base.sh")
-fi
+BASE=$("$here/find-base.sh")
 context=$(mktemp -d)
 trap 'rm -rf "$context"' EXIT
 for name in packages dpkg-excludes slim.sh start-ic-db.sh ovn-ic-healthcheck.sh clean-ic-az-db.sh; do

@@ -1,11 +1,30 @@
 #!/bin/sh
-# Builds all that a release has, into dist/: programs, Debian package, images, Helm chart, list of components, checksums.
+# Builds a release into dist/: programs, Debian package, images, Helm chart, list of components, checksums.
 #
 #   PROGRAM  a built ovn-ic-db to use instead of a new release build
 #   IMAGE    name of the images, without a tag [ovn-ic-db]
 set -eu
 cd "$(dirname "$0")/.."
+umask 022
 cargo=${CARGO:-cargo}
+
+fail() {
+    echo "make dist: $1" >&2
+    exit 1
+}
+
+# All that is missing is named before the build, which takes minutes.
+missing=
+for need in cc:build-essential objcopy:binutils dpkg-deb:dpkg docker:docker.io jq:jq; do
+    command -v "${need%:*}" >/dev/null || missing="$missing ${need#*:}"
+done
+[ -z "$missing" ] || fail "programs are missing: apt-get install$missing"
+command -v rustc >/dev/null || fail "Rust is missing: install it with rustup"
+docker version >/dev/null 2>&1 || fail "cannot reach the Docker daemon: start it, or join the group docker"
+[ -z "${PROGRAM:-}" ] || [ -x "$PROGRAM" ] || fail "PROGRAM=$PROGRAM is not an executable file"
+BASE=$(docker/find-base.sh)
+export BASE
+
 build=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 machine=$(rustc -vV | sed -n 's/^host: //p')
 rm -rf dist
@@ -26,6 +45,8 @@ if [ "$machine" != $common ] && [ -d "$(rustc --print target-libdir --target $co
     CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=x86_64-linux-gnu-gcc \
         $cargo build --release --locked -p ovn-ic-db --target $common
     x86_64-linux-gnu-objcopy --strip-debug "$build/$common/release/ovn-ic-db" "$name-x86_64"
+elif [ "$machine" != $common ]; then
+    echo "No program for x86-64. It needs: rustup target add $common; apt-get install gcc-x86-64-linux-gnu" >&2
 fi
 
 packaging/make-deb.sh "$PROGRAM" dist
@@ -37,16 +58,10 @@ for kind in '' -minimal; do
     docker save "$image:$version$kind" "$image:latest$kind" >"$name-image$kind.tar"
 done
 
-tar --create --gzip --file "$name.tgz" --sort=name --owner=0 --group=0 --numeric-owner \
+tar --create --gzip --file "$name.tgz" --sort=name --owner=0 --group=0 --numeric-owner --mode=u=rwX,go=rX \
     --transform 's,^chart,ovn-ic-db,' --directory packaging chart
 
-# The tool writes a list beside each manifest of the workspace, with the paths of this machine.
-tools=$build/tools
-[ -x "$tools/bin/cargo-cyclonedx" ] || $cargo install --locked --quiet --root "$tools" cargo-cyclonedx@0.5.10
-PATH=$PATH:$tools/bin $cargo cyclonedx --quiet --manifest-path crates/ovn-ic-db/Cargo.toml \
-    --format json --spec-version 1.5 --override-filename dist.cdx
-sed "s,$PWD/,,g" crates/ovn-ic-db/dist.cdx.json >"$name.cdx.json"
-find benches crates tests -maxdepth 2 -name dist.cdx.json -delete
+packaging/make-sbom.sh >"$name.cdx.json"
 
 (cd dist && sha256sum -- * >SHA256SUMS)
 ls -sh dist
