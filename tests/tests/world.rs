@@ -1,11 +1,12 @@
 //! Two availability zones are interconnected by `ovsdb-server` and by ovn-ic-db. The results and times of the same
-//! checks are compared.
+//! checks are compared. The zones start with OVN 23.03, and are upgraded to 25.03 one after the other.
 
 use std::path::Path;
 
 use anyhow::{Result, ensure};
 use ovn_ic_db_tests::process::Program;
 use ovn_ic_db_tests::world::interconnect::{Standalone, standalone_faults};
+use ovn_ic_db_tests::world::newer_ovn;
 use ovn_ic_db_tests::world::report::{compare_transcripts, side_by_side, slower};
 use ovn_ic_db_tests::world::{Report, run};
 
@@ -17,7 +18,8 @@ fn run_once(start: impl Fn(&Path) -> Result<Standalone>) -> Result<Report> {
 
 /// Runs both servers once more if ovn-ic-db was slower, because the machine may have been busy.
 fn compare_with(name: &str, start: impl Fn(&Path) -> Result<Standalone>) -> Result<()> {
-    let run_ovsdb_server = || run_once(|folder| Standalone::start(Program::OvsdbServer, folder));
+    let schemas = newer_ovn::schemas()?;
+    let run_ovsdb_server = || run_once(|folder| Standalone::reference(folder, &schemas));
     let mut ovsdb_server = run_ovsdb_server()?;
     let mut second = run_once(&start)?;
     println!(

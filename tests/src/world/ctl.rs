@@ -31,10 +31,16 @@ impl Ctl {
     /// # Errors
     /// If the program is missing. The error names the Debian package.
     pub fn new(program: &str, debian_package: &str, remotes: &str) -> Result<Self> {
-        Ok(Self {
-            program: require(program, debian_package)?,
+        Ok(Self::at(require(program, debian_package)?, remotes))
+    }
+
+    /// Creates a tool from the path of its program.
+    #[must_use]
+    pub fn at(program: PathBuf, remotes: &str) -> Self {
+        Self {
+            program,
             remotes: remotes.to_owned(),
-        })
+        }
     }
 
     /// Runs a command and returns its result, also if the command fails.

@@ -41,6 +41,11 @@ impl Daemon {
         self
     }
 
+    /// Replaces the executable for the next start.
+    pub fn set_executable(&mut self, executable: PathBuf) {
+        self.executable = executable;
+    }
+
     /// Starts the program, also again after it was stopped.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ pub mod daemon;
 pub mod database;
 pub mod home;
 pub mod interconnect;
+pub mod newer_ovn;
 pub mod report;
 pub mod sequence;
 pub mod zone;

@@ -79,9 +79,11 @@ pub fn run(interconnect: &mut dyn Interconnect, faults: &mut [Fault<'_>]) -> Res
         checks::routes::run(world, &mut report)?;
         checks::commands::run(world, &mut report)?;
         checks::faults::run(world, &mut report, faults)?;
-        checks::tunnel_keys::run(world, &mut report)?;
         checks::reset::run(world, &mut report)?;
-        checks::departure::run(world, &mut report)
+        checks::departure::run(world, &mut report)?;
+        checks::upgrade::one_zone(world, &mut report)?;
+        checks::tunnel_keys::run(world, &mut report)?;
+        checks::upgrade::other_zone(world, &mut report)
     })?;
     Ok(report)
 }

@@ -11,6 +11,8 @@ use super::ctl::Ctl;
 use super::daemon::Daemon;
 use super::database::{Database, Row, entry, text};
 use super::interconnect::{Side, debian_schema, ovsdb_server};
+use super::newer_ovn;
+use crate::container::docker::run;
 use crate::process::require;
 
 /// A zone and its programs.
@@ -96,6 +98,37 @@ impl Zone {
             daemon.start()?;
         }
         self.check_alive()
+    }
+
+    /// Stops the zone, converts its databases to OVN 25.03, and starts that release's programs.
+    ///
+    /// # Errors
+    /// If a conversion fails, or a program does not start.
+    pub fn upgrade(&mut self) -> Result<()> {
+        self.kill()?;
+        for (stem, database, ctl) in [
+            ("nb", &self.nb, &mut self.nbctl),
+            ("sb", &self.sb, &mut self.sbctl),
+        ] {
+            let socket = database.socket();
+            let schema = newer_ovn::schemas()?.join(format!("ovn-{stem}.ovsschema"));
+            let [file, schema] =
+                [socket.with_extension("db"), schema].map(|path| path.display().to_string());
+            run(
+                "ovsdb-tool",
+                "openvswitch-common",
+                &["convert", &file, &schema],
+            )?;
+            *ctl = newer_ovn::ctl(
+                &format!("ovn-{stem}ctl"),
+                &format!("unix:{}", socket.display()),
+            )?;
+        }
+        if let [.., northd, ic] = self.daemons.as_mut_slice() {
+            northd.set_executable(newer_ovn::path("ovn-northd")?);
+            ic.set_executable(newer_ovn::path("ovn-ic")?);
+        }
+        self.start_again()
     }
 
     fn create_rows(&self) -> Result<()> {

@@ -8,3 +8,4 @@ pub mod registration;
 pub mod reset;
 pub mod routes;
 pub mod tunnel_keys;
+pub mod upgrade;
