@@ -46,6 +46,7 @@ pub const VARIABLES: &[Variable] = &[
     variable("OVN_IC_DB_LOG_LEVEL", Some("--log-level"), "info"),
     variable("OVN_IC_DB_HTTP", Some("--http"), "off"),
     variable("OVN_IC_DB_HTTP_NAMES", None, "the host name"),
+    variable("OVN_IC_DB_HTTP_TLS", None, "false"),
     variable("OVN_IC_DB_LOG_FORMAT", Some("--log-format"), "text"),
     variable("OVN_IC_DB_QUIET", Some("--quiet"), "false"),
     variable("OVN_DBDIR", Some("--db-dir"), "/etc/ovn"),
