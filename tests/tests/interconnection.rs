@@ -72,7 +72,8 @@ fn check_page(browser: &Browser, http: SocketAddr, zone: &Zone) -> Result<()> {
     );
     browser.value("window.loadedOnce = true")?;
     let shows = |text: &str| {
-        let expression = format!("document.body.textContent.includes('{text}')");
+        // The events go on naming a withdrawn subnet.
+        let expression = format!("document.getElementById('zones').textContent.includes('{text}')");
         browser.value(&expression).map(|found| found == true)
     };
     let subnet = "10.77.0.0/24";

@@ -88,6 +88,16 @@ pub fn key(about: &str, names: &[String]) -> String {
     format!("{about}-{}", names.join(separator))
 }
 
+/// Returns `COLUMN=VALUE` as a shell argument of `ovn-nbctl` and its relatives, which need quotes of their own.
+pub fn column_argument(column: &str, value: &str) -> String {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./".contains(c);
+    if !value.is_empty() && value.chars().all(is_plain) {
+        return format!("{column}={value}");
+    }
+    let value = value.replace('\\', r"\\").replace('"', "\\\"");
+    shell_argument(&format!("{column}=\"{value}\""))
+}
+
 /// Returns a name as the last argument of a shell command. What a user has chosen is never a command or a flag.
 pub fn shell_argument(name: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/=@%+,".contains(&byte);
@@ -106,6 +116,13 @@ pub fn shell_argument(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn column_values_are_quoted_for_shell_and_tool() {
+        assert_eq!(column_argument("a", "10.0.0.0/8"), "a=10.0.0.0/8");
+        assert_eq!(column_argument("a", "fd00::/64"), r#"'a="fd00::/64"'"#);
+        assert_eq!(column_argument("a", "$(x)\""), r#"'a="$(x)\""'"#);
+    }
 
     const ID: RowId = 0x5e3c_91d7_0000_4000_8000_0000_0000_0001;
 

@@ -1,6 +1,5 @@
-//! Texts that the terminal and the page have in common: ages, sizes, numbers, names and their order.
+//! Texts that the terminal and the page have in common: ages, sizes, numbers and names.
 
-use std::cmp::Ordering;
 use std::net::IpAddr;
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
@@ -124,39 +123,6 @@ pub fn port_end(port: &Port) -> String {
     }
 }
 
-/// Compares names as people sort them: `az2` comes before `az10`.
-pub fn compare_names(left: &str, right: &str) -> Ordering {
-    let (mut left_rest, mut right_rest) = (left, right);
-    while !left_rest.is_empty() && !right_rest.is_empty() {
-        let (left_part, left_next) = split_part(left_rest);
-        let (right_part, right_next) = split_part(right_rest);
-        let order = match (number(left_part), number(right_part)) {
-            // Numbers of any length: without leading zeros, the longer one is the larger one.
-            (Some(left), Some(right)) => left.len().cmp(&right.len()).then(left.cmp(right)),
-            _ => left_part.cmp(right_part),
-        };
-        if order.is_ne() {
-            return order;
-        }
-        (left_rest, right_rest) = (left_next, right_next);
-    }
-    // Names that differ in leading zeros alone are not equal.
-    let lengths = left_rest.len().cmp(&right_rest.len());
-    lengths.then_with(|| left.cmp(right))
-}
-
-/// Splits a name after its first digits, or before its first digit.
-fn split_part(text: &str) -> (&str, &str) {
-    let digits = text.starts_with(|c: char| c.is_ascii_digit());
-    let end = text.find(|c: char| c.is_ascii_digit() != digits);
-    text.split_at(end.unwrap_or(text.len()))
-}
-
-fn number(part: &str) -> Option<&str> {
-    let is_number = part.starts_with(|c: char| c.is_ascii_digit());
-    is_number.then(|| part.trim_start_matches('0'))
-}
-
 /// Returns a name as it is shown in a list: with escapes for invisible characters, and cut at [`NAME_COLUMNS`].
 pub fn short_name(name: &str) -> String {
     cut(&ovsdb_text::line(name), NAME_COLUMNS)
@@ -164,6 +130,9 @@ pub fn short_name(name: &str) -> String {
 
 /// Cuts a text at a number of columns. What is left out is replaced by `…`.
 pub fn cut(text: &str, columns: usize) -> String {
+    if text.len() <= columns && text.is_ascii() {
+        return text.to_owned();
+    }
     // Emoji can consist of several characters, which are narrower together.
     let few = columns.saturating_mul(CHARACTERS_PER_COLUMN);
     if text.width() <= columns && text.chars().nth(few).is_none() {
@@ -230,18 +199,6 @@ mod tests {
     }
 
     #[test]
-    fn names_with_numbers_are_sorted_by_number() {
-        let mut names = [
-            "az10", "az-1", "az2", "az02", "az", "<b>", "az2b", "é", "az2-10", "az2-9",
-        ];
-        names.sort_by(|left, right| compare_names(left, right));
-        let expected = [
-            "<b>", "az", "az02", "az2", "az2-9", "az2-10", "az2b", "az10", "az-1", "é",
-        ];
-        assert_eq!(names, expected);
-    }
-
-    #[test]
     fn a_port_is_known_by_the_end_of_its_address() {
         let end = |addresses: &[&str]| {
             port_end(&Port {
@@ -274,13 +231,6 @@ mod tests {
         #[test]
         fn names_are_never_wider_than_their_column(name in "\\PC{0,60}", columns in 1_usize..40) {
             prop_assert!(cut(&name, columns).width() <= columns);
-        }
-
-        #[test]
-        fn order_of_names_is_total(mut names in proptest::collection::vec("[a0-2é-]{0,5}", 3)) {
-            names.sort_by(|left, right| compare_names(left, right));
-            prop_assert!(compare_names(&names[0], &names[2]).is_le());
-            prop_assert_eq!(compare_names(&names[0], &names[1]).is_eq(), names[0] == names[1]);
         }
     }
 }

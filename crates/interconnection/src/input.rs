@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::view::{Timestamp, Writer};
 
-/// A row's UUID, as text.
+/// A row's UUID.
 pub type RowId = u128;
 
 /// A row of one of the databases, with the columns that matter here. Columns that a schema lacks have their default.
@@ -78,6 +78,8 @@ pub enum Row {
         prefix: String,
         /// The next hop's address.
         next_hop: String,
+        /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
+        names_router: Option<bool>,
     },
 }
 
@@ -138,6 +140,10 @@ pub struct MemberReport {
     pub latency: Option<f64>,
     /// Transactions of its clients per second, in the last minute.
     pub transactions: f64,
+    /// Number of southbound transactions of its clients that have violated a constraint, since its start.
+    pub violations: u64,
+    /// Its ports for clients and for members. Empty if they are unknown.
+    pub ports: Vec<u16>,
     /// Open files and their limit.
     pub open_files: Option<(u64, u64)>,
     /// When the certificate in use ends.
@@ -194,6 +200,8 @@ pub struct RaftMember {
     pub matched: Option<u64>,
     /// Milliseconds since its last message.
     pub last_message: Option<u64>,
+    /// Whether there is no Raft connection with it.
+    pub disconnected: bool,
 }
 
 /// Since when a server knows of a finding.

@@ -12,7 +12,7 @@ use rustls::pki_types::{InvalidDnsNameError, ServerName};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, Error, ServerConfig, SignatureScheme, SupportedProtocolVersion};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
@@ -199,6 +199,24 @@ impl Tls {
                 Err(handshake_error(error, &check))
             }
         }
+    }
+
+    /// Performs the handshake of an incoming connection without asking for a certificate, which
+    /// browsers and probes do not have. The caller limits the time.
+    ///
+    /// # Errors
+    /// If the handshake fails.
+    pub async fn accept_anonymous<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        socket: S,
+    ) -> io::Result<server::TlsStream<S>> {
+        let keys = self.current();
+        let config = ServerConfig::builder_with_provider(Arc::clone(&keys.provider))
+            .with_protocol_versions(VERSIONS)
+            .map_err(io::Error::other)?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(StaticCertificate(Arc::clone(&keys.certified))));
+        TlsAcceptor::from(Arc::new(config)).accept(socket).await
     }
 
     /// Performs the handshake of an outgoing connection. `host` is the name or address of the peer,

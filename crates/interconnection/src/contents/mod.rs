@@ -67,17 +67,13 @@ struct Route {
     scope: Arc<RouteScope>,
     network: Network,
     next_hop: Address,
+    names_router: Option<bool>,
 }
 
 impl Contents {
     /// Creates contents without rows.
     pub fn new() -> Contents {
         Contents::default()
-    }
-
-    /// Forgets all rows, before those of a restored or converted database are added.
-    pub fn clear(&mut self) {
-        *self = Contents::default();
     }
 
     /// Adds, replaces and removes rows. A row may precede those that it refers to.
@@ -96,12 +92,14 @@ impl Contents {
                     table,
                     prefix,
                     next_hop,
+                    names_router,
                 }) => {
                     let route = Route {
                         zone: zone.unwrap_or_default(),
                         scope: self.networks.share(RouteScope { switch, table }),
                         network: Network::new(&prefix),
                         next_hop: Address::new(&next_hop),
+                        names_router,
                     };
                     self.index_route(id, &route, true);
                     self.routes.insert(id, route);
@@ -121,11 +119,19 @@ impl Contents {
             scope,
             network,
             next_hop,
+            names_router,
         } = route;
         self.networks.set(scope, network, *zone, is_present);
         self.next_hops
             .set_route(&scope.switch, next_hop, *zone, is_present);
-        self.change_zone(*zone, |zone| set(&mut zone.routes, id, is_present));
+        self.change_zone(*zone, |zone| {
+            set(&mut zone.routes, id, is_present);
+            match names_router {
+                Some(true) => claims::count(&mut zone.routes_with_router, is_present),
+                Some(false) => claims::count(&mut zone.routes_without_router, is_present),
+                None => {}
+            }
+        });
     }
 
     /// Adds a row to the indexes, or removes it from them.
@@ -227,10 +233,15 @@ impl Contents {
 
     /// Returns a registered zone with all its subnets.
     pub fn zone(&self, name: &str) -> Option<Zone> {
+        let id = self.zone_id(name)?;
+        Some(summarize(self, id, self.zones.get(&id)?, usize::MAX))
+    }
+
+    /// Returns the UUID of a registered zone.
+    pub fn zone_id(&self, name: &str) -> Option<RowId> {
         let first = (OrderedName(name.to_owned()), 0);
         let (found, id) = self.zone_names.range(first..).next()?;
-        let rows = self.zones.get(id)?;
-        (found.0 == name).then(|| summarize(self, *id, rows, usize::MAX))
+        (found.0 == name).then_some(*id)
     }
 
     /// Returns the UUID and the name of the registered zone that a row belongs to. The row of a zone belongs to itself.

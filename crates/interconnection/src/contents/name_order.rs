@@ -13,7 +13,8 @@ pub fn compare_names(a: &str, b: &str) -> Ordering {
             by_length.then_with(|| number_a.cmp(number_b))
         } else {
             (rest_a, rest_b) = (after_a, after_b);
-            first_a.cmp(first_b)
+            // A number precedes other characters: `az10` comes before `az-new`.
+            (!first_a.is_ascii_digit(), first_a).cmp(&(!first_b.is_ascii_digit(), first_b))
         };
         if order.is_ne() {
             return order;

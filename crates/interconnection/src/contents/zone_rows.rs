@@ -20,6 +20,10 @@ pub struct ZoneRows {
     pub ports: BTreeSet<RowId>,
     /// Its routes.
     pub routes: BTreeSet<RowId>,
+    /// Number of routes of its `ovn-ic` that name their router.
+    pub routes_with_router: usize,
+    /// Number of those that do not.
+    pub routes_without_router: usize,
     /// The summary of a registered zone, until a row changes.
     pub summary: Option<Arc<Zone>>,
 }

@@ -11,7 +11,7 @@ use crate::view::{Event, Timestamp};
 const MAX_EVENTS: usize = 500;
 
 /// Maximum number of events about one subject in [`LIMIT_TIME`]. The others are counted, and one event has their number.
-const MAX_PER_SUBJECT: u32 = 6;
+const MAX_PER_SUBJECT: u32 = 30;
 
 /// See [`MAX_PER_SUBJECT`], in milliseconds.
 const LIMIT_TIME: u64 = 600_000;
@@ -41,8 +41,8 @@ struct Limit {
 }
 
 impl EventLog {
-    /// Adds an event, unless there are too many about its subject.
-    pub fn add(&mut self, now: Timestamp, time: Timestamp, subject: &str, what: Text) {
+    /// Adds an event about changed rows, unless there are too many about its subject.
+    pub fn add_limited(&mut self, now: Timestamp, time: Timestamp, subject: &str, what: Text) {
         let key = match self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
             true => subject,
             false => "",
@@ -56,7 +56,7 @@ impl EventLog {
             limit.left_out = limit.left_out.saturating_add(1);
         } else {
             limit.recorded += 1;
-            self.push(now, time, subject, what);
+            self.add(now, time, subject, what);
         }
     }
 
@@ -73,11 +73,12 @@ impl EventLog {
         for (subject, count) in over {
             let count = format::count(u64::from(count));
             let what = format!("{count} more events in 10 min, which are not listed");
-            self.push(now, now, &subject, Text::from(what.as_str()));
+            self.add(now, now, &subject, Text::from(what.as_str()));
         }
     }
 
-    fn push(&mut self, now: Timestamp, time: Timestamp, subject: &str, mut what: Text) {
+    /// Adds an event that is never left out: a command, or a change of a connection or a member.
+    pub fn add(&mut self, now: Timestamp, time: Timestamp, subject: &str, mut what: Text) {
         for span in &mut what.0 {
             let (Span::Plain(text) | Span::Code(text) | Span::Name(text) | Span::Address(text)) =
                 span;
@@ -129,21 +130,21 @@ mod tests {
     fn many_events_about_a_subject_are_counted() {
         let mut events = EventLog::default();
         for second in 0..100 {
-            events.add(
+            events.add_limited(
                 second * 1000,
                 second * 1000,
                 "az1",
                 Text::from("advertises"),
             );
         }
-        events.add(100_000, 100_000, "az2", Text::from("advertises"));
-        assert_eq!(events.take_new().len(), 7);
+        events.add_limited(100_000, 100_000, "az2", Text::from("advertises"));
+        assert_eq!(events.take_new().len(), 31);
         events.tick(LIMIT_TIME);
         let [event] = events.take_new().try_into().expect("an event");
         assert_eq!(event.subject, "az1");
-        let text = "94 more events in 10 min, which are not listed";
+        let text = "70 more events in 10 min, which are not listed";
         assert_eq!(event.what.to_string(), text);
-        events.add(LIMIT_TIME, LIMIT_TIME, "az1", Text::from("advertises"));
+        events.add_limited(LIMIT_TIME, LIMIT_TIME, "az1", Text::from("advertises"));
         assert_eq!(events.take_new().len(), 1);
     }
 
@@ -152,7 +153,7 @@ mod tests {
         let mut events = EventLog::default();
         for number in 0..1000 {
             let subject = format!("az{number}");
-            events.add(
+            events.add_limited(
                 5,
                 1000 - number,
                 &subject,

@@ -17,6 +17,8 @@ const TAKEOVER_TIME: u64 = 600_000;
 /// A session must last this long before it replaces an earlier writer, in milliseconds. Commands of persons are shorter.
 const MIN_SESSION: u64 = 3_000;
 
+/// A session without a write must last this long before it is taken for an `ovn-ic`, in milliseconds.
+const MIN_QUIET_SESSION: u64 = 2_000;
 /// Writes that are no further apart are made at the same time, in milliseconds.
 const SAME_TIME: u64 = 10_000;
 
@@ -77,7 +79,10 @@ pub fn locate(
     let mut sessions: BTreeMap<&str, Vec<Timestamp>> = BTreeMap::new();
     for sighting in sightings.iter().filter(|s| s.zone.is_empty()) {
         let since = sighting.connected_since.unwrap_or(now);
-        sessions.entry(&sighting.host).or_default().push(since);
+        // A command such as `ovn-ic-sbctl show` monitors the zones too, for a moment.
+        if now.saturating_sub(since) >= MIN_QUIET_SESSION {
+            sessions.entry(&sighting.host).or_default().push(since);
+        }
     }
     for (host, zones) in quiet {
         let sessions = sessions.remove(host).unwrap_or_default();
@@ -153,7 +158,12 @@ fn locate_on_host<'a>(
                 let since = quiet.writer.zone_since.map_or(since, |s| s.min(since));
                 Location::Open { host, since }
             }
-            _ if sessions.iter().any(|&since| may_follow(&quiet, since)) => Location::Ambiguous,
+            _ if sessions
+                .first()
+                .is_some_and(|&since| may_follow(&quiet, since)) =>
+            {
+                Location::Ambiguous
+            }
             _ => Location::Ended {
                 host,
                 at: quiet.writer.disconnected,
@@ -171,6 +181,12 @@ fn find_successors(
     locations: &mut BTreeMap<&str, Location>,
 ) {
     if sessions.is_empty() {
+        return;
+    }
+    if !locations
+        .values()
+        .any(|location| matches!(location, Location::Ended { .. }))
+    {
         return;
     }
     let networks: Vec<Option<u128>> = locations.values().map(location_network).collect();

@@ -3,6 +3,7 @@
 //! An [`Observer`] is told of commits, sessions and reports of members, each with its time. [`Observer::tick`], called
 //! about once a second, draws the conclusions; views and lists are as of the last tick.
 
+mod announcements;
 mod contests;
 mod events;
 mod load;
@@ -11,6 +12,7 @@ mod member_events;
 mod members;
 mod peers;
 mod presence;
+mod rejections;
 mod remembered;
 #[cfg(test)]
 mod tests;
@@ -37,7 +39,8 @@ use load::LoadHistory;
 use member_events::MemberEvents;
 use members::Members;
 use peers::Peers;
-use presence::{Presence, PresenceChange, PresenceChangeKind};
+use presence::Presence;
+use rejections::Rejections;
 pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
 use tracker::Tracker;
 use writers::Writers;
@@ -46,10 +49,6 @@ use zone_list::ZoneList;
 
 /// How long after the start the findings of before are taken for the same, in milliseconds.
 const START_TIME: u64 = 60_000;
-
-/// More zones to which the same happens at the same time are one event: a member or a network has changed, or a tool has
-/// written them.
-const MAX_SINGLE_EVENTS: usize = 10;
 
 /// Follows the interconnection over time.
 #[derive(Debug)]
@@ -61,6 +60,7 @@ pub struct Observer {
     members: Members,
     presence: Presence,
     contests: Contests,
+    rejections: Rejections,
     changes: ZoneChanges,
     /// The last change of each zone's rows, as far as known.
     last_changes: BTreeMap<String, Timestamp>,
@@ -88,6 +88,7 @@ impl Observer {
             peers: Peers::default(),
             presence: Presence::default(),
             contests: Contests::default(),
+            rejections: Rejections::default(),
             changes: ZoneChanges::default(),
             last_changes: BTreeMap::new(),
             former_names: BTreeSet::new(),
@@ -173,6 +174,7 @@ impl Observer {
         } else {
             self.peers.report(now, &mut report);
         }
+        self.rejections.report(now, &report);
         self.members.report(now, report);
     }
 
@@ -267,9 +269,10 @@ impl Observer {
     pub fn tick(&mut self, now: Timestamp) -> Vec<Event> {
         let started = *self.started.get_or_insert(now);
         self.members.tick(now);
+        self.peers.expire(now);
         let zones = self.contents.zones();
         for name in std::mem::take(&mut self.former_names) {
-            if self.contents.zone(&name).is_none() {
+            if self.contents.zone_id(&name).is_none() {
                 self.writers.forget(&name);
                 self.presence.forget(&name);
                 self.last_changes.remove(&name);
@@ -278,11 +281,12 @@ impl Observer {
 
         let mut sightings = self.sightings();
         sightings.extend(self.peers.sightings().cloned());
-        let has_gateway_at = |zone: &str, address: &str| {
-            let zone = zones.iter().find(|found| found.name == zone);
-            let mut gateways = zone.into_iter().flat_map(|zone| &zone.gateways);
-            gateways.any(|gateway| gateway.addresses.iter().any(|a| a == address))
-        };
+        let mut gateways = HashSet::new();
+        for zone in &zones {
+            let addresses = zone.gateways.iter().flat_map(|gateway| &gateway.addresses);
+            gateways.extend(addresses.map(|address| (zone.name.as_str(), address.as_str())));
+        }
+        let has_gateway_at = |zone: &str, address: &str| gateways.contains(&(zone, address));
         let locations = location::locate(now, &sightings, has_gateway_at);
         let is_visible = self.members.sees_sessions(now);
         let names = zones.iter().map(|zone| zone.name.as_str());
@@ -291,6 +295,9 @@ impl Observer {
         for sighting in &sightings {
             if let Some(last) = self.last_changes.get_mut(&sighting.zone) {
                 *last = sighting.last_write.max(*last);
+            } else if sighting.last_write > 0 && self.contents.zone_id(&sighting.zone).is_some() {
+                self.last_changes
+                    .insert(sighting.zone.clone(), sighting.last_write);
             }
         }
         for (zone, what) in self.contests.update(now, &sightings, &self.writers) {
@@ -345,77 +352,14 @@ impl Observer {
         let of_rows = self.contents.issues();
         let of_rows = of_rows.iter().filter(|issue| !is_consequence(issue));
         issues.extend(of_rows.cloned());
-        issues
-    }
-
-    fn add_presence_events(&mut self, now: Timestamp, changes: Vec<PresenceChange>) {
-        let is_connected =
-            |change: &&PresenceChange| matches!(change.kind, PresenceChangeKind::Connected(_));
-        let connected = changes.iter().filter(is_connected).count();
-        let disconnected = changes
+        // Clusters under one name insert the same rows at the same time, which violates constraints too.
+        if !issues
             .iter()
-            .filter(|change| change.kind == PresenceChangeKind::Disconnected)
-            .count();
-        for (count, what) in [(connected, "connected"), (disconnected, "disconnected")] {
-            if count > MAX_SINGLE_EVENTS {
-                let what = Text::new().plain(format!("{count} zones {what}"));
-                self.events.add(now, now, &self.host, what);
-            }
+            .any(|issue| issue.kind == FindingKind::ZoneTwice)
+        {
+            self.rejections.explain(now, &self.zones, &mut issues);
         }
-        for change in changes {
-            let what = match change.kind {
-                PresenceChangeKind::Connected(_) if connected > MAX_SINGLE_EVENTS => continue,
-                PresenceChangeKind::Disconnected if disconnected > MAX_SINGLE_EVENTS => continue,
-                PresenceChangeKind::Connected(host) => Text::from("connected from ").address(host),
-                PresenceChangeKind::Moved(from, to) => Text::from("connected from ")
-                    .address(to)
-                    .plain(", before from ")
-                    .address(from),
-                PresenceChangeKind::Disconnected => Text::from("disconnected"),
-                PresenceChangeKind::Interrupted(count) => {
-                    Text::new().plain(format!("disconnected for a moment {count} times in 10 min"))
-                }
-            };
-            self.events.add(now, change.time, &change.zone, what);
-        }
-    }
-
-    fn add_zone_events(&mut self, now: Timestamp) {
-        let is_contested = |zone: &str| self.contests.contains(zone);
-        let events = self.changes.finish(now, &self.contents, is_contested);
-        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        for event in &events {
-            *counts.entry(event.what.to_string()).or_default() += 1;
-        }
-        counts.retain(|_, count| *count > MAX_SINGLE_EVENTS);
-        for (what, count) in &counts {
-            let what = Text::new().plain(format!("{count} zones {what}"));
-            self.events.add(now, now, &self.host, what);
-        }
-        for event in events {
-            if counts.contains_key(&event.what.to_string()) {
-                continue;
-            }
-            let presence = self.presence.get(&event.zone);
-            let is_connected =
-                presence.is_some_and(|p| matches!(p.connection, Connection::Connected { .. }));
-            // That a new zone has connected says that it is registered.
-            if !(event.is_registration && is_connected) {
-                self.events.add(now, event.time, &event.zone, event.what);
-            }
-        }
-    }
-
-    fn add_member_events(&mut self, now: Timestamp) {
-        let members = self.members.members(now);
-        let databases = self.members.databases(now);
-        let is_gone = |member: &_| self.members.is_gone(now, member);
-        let events = self
-            .member_events
-            .update(&self.host, &members, &databases, is_gone);
-        for (host, what) in events {
-            self.events.add(now, now, &host, what);
-        }
+        issues
     }
 
     /// Records an event from outside, such as a command of an operator.

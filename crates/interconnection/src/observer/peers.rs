@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::members::MAX_REPORT_AGE;
 use crate::input::{FindingStart, MemberReport, Sighting};
 use crate::view::Timestamp;
 
@@ -25,6 +26,8 @@ pub struct Peers {
 
 #[derive(Debug, Default)]
 struct Peer {
+    /// The time of its last report. `None` if it is lost.
+    reported: Option<Timestamp>,
     sightings: Vec<Sighting>,
     findings: Vec<FindingStart>,
 }
@@ -36,6 +39,7 @@ impl Peers {
             return;
         }
         let peer = self.peers.entry(report.host.clone()).or_default();
+        peer.reported = Some(now);
         peer.sightings = std::mem::take(&mut report.sightings);
         peer.findings = std::mem::take(&mut report.findings);
         peer.sightings.truncate(MAX_SIGHTINGS);
@@ -63,9 +67,23 @@ impl Peers {
         }
     }
 
+    /// Ends the sessions of members that are not asked any more, as they were removed.
+    pub fn expire(&mut self, now: Timestamp) {
+        let is_old = |time| now.saturating_sub(time) > MAX_REPORT_AGE;
+        let silent = self
+            .peers
+            .iter()
+            .filter(|(_, peer)| peer.reported.is_some_and(is_old));
+        let hosts: Vec<String> = silent.map(|(host, _)| host.clone()).collect();
+        for host in hosts {
+            self.set_lost(now, &host);
+        }
+    }
+
     /// Ends the sessions of a member that does not answer any more.
     pub fn set_lost(&mut self, now: Timestamp, host: &str) {
         if let Some(peer) = self.peers.get_mut(host) {
+            peer.reported = None;
             peer.findings.clear();
             peer.sightings.retain_mut(|sighting| {
                 if sighting.connected_since.take().is_some() {

@@ -6,7 +6,8 @@ use super::wording;
 use crate::format;
 use crate::text::{Span, Text};
 use crate::view::{
-    Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict, Zone,
+    Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict,
+    Zone, is_starting,
 };
 
 /// Maximum number of zones or members that are named.
@@ -21,12 +22,18 @@ pub fn verdict<'a>(
     zones: impl ExactSizeIterator<Item = &'a Zone>,
     findings: &[Finding],
 ) -> Verdict {
-    let kind = |finding: &&Finding, kind| finding.kind == kind;
+    if is_starting(databases) {
+        return sentence(
+            Some(Severity::Warning),
+            Text::from("The server is starting."),
+        );
+    }
+
     let is_about_own =
         |finding: &&Finding| finding.subjects.first() == Some(&Subject::Member(own.to_owned()));
     let own_lag = findings
         .iter()
-        .filter(|finding| kind(finding, FindingKind::MemberBehind))
+        .filter(|finding| finding.kind == FindingKind::MemberBehind)
         .find(is_about_own);
     let lag = members.iter().find(|member| member.host == own);
     if let (Some(finding), Some(lag)) = (own_lag, lag.and_then(|member| member.lag)) {
@@ -34,14 +41,14 @@ pub fn verdict<'a>(
         let text = format!("This member is {lag} entries behind: what it shows may be old.");
         return sentence(Some(finding.severity), Text::new().plain(text));
     }
-    if let Some(finding) = findings.iter().find(|f| kind(f, FindingKind::NoQuorum)) {
+    if databases.iter().any(|database| !database.served) {
         let unserved = databases.iter().filter(|database| !database.served);
         let has_quorum = unserved
             .clone()
             .all(|database| database.connected * 2 > database.voters);
         let what = if has_quorum { "No leader" } else { "No quorum" };
         let since = unserved.filter_map(|database| database.leaderless_since);
-        let since = wording::clock_time(now, since.min().unwrap_or(finding.since));
+        let since = wording::clock_time(now, since.min().unwrap_or(now));
         let text = format!("{what}: nothing can be changed since {since}.");
         return sentence(Some(Severity::Critical), Text::new().plain(text));
     }
@@ -57,8 +64,17 @@ pub fn verdict<'a>(
     let (mut all, mut connected, mut unknown) = (0, 0, 0);
     let mut problems = Vec::new();
     let mut first = None;
+    // The transit switches that all zones so far advertise over.
+    let mut shared: Option<Vec<&String>> = None;
     for zone in zones {
         all += 1;
+        let switches =
+            shared.get_or_insert_with(|| zone.ports.iter().map(|port| &port.switch).collect());
+        switches.retain(|switch| {
+            zone.subnets
+                .iter()
+                .any(|subnet| subnet.switches.contains(switch))
+        });
         first.get_or_insert(&zone.name);
         connected += usize::from(matches!(zone.connection, Connection::Connected { .. }));
         unknown += usize::from(zone.connection == Connection::Unknown);
@@ -97,8 +113,11 @@ pub fn verdict<'a>(
             Text::new().plain(format!("{connected} of {all} zones {verb} connected{rest}"))
         }
     };
+    let all_learn = shared.is_some_and(|switches| !switches.is_empty());
     let text = match findings {
-        [] if all > 1 && connected == all => zones.plain(" and learn each other's subnets."),
+        [] if all > 1 && connected == all && all_learn => {
+            zones.plain(" and learn each other's subnets.")
+        }
         [] => zones.plain("."),
         _ => other_problems(zones.plain(", but "), findings).plain("."),
     };

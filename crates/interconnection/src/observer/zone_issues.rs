@@ -84,7 +84,8 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     issue
 }
 
-fn issue(kind: FindingKind, about: &str, zone: &Zone, what: Text, remedy: Text) -> Issue {
+/// Returns a critical issue about one zone.
+pub fn issue(kind: FindingKind, about: &str, zone: &Zone, what: Text, remedy: Text) -> Issue {
     let id = row_id(zone).unwrap_or_default();
     let key = key(about, &[key_name(&zone.name, id)]);
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);

@@ -15,9 +15,7 @@ const WHOLE_NAME: usize = 300;
 /// Returns a text as one line, in which invisible characters are visible.
 pub fn visible(text: &str) -> Cow<'_, str> {
     // Most texts are short and plain, and there are thousands of them.
-    match text.len() <= format::NAME_COLUMNS
-        && text.bytes().all(|byte| (b' '..=b'~').contains(&byte))
-    {
+    match text.len() <= WHOLE_NAME && text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         true => Cow::Borrowed(text),
         false => ovsdb_text::line(text),
     }
@@ -63,6 +61,15 @@ impl Render for Address<'_> {
 /// Returns a text with its parts marked up.
 pub fn text(text: &Text) -> Markup {
     html! { @for span in &text.0 { (part(span)) } }
+}
+
+/// Returns a text for a title or an attribute, with its names shortened.
+pub fn unmarked(text: &Text) -> String {
+    let parts = text.0.iter().map(|span| match span {
+        Span::Name(name) => Cow::Owned(format::short_name(name)),
+        other => visible(other.text()),
+    });
+    parts.collect()
 }
 
 fn part(span: &Span) -> Markup {

@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::elements::{age, text, visible};
+use super::elements::{age, name, text, visible};
 use super::marks::{self, MAX_LISTED};
 use super::overlap;
 use crate::format;
@@ -78,7 +78,7 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
 fn command(command: &Command) -> Markup {
     html! {
         code.cmd {
-            span.at { (visible(&command.at)) "$ " }
+            span.at { (name(&command.at)) "$ " }
             (visible(&command.line))
         }
     }

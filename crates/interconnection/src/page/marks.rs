@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use maud::{Markup, html};
 
-use super::elements::whole_name;
+use super::elements::unmarked;
 use crate::view::{Finding, Severity, Subject};
 
 /// Maximum number of findings in the list. Numbers of further ones are shown without a link.
@@ -132,7 +132,7 @@ pub fn mark(finding: &Finding) -> Markup {
         number, severity, ..
     } = finding;
     let class = class(*severity);
-    let what = whole_name(&finding.what.to_string());
+    let what = unmarked(&finding.what);
     let label = format!("{} {number}: {what}", word(*severity));
     html! {
         @if *number <= MAX_LISTED {

@@ -33,6 +33,9 @@ const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg'
     fill='%234d7fb5'/%3E%3C/svg%3E";
 /// Seconds after which a browser without script loads the page again.
 const RELOAD_SECONDS: u32 = 30;
+/// Maximum number of zones with details below their rows, which are most of the page. With more zones, details do not
+/// repeat the findings of other zones either.
+const MAX_DETAILED_ZONES: usize = 200;
 
 /// A view with what several parts of the page need.
 struct Page<'a> {
@@ -41,7 +44,7 @@ struct Page<'a> {
     groups: SwitchGroups<'a>,
     /// How much all zones together advertise over the switches of each group of zones.
     totals: HashMap<SwitchSet, Advertised>,
-    /// The zones with findings.
+    /// The zones with findings. Empty beyond [`MAX_DETAILED_ZONES`].
     flagged: Vec<FlaggedZone<'a>>,
 }
 
@@ -70,7 +73,10 @@ impl<'a> Page<'a> {
                 marked: html! { b { (elements::name(&zone.name)) } (marks::marks(findings)) },
             })
         });
-        let flagged = flagged.collect();
+        let flagged = match view.zones.len() <= MAX_DETAILED_ZONES {
+            true => flagged.collect(),
+            false => Vec::new(),
+        };
         Page {
             totals: totals.collect(),
             flagged,
@@ -97,14 +103,14 @@ impl<'a> Page<'a> {
 /// Returns the page as HTML. [`content_policy`] has to be sent with it.
 pub fn render(view: &View) -> String {
     let page = Page::new(view);
-    let title = view.verdict.text.to_string();
+    let title = elements::unmarked(&view.verdict.text);
     let document = html! {
         (DOCTYPE)
         html lang="en" {
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (elements::visible(&title)) }
+                title { (title) }
                 link rel="icon" href=(ICON);
                 noscript { meta http-equiv="refresh" content=(RELOAD_SECONDS); }
                 style { (PreEscaped(policy::STYLE)) }

@@ -80,9 +80,12 @@ impl<'a> SwitchGroups<'a> {
             let mut over = SwitchSet::default();
             // The last subnet also stands for those that the view leaves out.
             let left_out = zone.subnet_count.saturating_sub(zone.subnets.len());
-            let last = zone.subnets.len().saturating_sub(1);
-            for (index, subnet) in zone.subnets.iter().enumerate() {
-                let count = if index == last { 1 + left_out } else { 1 };
+            let mut runs = zone
+                .subnets
+                .chunk_by(|a, b| a.switches == b.switches)
+                .peekable();
+            while let Some(run @ [subnet, ..]) = runs.next() {
+                let count = run.len() + runs.peek().map_or(left_out, |_| 0);
                 let switches = groups.set(subnet.switches.iter().map(String::as_str));
                 switches.iter().for_each(|switch| over.insert(switch));
                 *groups.subnets.entry(switches).or_default() += count;

@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -332,27 +331,19 @@ fn large(zones: usize) -> View {
     view
 }
 
-/// Returns the time that this thread has run, as other tests run beside it.
-fn processor_time() -> Duration {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let nanoseconds = text.split(' ').next().and_then(|first| first.parse().ok());
-    Duration::from_nanos(nanoseconds.unwrap_or_default())
+#[test]
+fn page_of_a_large_interconnection_is_bounded() {
+    let html = check(&large(1000));
+    assert!(html.contains("403 more: "), "findings are bounded");
+    assert!(html.len() < 2 << 20, "{} bytes", html.len());
 }
 
 #[test]
-fn large_interconnection_is_rendered_quickly() {
-    let view = large(1000);
-    let html = check(&view);
-    assert!(html.contains("403 more: "), "findings are bounded");
-    let calm = View {
-        findings: Vec::new(),
-        ..view.clone()
-    };
-    for (name, view) in [("500 findings", view), ("no findings", calm)] {
-        let began = processor_time();
-        let rounds: u32 = 5;
-        let bytes: usize = (0..rounds).map(|_| render(&view).len()).sum();
-        let each = (processor_time() - began) / rounds;
-        println!("1,000 zones, {name}: {each:?}, {} KiB", bytes / 5 / 1024);
-    }
+fn names_in_the_title_are_cut() {
+    let mut view = healthy();
+    view.verdict.text = Text::new().name("x".repeat(300));
+    assert_eq!(
+        between(&render(&view), "<title>", "</title>"),
+        ["x".repeat(23) + "…"]
+    );
 }

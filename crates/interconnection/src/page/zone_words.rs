@@ -17,6 +17,7 @@ pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
         FindingKind::NoGateway => "no gateway",
         FindingKind::NoPort => "no port",
         FindingKind::NoSubnet => "no subnet",
+        FindingKind::OvnIcTooOld => "old ovn-ic",
         FindingKind::UnknownNextHop => "unknown next hop",
         FindingKind::UnregisteredZone => "not registered",
         FindingKind::SubnetOverlap => return as_others(zone, finding, "same subnet as"),
@@ -38,7 +39,7 @@ pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
 fn as_others(zone: &Zone, finding: &Finding, words: &str) -> Option<Markup> {
     let zones = finding.subjects.iter().filter_map(|subject| subject.zone());
     let mut others: Vec<&str> = zones.filter(|other| *other != zone.name).collect();
-    others.sort_unstable();
+    // The subjects of a zone follow each other.
     others.dedup();
     Some(match others.as_slice() {
         [] => return None,

@@ -5,7 +5,7 @@ use maud::{Markup, Render, html};
 use super::elements::{address, age, ago, list, more, name, time, utc, visible, whole_name};
 use super::marks::{ZoneMarks, marks};
 use super::zone_words::has;
-use super::{FlaggedZone, Page};
+use super::{FlaggedZone, MAX_DETAILED_ZONES, Page};
 use crate::format;
 use crate::learning::{self, Learned};
 use crate::view::{Connection, FindingKind, Port, Subnet, Writer, Zone};
@@ -38,7 +38,9 @@ pub fn zones(page: &Page) -> Markup {
                             }
                         }
                     }
-                    @for zone in flagged.into_iter().chain(others) { (rows(page, zone)) }
+                    @for (place, zone) in flagged.into_iter().chain(others).enumerate() {
+                        (rows(page, zone, place < MAX_DETAILED_ZONES))
+                    }
                 }
             }
         }
@@ -55,7 +57,7 @@ pub fn anchor(zone: &Zone) -> String {
     format!("zone-{name}")
 }
 
-fn rows(page: &Page, zone: &Zone) -> Markup {
+fn rows(page: &Page, zone: &Zone, has_details: bool) -> Markup {
     let marked = page.marks.zone(&zone.name);
     let anchor = anchor(zone);
     html! {
@@ -71,7 +73,12 @@ fn rows(page: &Page, zone: &Zone) -> Markup {
                     @else { span.soft { "unknown" } }
                 }
             }
-            tr.detail { td colspan="6" { div { (details(page, zone)) } } }
+            tr.detail { td colspan="6" { div {
+                @if has_details { (details(page, zone)) } @else {
+                    p.whole { bdi { (whole_name(&zone.name)) } }
+                    p { "More: " code { "ovn-ic-db zone show" } }
+                }
+            } } }
         }
     }
 }
@@ -157,7 +164,9 @@ pub fn hidden_marks<'a>(
         .subnets
         .iter()
         .filter(|(network, _)| is_hidden(network));
-    hidden.map(|(_, finding)| *finding).collect()
+    let mut findings: Vec<_> = hidden.map(|(_, finding)| *finding).collect();
+    findings.dedup_by_key(|finding| finding.number);
+    findings
 }
 
 fn details(page: &Page, zone: &Zone) -> Markup {

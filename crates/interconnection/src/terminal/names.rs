@@ -13,7 +13,20 @@ const END: char = '\u{2069}';
 
 /// Returns a name as a terminal shows it: escaped, cut, and in order with the text around it.
 pub fn name(text: &str) -> String {
-    isolate(&short_name(text))
+    isolate(&short_name(&without_finding_sign(text)))
+}
+
+/// Returns a name like [`name`], without cutting it.
+pub fn whole_name(text: &str) -> String {
+    isolate(&ovsdb_text::line(&without_finding_sign(text)))
+}
+
+/// Escapes each `!` that is a word of its own. At the beginning of a line it would look like a finding.
+fn without_finding_sign(text: &str) -> String {
+    let words = text
+        .split(' ')
+        .map(|word| if word == "!" { r"\u{21}" } else { word });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Returns a text as a terminal shows it. Texts that were sent as JSON do not say which of their parts are names, so
@@ -92,6 +105,12 @@ fn is_right_to_left(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn name_does_not_look_like_a_finding() {
+        assert_eq!(name("! 1  az!"), r"\u{21} 1  az!");
+        assert_eq!(whole_name("אזור"), "\u{2068}אזור\u{2069}");
+    }
 
     #[test]
     fn names_in_a_sentence_are_shortened_whether_it_has_parts_or_not() {

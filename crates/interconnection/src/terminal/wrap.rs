@@ -41,7 +41,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let (mut line, mut used) = (String::new(), 0);
     for mut word in text.split(' ').filter(|word| !word.is_empty()) {
         let mut width = word.width();
-        if used > 0 && used + 1 + width > columns {
+        if !line.is_empty() && used + 1 + width > columns {
             lines.push(std::mem::take(&mut line));
             used = 0;
         }
@@ -55,7 +55,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
             word = rest;
             width = word.width();
         }
-        if used > 0 {
+        if !line.is_empty() {
             line.push(' ');
             used += 1;
         }
@@ -81,6 +81,7 @@ mod tests {
             ["a", "可用", "区可", "用区", "b"]
         );
         assert_eq!(wrap("", 7), [""]);
+        assert_eq!(wrap("\u{301} abc", 2), ["\u{301}", "ab", "c"]);
     }
 
     proptest! {

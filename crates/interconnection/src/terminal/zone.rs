@@ -2,7 +2,7 @@
 
 use super::WIDTH;
 use super::findings::write_findings;
-use super::names::name;
+use super::names::{name, whole_name};
 use super::style::{BOLD, DIM};
 use super::table::{Cell, Table};
 use super::wrap::{paragraph, write_paragraph};
@@ -49,7 +49,7 @@ fn summary(zone: &Zone, findings: usize, now: Timestamp) -> String {
         0 => "no findings".to_owned(),
         findings => counted(findings, "finding"),
     };
-    format!("{}: {connection}, {findings}", ovsdb_text::line(&zone.name))
+    format!("{}: {connection}, {findings}", whole_name(&zone.name))
 }
 
 /// The facts about a cluster that writes a zone's rows: labels and their lines.

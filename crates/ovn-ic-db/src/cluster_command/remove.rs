@@ -5,9 +5,10 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_cluster::status::{MemberState, MemberStatus};
-use ovsdb_process::program;
+use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
+use super::{print_step, run_change};
 use crate::command_line::RemoveMemberFlags;
 
 /// The control command that removes a member.
@@ -15,18 +16,10 @@ const KICK: &str = "cluster/kick";
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RemoveMemberFlags) -> ExitCode {
-    let local = match LocalMembers::from_flags(&flags.local) {
-        Ok(local) => local,
-        Err(status) => return status,
-    };
-    match program::block_on(remove(&local, flags)) {
-        Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(error)) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
-    }
+    run_change(&flags.local, async |local| remove(local, flags).await)
 }
 
-async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<()> {
+async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
     let host = &flags.host;
     let members = local.all(flags.local.only).await?;
     // The server may have been removed from one of the clusters before. Nothing is changed if it cannot be removed from
@@ -44,14 +37,22 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
     if let (true, Some(error)) = (found.is_empty(), missing) {
         return Err(error);
     }
+    let names: Vec<_> = found
+        .iter()
+        .map(|(database, _)| database.database())
+        .collect();
     for (database, address) in found {
         let name = database.database();
         remove_from(local, database, &address).await.context(name)?;
-        program::print(&format!("{name}: {host} is not a member any more\n"));
+        print_step(
+            &flags.local,
+            &format!("{name}: {host} is not a member any more\n"),
+        );
     }
-    program::print(&format!(
-        "If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again.\n"
-    ));
+    print_step(
+        &flags.local,
+        &format!("If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again.\n"),
+    );
     let event = format!("removed member {host}");
     let host = canonical(host);
     local
@@ -59,7 +60,7 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
             view.members.iter().all(|member| member.host != host)
         })
         .await;
-    Ok(())
+    Ok(json!({"removed": host, "databases": names}))
 }
 
 /// Checks that the cluster can be changed.

@@ -6,9 +6,10 @@ use anyhow::{Context, bail};
 use ovn_ic_interconnection::view::View;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_cluster::status::{MemberStatus, Role};
-use ovsdb_process::program;
+use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member, leader_host};
+use super::{print_step, run_change};
 use crate::command_line::TransferLeaderFlags;
 use crate::leadership_transfer::TRANSFER_LEADERSHIP;
 
@@ -23,18 +24,10 @@ enum Transfer {
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &TransferLeaderFlags) -> ExitCode {
-    let local = match LocalMembers::from_flags(&flags.local) {
-        Ok(local) => local,
-        Err(status) => return status,
-    };
-    match program::block_on(transfer(&local, flags)) {
-        Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(error)) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
-    }
+    run_change(&flags.local, async |local| transfer(local, flags).await)
 }
 
-async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<()> {
+async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
     let members = local.all(flags.local.only).await?;
     let plans = members.iter().map(|(database, status)| {
         let plan = plan(status, flags.host.as_deref()).context(database.database())?;
@@ -43,6 +36,7 @@ async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::
     // Nothing is changed if one of the databases cannot be transferred.
     let plans = plans.collect::<anyhow::Result<Vec<_>>>()?;
     let mut leaders = Vec::new();
+    let mut result = json!({"leaders": {}});
     for (database, plan) in plans {
         let name = database.database();
         let leader = match plan {
@@ -59,7 +53,8 @@ async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::
                 leader
             }
         };
-        program::print(&format!("{name}: the leader is {leader}\n"));
+        result["leaders"][name] = json!(leader);
+        print_step(&flags.local, &format!("{name}: the leader is {leader}\n"));
     }
     if !leaders.is_empty() {
         let changes = leaders
@@ -77,7 +72,7 @@ async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::
         };
         local.announce(&event, has_changed).await;
     }
-    Ok(())
+    Ok(result)
 }
 
 /// Decides what to do about a database, from the status of this machine's member.

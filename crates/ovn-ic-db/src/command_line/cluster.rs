@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{DatabaseFilter, QueryFlags};
+use super::{DatabaseFilter, OutputFormat, QueryFlags};
 
 /// The subcommands of `cluster`.
 #[derive(Debug, Subcommand)]
@@ -46,6 +46,9 @@ pub struct LocalMemberFlags {
     /// Seconds to wait until the change is made
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
+    /// Output format
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    pub format: OutputFormat,
 }
 
 /// The flags of `cluster remove`.

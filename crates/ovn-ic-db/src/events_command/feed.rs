@@ -70,8 +70,10 @@ impl EventFeed {
         let params = json!([{"after": self.last_number}]).to_string();
         let reply = timeout(self.query.limit, client.call(EVENTS, &params)).await;
         let reply = reply.map_err(|_| late(self.query.limit))??;
-        let events: Vec<Event> = serde_json::from_slice(&reply)
+        let mut events: Vec<Event> = serde_json::from_slice(&reply)
             .map_err(|error| CallError::Protocol(error.to_string()))?;
+        // The end of a connection is reported late, with the time at which it happened.
+        events.sort_by_key(|event| event.time);
         let last = events.iter().map(|event| event.number).max();
         self.last_number = self.last_number.max(last.unwrap_or(0));
         Ok(events)

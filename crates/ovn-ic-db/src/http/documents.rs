@@ -1,18 +1,21 @@
 //! What browsers and programs read of the interconnection: the page, and the view and events as JSON.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovn_ic_interconnection::page;
 use ovsdb_runtime::blocking::spawn_blocking_work;
-use parking_lot::Mutex;
-use serde::Serialize;
+use tokio::sync::Mutex;
 
-use crate::interconnection::InterconnectionHandle;
+use crate::interconnection::{InterconnectionHandle, json};
 
-/// The page of the last update. It is made for the first reader, and the others get the same bytes.
+/// Maximum age of a page that is served again. Ages and measured values change without an update.
+const MAX_PAGE_AGE: Duration = Duration::from_secs(1);
+
+/// The last page, with its update and its time. It is made for the first reader, and the others get the same bytes.
 #[derive(Debug, Default)]
-pub struct CachedPage(Mutex<(u64, Arc<OnceLock<Bytes>>)>);
+pub struct CachedPage(Arc<Mutex<Option<(u64, Instant, Bytes)>>>);
 
 impl CachedPage {
     /// Returns the page of an update.
@@ -20,20 +23,19 @@ impl CachedPage {
     /// # Errors
     /// If it cannot be made.
     pub async fn get(&self, update: u64, handle: &InterconnectionHandle) -> Result<Bytes, String> {
-        let page = {
-            let mut cached = self.0.lock();
-            if update > cached.0 {
-                *cached = (update, Arc::default());
-            }
-            Arc::clone(&cached.1)
-        };
-        if let Some(page) = page.get() {
+        // The thread keeps the lock, so a reader that disconnects does not cause a second rendering.
+        let mut cached = Arc::clone(&self.0).lock_owned().await;
+        if let Some((number, time, page)) = &*cached
+            && *number >= update
+            && time.elapsed() < MAX_PAGE_AGE
+        {
             return Ok(page.clone());
         }
-        let handle = handle.clone();
+        let view = handle.view();
         let made = spawn_blocking_work(move || {
-            let render = || Bytes::from(page::render(&handle.view()));
-            page.get_or_init(render).clone()
+            let page = Bytes::from(page::render(&view));
+            *cached = Some((update, Instant::now(), page.clone()));
+            page
         });
         made.await.map_err(|error| error.to_string())
     }
@@ -87,11 +89,6 @@ impl ApiRequest {
         });
         made.await.map_err(|error| error.to_string())?
     }
-}
-
-fn json(value: &impl Serialize) -> Result<Bytes, String> {
-    let text = serde_json::to_vec(value);
-    text.map(Bytes::from).map_err(|error| error.to_string())
 }
 
 #[cfg(test)]

@@ -29,15 +29,18 @@ use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::stream::Stream;
 use ovsdb_tls::{PendingConnections, Tls};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 
 use self::allowed_hosts::AllowedHosts;
 use self::documents::CachedPage;
 use self::updates::Updates;
-use crate::hints;
 use crate::interconnection::InterconnectionHandle;
+use crate::settings::{self, Environment};
+use crate::{hints, open_files};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::control_commands::ServerContext;
+use ovsdb_process::settings::Sources;
 
 /// Maximum number of connections. A further one closes the oldest.
 const MAX_CONNECTIONS: usize = 64;
@@ -69,6 +72,8 @@ pub struct HttpContext {
 struct HttpState {
     context: Arc<HttpContext>,
     hosts: AllowedHosts,
+    /// The keys of connections, or `None` for plain HTTP.
+    tls: Option<Arc<Tls>>,
     updates: Updates,
     page: CachedPage,
 }
@@ -80,6 +85,8 @@ type EventConnection = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub struct HttpServer {
     listener: Listener,
     address: SocketAddr,
+    /// Whether connections use TLS.
+    has_tls: bool,
 }
 
 impl HttpServer {
@@ -88,18 +95,30 @@ impl HttpServer {
     /// # Errors
     /// If the address cannot be used.
     pub fn open(address: SocketAddr) -> anyhow::Result<HttpServer> {
+        let has_tls = has_tls(&Environment::of_process())?;
         let listener = Listener::open(&Remote::Tcp(address));
         let listener = listener.map_err(|error| hints::with_http_hint(error, address))?;
         let port = listener.port().unwrap_or(address.port());
         let address = SocketAddr::new(address.ip(), port);
-        tracing::info!("HTTP: http://{address} serves /, /metrics, /healthz and /readyz");
-        Ok(HttpServer { listener, address })
+        let scheme = if has_tls { "https" } else { "http" };
+        tracing::info!("HTTP: {scheme}://{address} serves /, /metrics, /healthz and /readyz");
+        Ok(HttpServer {
+            listener,
+            address,
+            has_tls,
+        })
+    }
+
+    /// Returns the scheme of URLs, and the address with its actual port.
+    pub fn origin(&self) -> (&'static str, SocketAddr) {
+        (if self.has_tls { "https" } else { "http" }, self.address)
     }
 
     /// Accepts connections and responds to requests. Never returns.
     pub async fn serve(self, context: Arc<HttpContext>) {
         let state = Arc::new(HttpState {
             hosts: AllowedHosts::new(&context.names),
+            tls: context.tls.clone().filter(|_| self.has_tls),
             updates: Updates::new(),
             page: CachedPage::default(),
             context,
@@ -112,13 +131,19 @@ impl HttpServer {
         };
         tokio::pin!(updates);
         let mut connections = PendingConnections::<EventConnection>::new(MAX_CONNECTIONS);
-        let mut streams = PendingConnections::<Infallible>::new(MAX_EVENT_STREAMS);
+        // Open pages must leave file descriptors for the databases and their clients.
+        let files = open_files::limit().and_then(|limit| usize::try_from(limit / 2).ok());
+        let mut streams = PendingConnections::<Infallible>::new(
+            MAX_EVENT_STREAMS.min(files.unwrap_or(usize::MAX)),
+        );
         let mut is_listening = true;
         loop {
             tokio::select! {
                 accepted = self.listener.accept(), if is_listening => match accepted {
                     Ok(connection) => {
-                        connections.add(serve_connection(connection.stream, Arc::clone(&state)));
+                        connections.add(accept(connection.stream, Arc::clone(&state)));
+                        // In a burst, connections would displace each other before their requests are read.
+                        tokio::task::yield_now().await;
                     }
                     Err(error) => {
                         let address = self.address;
@@ -138,8 +163,32 @@ impl HttpServer {
     }
 }
 
+/// Returns whether `OVN_IC_DB_HTTP_TLS` is on. It needs the keys of the databases.
+fn has_tls(environment: &Environment<'_>) -> anyhow::Result<bool> {
+    let Some(given) = (Sources { environment }).variable("OVN_IC_DB_HTTP_TLS")? else {
+        return Ok(false);
+    };
+    let is_on = given.boolean()?;
+    if is_on && !settings::tls_enabled(environment)? {
+        return Err(given.reject("needs TLS: set ENABLE_SSL=true, too").into());
+    }
+    Ok(is_on)
+}
+
+/// Serves a connection, after the handshake if TLS is on.
+async fn accept(stream: Stream, state: Arc<HttpState>) -> Option<EventConnection> {
+    let Some(tls) = &state.tls else {
+        return serve_connection(stream, state).await;
+    };
+    let handshake = tokio::time::timeout(HEADER_TIMEOUT, tls.accept_anonymous(stream)).await;
+    serve_connection(handshake.ok()?.ok()?, state).await
+}
+
 /// Responds to the request of a connection. Returns the connection if the response is a stream of events.
-async fn serve_connection(stream: Stream, state: Arc<HttpState>) -> Option<EventConnection> {
+async fn serve_connection(
+    stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+    state: Arc<HttpState>,
+) -> Option<EventConnection> {
     let has_events = Arc::new(Notify::new());
     let notify = Arc::clone(&has_events);
     let service = service_fn(move |request: Request<Incoming>| {

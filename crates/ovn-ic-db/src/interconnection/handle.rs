@@ -82,11 +82,7 @@ impl InterconnectionHandle {
             let current = self.0.current.lock();
             (Arc::clone(&current.view), Arc::clone(&current.json))
         };
-        let made = json.get_or_init(|| {
-            let text = serde_json::to_vec(&*view);
-            text.map(Bytes::from).map_err(|error| error.to_string())
-        });
-        made.clone()
+        json.get_or_init(|| super::json(&*view)).clone()
     }
 
     /// Returns this server's report, with what the observer knows now.

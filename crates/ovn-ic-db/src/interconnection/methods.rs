@@ -23,7 +23,7 @@ pub const RECORD: &str = "ovn_ic_db.record";
 pub const NAMES: &[&str] = &[INTERCONNECTION, EVENTS, REPORT, RECORD];
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.
-const MAX_TEXT: usize = 200;
+pub const MAX_TEXT: usize = 200;
 /// Number of texts that clients can record at once. Further ones are rejected.
 const MAX_RECORDS: u32 = 20;
 /// Interval after which one more text can be recorded.
@@ -83,7 +83,7 @@ fn answer(
             if records.allow().is_none() {
                 return Err("too many recorded texts, try again later".to_owned());
             }
-            interconnection.record(&call.host, Text::new().name(text));
+            interconnection.record(&call.host, Text::new().plain(text));
             Ok(Bytes::from_static(b"{}"))
         }
         other => Err(format!("unknown method {other}")),
@@ -105,7 +105,8 @@ fn parameter<T: for<'a> Deserialize<'a>>(
     }
 }
 
-fn json(value: &impl Serialize) -> MethodResult {
+/// Returns a value as JSON text.
+pub fn json(value: &impl Serialize) -> MethodResult {
     let text = serde_json::to_vec(value).map_err(|error| error.to_string())?;
     Ok(text.into())
 }

@@ -12,21 +12,20 @@ mod peers;
 mod recent_durations;
 mod remembered;
 mod rows;
+mod schedule;
 #[cfg(test)]
 mod testing;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::task::Poll;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ovn_ic_interconnection::input::Session;
+use ovn_ic_interconnection::input::{Commit, MemberReport, Session};
 use ovn_ic_interconnection::view::{Event, Timestamp};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_runtime::LogRateLimiter;
-use ovsdb_runtime::blocking::spawn_blocking_work;
 use ovsdb_server::service::client_host;
 use ovsdb_tls::Tls;
 use tokio::sync::oneshot;
@@ -34,27 +33,19 @@ use tokio::task::JoinHandle;
 
 use self::follow::{DatabaseFollower, session_number};
 pub use self::handle::InterconnectionHandle;
-pub use self::methods::{EVENTS, INTERCONNECTION, RECORD};
+pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, json};
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::remembered::RememberedFile;
 pub use self::rows::RowReader;
 use ovn_ic_interconnection::observer::Observer;
 
-/// Minimum pause between two looks.
-const MIN_PAUSE: Duration = Duration::from_millis(200);
-/// The pause is this many times as long as the look before it, within the other two limits.
-const PAUSE_FACTOR: u32 = 20;
-/// Maximum pause between two looks, if one takes long.
-const LONGEST_PAUSE: Duration = Duration::from_secs(10);
-/// The pause without commits.
-const QUIET_PAUSE: Duration = Duration::from_secs(1);
 /// Time between two reports of this server, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
 /// Maximum time for the last look, before the program ends.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of events that are logged at once, and the time after which one more is.
-const MAX_LOGGED_EVENTS: u32 = 20;
+const MAX_LOGGED_EVENTS: u32 = 500;
 const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 /// The table that clients monitor that are an `ovn-ic`.
 const ZONE_TABLE: &str = "Availability_Zone";
@@ -86,66 +77,15 @@ impl Interconnection {
     /// Starts to follow the databases, and serves the methods for clients.
     pub fn start(config: InterconnectionConfig) -> Interconnection {
         let servers = config.databases.clone();
-        let mut driver = Driver::new(config);
+        let driver = Driver::new(config);
         let handle = driver.handle.clone();
         let handler = methods::handler(handle.clone());
         for (_, server) in &servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, Arc::clone(&handler));
         }
-        let (stop, mut stopped) = oneshot::channel();
-        let services: Vec<_> = servers
-            .into_iter()
-            .map(|(_, server)| Arc::clone(&server.service))
-            .collect();
-        let task = tokio::spawn(async move {
-            loop {
-                // A commit during the look below must also end the wait after it.
-                let mut changes: Vec<_> = services
-                    .iter()
-                    .map(|service| Box::pin(service.database_changes().notified()))
-                    .collect();
-                for change in &mut changes {
-                    change.as_mut().enable();
-                }
-                let started = Instant::now();
-                let looked = spawn_blocking_work(move || {
-                    driver.look();
-                    driver
-                });
-                driver = match looked.await {
-                    Ok(driver) => driver,
-                    Err(error) => {
-                        let db = IcDatabase::Southbound.short();
-                        tracing::error!(db, "the view of the interconnection has failed: {error}");
-                        return;
-                    }
-                };
-                let pause = (started.elapsed() * PAUSE_FACTOR).clamp(MIN_PAUSE, LONGEST_PAUSE);
-                let until_next = async {
-                    tokio::time::sleep(pause).await;
-                    let changed = std::future::poll_fn(|context| {
-                        let mut changes = changes.iter_mut();
-                        match changes.any(|change| change.as_mut().poll(context).is_ready()) {
-                            true => Poll::Ready(()),
-                            false => Poll::Pending,
-                        }
-                    });
-                    tokio::select! {
-                        () = changed => {}
-                        () = driver.handle.woken() => {}
-                        () = tokio::time::sleep(QUIET_PAUSE.saturating_sub(pause)) => {}
-                    }
-                };
-                tokio::select! {
-                    () = until_next => {}
-                    _ = &mut stopped => break,
-                }
-            }
-            let last = spawn_blocking_work(move || driver.save(timestamp()));
-            // It has no result, and the program ends.
-            let _ = last.await;
-        });
+        let (stop, stopped) = oneshot::channel();
+        let task = tokio::spawn(schedule::run(driver, stopped));
         Interconnection { handle, stop, task }
     }
 
@@ -173,6 +113,13 @@ struct Driver {
     reporter: OwnReporter,
     /// Time of the last report.
     reported: Timestamp,
+    /// The leaders that this server's members knew at the last report.
+    leaders: Vec<Option<String>>,
+    client_ports: [u16; 2],
+    /// The sessions that made the commits of the last look.
+    writers: BTreeSet<u64>,
+    /// Whether clients that are not known yet may write soon: the last look found a new one, or no commit.
+    expects_writers: bool,
     nodes: BTreeSet<String>,
     peers: Peers,
     file: RememberedFile,
@@ -204,6 +151,10 @@ impl Driver {
             servers: config.databases,
             reporter,
             reported: 0,
+            leaders: Vec::new(),
+            client_ports: config.client_ports,
+            writers: BTreeSet::new(),
+            expects_writers: false,
             nodes: nodes.unwrap_or_default(),
             peers: Peers::new(ClientPorts {
                 northbound,
@@ -215,14 +166,32 @@ impl Driver {
         }
     }
 
+    fn next_commits(&mut self, now: Timestamp) -> Vec<Commit> {
+        let followers = self.followers.iter_mut();
+        followers
+            .flat_map(|follower| follower.next_commits(now))
+            .collect()
+    }
+
+    /// Gives the new commits to the observer, without making a view.
+    fn follow(&mut self) {
+        let commits = self.next_commits(timestamp());
+        let mut observer = self.handle.observer();
+        for commit in commits {
+            observer.commit(commit);
+        }
+    }
+
     /// Brings the observer up to date, and makes the view.
     fn look(&mut self) {
         self.check_start();
         let now = timestamp();
-        let commits = self.followers.iter_mut();
-        let commits: Vec<_> = commits
-            .flat_map(|follower| follower.next_commits(now))
-            .collect();
+        let commits = self.next_commits(now);
+        let origins = commits.iter().filter_map(|commit| commit.origin.as_ref());
+        let writers: BTreeSet<u64> = origins.map(|origin| origin.session).collect();
+        self.expects_writers = !self.served.contains(&false)
+            && (commits.is_empty() || !writers.is_subset(&self.writers));
+        self.writers = writers;
         let sessions = self.sessions(now);
         let answers = self.peers.take_answers(now);
         let report = self.due_report(now);
@@ -293,22 +262,31 @@ impl Driver {
     }
 
     /// Returns this server's report if it is time for one. Also determines the members to ask.
-    fn due_report(
-        &mut self,
-        now: Timestamp,
-    ) -> Option<ovn_ic_interconnection::input::MemberReport> {
-        if now.abs_diff(self.reported) < REPORT_INTERVAL {
+    fn due_report(&mut self, now: Timestamp) -> Option<MemberReport> {
+        let leaders = self
+            .reporter
+            .members()
+            .map(|member| member.leader.map(|id| id.to_string()));
+        let leaders: Vec<_> = leaders.collect();
+        // The exit status of `status` depends on the report, so a change of leader does not wait.
+        let is_steady = leaders == self.leaders && self.handle.view().is_served();
+        if is_steady && now.abs_diff(self.reported) < REPORT_INTERVAL {
             return None;
         }
+        self.leaders = leaders;
+        let mut ports = self.client_ports.to_vec();
         self.reported = now;
         let mut hosts = self.nodes.clone();
         for member in self.reporter.members() {
+            let port = member.address.rsplit(':').next();
+            ports.extend(port.and_then(|port| port.parse::<u16>().ok()));
             let servers = member.servers.iter().chain(&member.changes);
             hosts.extend(servers.map(|server| client_host(&server.address)));
         }
         hosts.remove(&self.host);
         self.peers.set_hosts(&hosts);
         let mut report = self.reporter.report(now);
+        report.ports = ports;
         report.unreachable.extend(self.peers.unreachable());
         Some(report)
     }

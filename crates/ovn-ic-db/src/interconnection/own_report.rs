@@ -7,10 +7,12 @@ use std::sync::Arc;
 use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use ovn_ic_interconnection::view::Timestamp;
 use ovn_ic_schemas::IcDatabase;
+use ovsdb::Tag;
 use ovsdb_cluster::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
 use ovsdb_counters::HistogramValues;
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_process::databases::DatabaseHandle;
+use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::service::client_host;
 use ovsdb_tls::Tls;
 
@@ -74,6 +76,18 @@ impl OwnReporter {
         members.map(|member| member.status())
     }
 
+    /// Returns the number of southbound transactions that have violated a constraint.
+    fn violations(&self) -> u64 {
+        let southbound = self
+            .servers
+            .iter()
+            .filter(|(database, _)| *database == IcDatabase::Southbound);
+        let errors = southbound.flat_map(|(_, server)| server.service.counters().errors.all());
+        let violations =
+            errors.filter(|(kind, _)| matches!(kind, ErrorKind::Ovsdb(Tag::ConstraintViolation)));
+        violations.map(|(_, count)| count).sum()
+    }
+
     /// Returns the report, without what the observer adds and with only those ports of members that the cluster itself
     /// cannot reach.
     pub fn report(&mut self, now: Timestamp) -> MemberReport {
@@ -118,6 +132,8 @@ impl OwnReporter {
                 .members()
                 .flat_map(|member| unreachable(&member))
                 .collect(),
+            violations: self.violations(),
+            ports: Vec::new(),
             sightings: Vec::new(),
             findings: Vec::new(),
         }
@@ -164,6 +180,7 @@ fn raft_report(member: &MemberStatus) -> RaftReport {
                 false => server.progress.map(|progress| progress.matched),
             },
             last_message: server.last_message,
+            disconnected: !is_own && !is_connected(member, server),
         });
     }
     RaftReport {
@@ -183,16 +200,19 @@ fn has_vote(server: &ServerStatus) -> bool {
     }
 }
 
+/// Returns whether a member has a Raft connection with a server.
+fn is_connected(member: &MemberStatus, server: &ServerStatus) -> bool {
+    let mut links = member.connections.iter();
+    links.any(|link| link.connected && link.server == Some(server.id))
+}
+
 /// Returns the Raft ports of other members without a connection, as [`MemberReport::unreachable`] has them.
 fn unreachable(member: &MemberStatus) -> Vec<String> {
     let others = member
         .servers
         .iter()
         .filter(|server| server.id != member.server_id);
-    let lost = others.filter(|server| {
-        let mut links = member.connections.iter();
-        !links.any(|link| link.connected && link.server == Some(server.id))
-    });
+    let lost = others.filter(|server| !is_connected(member, server));
     lost.map(|server| {
         let address = server.address.split_once(':');
         let address = address.map_or(&*server.address, |(_, address)| address);

@@ -23,8 +23,6 @@ use crate::client::{CallError, Client, quoted};
 
 /// Pause between two questions.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum pause after repeated failures.
-const MAX_INTERVAL: Duration = Duration::from_secs(10);
 /// Time within which a member must answer, connecting included.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
 /// Maximum length of an answer, in bytes. The report of a member that has seen 1,000 zones has about 200 kB.
@@ -137,7 +135,6 @@ impl Peers {
 async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
     let mut northbound = PeerPort::new(&host, ports.northbound, ports.tls);
     let mut southbound = PeerPort::new(&host, ports.southbound, ports.tls);
-    let mut pause = INTERVAL;
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let failures = [
@@ -147,10 +144,6 @@ async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
                 PeerAnswer::Report(_) => None,
             },
         ];
-        pause = match &answer {
-            PeerAnswer::Report(_) => INTERVAL,
-            PeerAnswer::Lost(_) => (2 * pause).min(MAX_INTERVAL),
-        };
         if let Some(state) = states.lock().get_mut(&host) {
             let failures = failures.into_iter().flatten();
             state.unreachable = failures
@@ -161,7 +154,7 @@ async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
                 .collect();
             state.answer = Some((timestamp(), answer));
         }
-        sleep(pause).await;
+        sleep(INTERVAL).await;
     }
 }
 

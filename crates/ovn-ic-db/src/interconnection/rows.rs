@@ -49,6 +49,7 @@ enum Columns {
         table: MaybeColumn,
         prefix: MaybeColumn,
         next_hop: MaybeColumn,
+        external_ids: MaybeColumn,
     },
 }
 
@@ -138,12 +139,14 @@ impl RowReader {
                 table,
                 prefix,
                 next_hop,
+                external_ids,
             } => input::Row::Route {
                 zone: id(row, zone),
                 switch: text(row, switch),
                 table: text(row, table),
                 prefix: text(row, prefix),
                 next_hop: text(row, next_hop),
+                names_router: names_router(row, external_ids),
             },
         })
     }
@@ -190,6 +193,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             table: find("route_table"),
             prefix: find("ip_prefix"),
             next_hop: find("nexthop"),
+            external_ids: find("external_ids"),
         },
         _ => return None,
     })
@@ -218,6 +222,13 @@ fn ids(row: &Row, column: MaybeColumn) -> impl Iterator<Item = input::RowId> + '
 
 fn id(row: &Row, column: MaybeColumn) -> Option<input::RowId> {
     ids(row, column).next()
+}
+
+/// Returns whether a route names its router, or `None` if no `ovn-ic` has written it: each one writes `nb-id`.
+fn names_router(row: &Row, external_ids: MaybeColumn) -> Option<bool> {
+    let ids = row.get(external_ids?);
+    ids.map_value("nb-id")
+        .map(|_| ids.map_value("lr-id").is_some())
 }
 
 fn map_value(row: &Row, column: MaybeColumn, key: &str) -> Option<String> {

@@ -34,8 +34,6 @@ enum JsonElement<'a> {
     Database(DatabaseStatus<'a>),
     Interconnection {
         interconnection: &'a Interconnection,
-    },
-    View {
         /// `None` if no server has replied.
         view: Option<&'a View>,
     },
@@ -62,15 +60,16 @@ pub fn main(flags: &StatusFlags) -> ExitCode {
 }
 
 fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
-    let view = ViewQuery::from_flags(flags)?.run(None)?.view;
+    let query = ViewQuery::from_flags(flags)?;
+    let view = query.run(None)?.view;
     print_screen(&terminal::status(&view));
-    Ok(exit_status(is_served(&view)))
-}
-
-/// Returns whether both databases are served with a known leader.
-pub fn is_served(view: &View) -> bool {
-    let served = view.databases.iter().filter(|database| database.served);
-    served.count() == IcDatabase::BOTH.len()
+    if !view.is_served() {
+        return Ok(ExitCode::FAILURE);
+    }
+    program::block_on(query.check_northbound())
+        .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?
+        .map_err(|failure| failure.print())?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn exit_status(is_served: bool) -> ExitCode {
@@ -114,12 +113,11 @@ fn show_servers(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
                 })
             });
             let interconnection = &interconnection;
-            let others = [
-                JsonElement::Interconnection { interconnection },
-                JsonElement::View {
-                    view: view.as_ref().map(|reply| &reply.view),
-                },
-            ];
+            let view = view.as_ref().map(|reply| &reply.view);
+            let others = [JsonElement::Interconnection {
+                interconnection,
+                view,
+            }];
             print_json(&statuses.chain(others).collect::<Vec<_>>())
         }
     };

@@ -11,7 +11,6 @@ use tokio::time::sleep;
 
 use crate::command_line::{OutputFormat, QueryFlags};
 use crate::screen_output::{has_colours, plain, print_screen};
-use crate::settings::SettingError;
 use crate::stop_signals::StopSignals;
 use crate::view_query::ViewQuery;
 
@@ -47,17 +46,41 @@ fn write_now(text: &str) -> io::Result<()> {
 
 /// Runs the command. Returns exit status 0 after a signal. The last status stays on the terminal.
 pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
-    let usage_error = |error| program::fail(error, ExitCode::from(SettingError::EXIT_STATUS));
-    if flags.format == OutputFormat::Json {
-        return Err(usage_error("--watch: cannot be used with --format=json"));
-    }
-    if !io::stdout().is_terminal() {
-        return Err(usage_error("--watch: the output must be a terminal"));
-    }
     let query = ViewQuery::from_flags(flags)?;
+    if flags.format == OutputFormat::Json || !io::stdout().is_terminal() {
+        return Ok(program::printed(
+            program::block_on(append(&query, flags.format)).flatten(),
+        ));
+    }
     let last = program::block_on(watch(&query)).flatten();
     let last = last.map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
     Ok(print_screen(&last))
+}
+
+/// Prints each status that differs from the one before, until a signal arrives. As JSON, a line has the view, or null if
+/// no server replies.
+async fn append(query: &ViewQuery, format: OutputFormat) -> io::Result<()> {
+    let mut signals = StopSignals::catch()?;
+    let print = async {
+        let mut last = String::new();
+        loop {
+            let view = query.view(None).await.map(|reply| reply.view);
+            let text = match (format, view) {
+                (OutputFormat::Json, view) => ovsdb_text::json(serde_json::to_string(&view.ok())?),
+                (OutputFormat::Text, Ok(view)) => plain(&terminal::status(&view)),
+                (OutputFormat::Text, Err(failure)) => plain(&failure.screen()),
+            };
+            if text != last {
+                write_now(&format!("{text}\n"))?;
+                last = text;
+            }
+            sleep(INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = signals.received() => Ok(()),
+        failed = print => failed,
+    }
 }
 
 /// Shows the status until a signal arrives. Returns the last one.

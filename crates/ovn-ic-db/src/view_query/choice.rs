@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use ovn_ic_interconnection::view::{Timestamp, View};
+use ovn_ic_interconnection::view::View;
 
 /// Returns the best view with its server: of a server that has leaders before one that has none, then the one with the
 /// newest data. The first of equal ones wins.
@@ -11,16 +11,16 @@ pub fn best<S>(views: Vec<(S, View)>) -> Option<(S, View)> {
     ranked.max_by_key(|(_, view)| rank(view))
 }
 
-/// The databases with a leader, the number of log entries that the server lacks, and the time of its last event.
-fn rank(view: &View) -> (usize, Reverse<u64>, Timestamp) {
+/// The databases with a leader, the number of log entries that the server lacks, and the number of its events: a
+/// server that has restarted has lost the earlier ones.
+fn rank(view: &View) -> (usize, Reverse<u64>, usize) {
     let served = view.databases.iter().filter(|database| database.served);
     let member = view
         .members
         .iter()
         .find(|member| member.host == view.server);
     let lag = member.and_then(|member| member.lag).unwrap_or(0);
-    let last_event = view.events.last().map_or(0, |event| event.time);
-    (served.count(), Reverse(lag), last_event)
+    (served.count(), Reverse(lag), view.events.len())
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ovn_ic_interconnection::view::View;
+use ovn_ic_interconnection::view::{View, is_starting};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::program;
 use ovsdb_sockets::address::Address;
@@ -20,7 +20,8 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::client::{CallError, Client, ServerAddresses};
 use crate::command_line::{OutputFormat, QueryFlags};
-use crate::interconnection::{INTERCONNECTION, RECORD};
+use crate::interconnection::{INTERCONNECTION, MAX_TEXT, RECORD};
+use crate::settings::Environment;
 pub use failure::NoReply;
 use failure::ServerFailure;
 
@@ -31,6 +32,8 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
 const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
 /// Maximum time to wait until the view contains a change. A server makes a new view about once a second.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that a view needs to show a new leader.
+const VIEW_DELAY: Duration = Duration::from_millis(400);
 /// Pause between two queries for a change.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -80,6 +83,47 @@ impl ViewQuery {
     /// # Errors
     /// If no server replies.
     pub async fn view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
+        let started = Instant::now();
+        loop {
+            let reply = self.current_view(zone).await?;
+            // The databases are served a moment before the view shows it.
+            let patience = if is_starting(&reply.view.databases) {
+                self.limit
+            } else {
+                VIEW_DELAY
+            };
+            if reply.view.is_served() || reply.server.is_none() || started.elapsed() >= patience {
+                return Ok(reply);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Checks that a northbound server replies. Views come from the southbound addresses alone.
+    ///
+    /// # Errors
+    /// If none replies.
+    pub async fn check_northbound(&self) -> Result<(), NoReply> {
+        let servers = self.servers.of(IcDatabase::Northbound);
+        let params = json!([IcDatabase::Northbound.database()]);
+        let calls = call_all(servers, "get_schema", &params, self.limit).into_iter();
+        let mut replies: FuturesUnordered<_> = calls
+            .map(|(server, call)| async move { (server, call.await) })
+            .collect();
+        let mut failures = Vec::new();
+        while let Some((server, reply)) = replies.next().await {
+            match reply.unwrap_or_else(|error| Err(error.to_string())) {
+                Ok(_) => return Ok(()),
+                Err(why) => {
+                    let why = format!("northbound: {why}");
+                    failures.push(ServerFailure { server, why });
+                }
+            }
+        }
+        Err(NoReply::Servers(failures))
+    }
+
+    async fn current_view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
         let servers = self.servers.of(IcDatabase::Southbound);
         let (mut views, mut failures) = (Vec::new(), Vec::new());
         let mut has_other_servers = false;
@@ -167,6 +211,15 @@ impl ViewQuery {
 
 /// Adds an event to those of all servers that have events: a change that an operator has made with a command.
 pub async fn record(servers: &ServerAddresses, event: &str) {
+    let environment = Environment::of_process();
+    let event = match environment
+        .get("SUDO_USER")
+        .or_else(|| environment.get("USER"))
+    {
+        Some(user) => format!("{event} (user {})", user.display()),
+        None => event.to_owned(),
+    };
+    let event: String = event.chars().take(MAX_TEXT).collect();
     let servers = servers.of(IcDatabase::Southbound);
     for (_, call) in call_all(servers, RECORD, &json!([event]), RECORD_TIMEOUT) {
         let _ = call.await;

@@ -76,6 +76,7 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
     let members = summary.servers.iter().map(|member| RaftMember {
         host: host_of(&member.remote),
         votes: true,
+        disconnected: false,
         matched: member.log.map(|(_, last)| last),
         // A server that has just replied is there.
         last_message: has_replied(member).then_some(0).or(member.last_message),

@@ -89,6 +89,12 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
     let (status, shown) = cluster.run(first, &to(third))?;
     let expected = format!("{leader}{}\n", NODES[third]);
     ensure!(status == 0 && shown == expected, "{status}: {shown}");
+    let (_, shown) = cluster.run(third, &(to(third) + " --format json"))?;
+    let result: serde_json::Value = serde_json::from_str(&shown)?;
+    ensure!(
+        result["leaders"]["OVN_IC_Northbound"] == NODES[third],
+        "{shown}"
+    );
     let (status, shown) = cluster.run(first, "cluster transfer-leader 127.21.14.9")?;
     ensure!(
         status == 1 && shown.contains("127.21.14.9 is not a member"),

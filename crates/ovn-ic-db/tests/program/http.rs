@@ -16,7 +16,8 @@ use crate::tls::{create_pki, with_tls};
 fn address(program: &mut Program) -> Result<SocketAddr> {
     let text = program.wait("the address", |program| {
         let said = program.said();
-        let line = said.split("HTTP: http://").nth(1);
+        let line = said.split("HTTP: http").nth(1);
+        let line = line.and_then(|line| line.split("://").nth(1));
         let address = line.and_then(|line| line.split_once(' '));
         Ok(address.map(|(address, _)| address.to_owned()))
     })?;
@@ -363,4 +364,26 @@ fn oldest_connection_is_closed_at_the_limit() -> Result<()> {
     // The oldest connection is closed before its timeout.
     rest(silent.swap_remove(0))?;
     Ok(())
+}
+
+#[test]
+fn tls_of_the_address_needs_no_client_certificate() -> Result<()> {
+    let keys = tempfile::tempdir()?;
+    create_pki(keys.path())?;
+    let mut program = with_tls(Program::new()?, keys.path())
+        .set("OVN_IC_DB_HTTP", "127.0.0.1:0")
+        .set("OVN_IC_DB_HTTP_TLS", "true");
+    program.start()?;
+    let address = address(&mut program)?;
+    ensure!(get(address, "/healthz").is_err(), "plain HTTP is served");
+    let request = keys.path().join("request");
+    std::fs::write(&request, "GET /healthz HTTP/1.0\r\n\r\n")?;
+    let output = Command::new(require("openssl", "openssl")?)
+        .args(["s_client", "-quiet", "-verify_return_error", "-CAfile"])
+        .arg(keys.path().join("cacert"))
+        .args(["-connect", &address.to_string()])
+        .stdin(std::fs::File::open(request)?)
+        .output()?;
+    ensure!(output.stdout.starts_with(b"HTTP/1.0 200"), "{output:?}");
+    program.stop()
 }

@@ -1,5 +1,6 @@
 //! Tests of the commands that show the interconnection and remove zones: `status`, `zone`, `events`, `doctor`.
 
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::process::{Command, Output, Stdio};
 
@@ -184,7 +185,7 @@ fn events_of_operators_are_followed() -> Result<()> {
 fn json_is_printed_by_each_command() -> Result<()> {
     let program = with_two_zones()?;
     for (line, pointer, expected) in [
-        ("status", "/3/view/zones/0/name", json!("az1")),
+        ("status", "/2/view/zones/0/name", json!("az1")),
         ("zone list", "/1/name", json!("az2")),
         (
             "zone show az1",
@@ -298,11 +299,6 @@ fn wrong_flags_exit_with_status_2() -> Result<()> {
             "events --since 30",
             "must be a time span, such as 30m, 2h or 1d",
         ),
-        ("status --watch", "--watch: the output must be a terminal"),
-        (
-            "status --watch --format=json",
-            "cannot be used with --format=json",
-        ),
         ("status --watch --all", "--watch"),
         ("zone show", "<NAME>"),
         ("completions tcsh", "bash"),
@@ -382,5 +378,25 @@ fn completions_and_manual_pages_are_written() -> Result<()> {
     let (status, _) =
         said(command("/nowhere", &format!("man {}/ovn-ic-db.1", pages.display())).output()?)?;
     ensure!(status == 1);
+    Ok(())
+}
+
+#[test]
+fn watched_status_is_a_json_text_on_each_line() -> Result<()> {
+    let program = with_two_zones()?;
+    let directory = program.path("run").display().to_string();
+    let mut watcher = command(&directory, "status --watch --format=json")
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let output = watcher.stdout.take().context("the output")?;
+    let line = BufReader::new(output).lines().next();
+    // The command ends without a reader.
+    watcher.wait()?;
+    let view: Value = serde_json::from_str(&line.context("a line")??)?;
+    ensure!(view["zones"][0]["name"] == "az1", "{view}");
+
+    let line = format!("status --nb unix:{directory}/none --sb unix:{directory}/ovn_ic_sb_db.sock");
+    let (status, shown) = said(command(&directory, &line).output()?)?;
+    ensure!(status == 1, "the northbound server is missing: {shown}");
     Ok(())
 }

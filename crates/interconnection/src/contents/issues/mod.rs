@@ -7,12 +7,13 @@ mod switches;
 mod tunnels;
 mod zones;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::Contents;
 use crate::finding::{Issue, key};
 use crate::input::RowId;
 use crate::text::{Span, Text};
+use crate::view::Subject;
 
 /// Maximum number of issues of a kind. One more tells how many others there are.
 const MAX_OF_KIND: usize = 100;
@@ -32,6 +33,7 @@ pub fn find_issues(contents: &Contents) -> Vec<Issue> {
         zones::no_gateway(contents),
         zones::no_port(contents),
         zones::no_subnet(contents),
+        zones::old_routes(contents),
         zones::unknown_next_hops(contents),
         zones::unregistered_zones(contents),
         tunnels::tunnel_keys_twice(contents),
@@ -53,7 +55,14 @@ pub fn find_issues(contents: &Contents) -> Vec<Issue> {
 fn limit(mut issues: Vec<Issue>) -> Vec<Issue> {
     let rest = issues.split_off(issues.len().min(MAX_OF_KIND));
     let count = rest.len();
-    if let Some(mut issue) = rest.into_iter().next() {
+    let mut rest = rest.into_iter();
+    if let Some(mut issue) = rest.next() {
+        // The zones of all of them still count as zones with problems.
+        let subjects = rest.flat_map(|other| other.subjects);
+        let zones: BTreeSet<String> = subjects
+            .filter_map(|subject| subject.zone().map(str::to_owned))
+            .collect();
+        issue.subjects.extend(zones.into_iter().map(Subject::Zone));
         if count > 1 {
             let text = format!("{count} more like this: ");
             issue.what.0.insert(0, Span::Plain(text));

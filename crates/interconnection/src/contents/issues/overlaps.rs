@@ -7,7 +7,7 @@ use super::{CONFLICT_GRACE, by_owners, list};
 use crate::contents::Contents;
 use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
-use crate::finding::Issue;
+use crate::finding::{Issue, column_argument};
 use crate::input::RowId;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity, Subject};
@@ -226,7 +226,7 @@ fn hide_subnet(text: Text, zone: &NamedZone, subnet: &str) -> Text {
 
 fn commands(zone: &NamedZone, network: &Network) -> Vec<Command> {
     if zone.is_plain_ovn {
-        let option = format!("options:ic-route-blacklist={network}");
+        let option = column_argument("options:ic-route-blacklist", &network.to_string());
         let set = format!("ovn-nbctl set NB_Global . {option}  # and what it has already");
         return vec![
             zone.command("ovn-nbctl get NB_Global . options"),

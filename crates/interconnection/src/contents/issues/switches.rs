@@ -3,7 +3,7 @@
 use super::MISSING_GRACE;
 use super::named_zones::text_key;
 use crate::contents::Contents;
-use crate::finding::{Issue, key, shell_argument};
+use crate::finding::{Issue, column_argument, key, shell_argument};
 use crate::text::Text;
 use crate::view::{Command, FindingKind, Severity, Subject};
 
@@ -72,13 +72,7 @@ fn without_switch(name: &str, ports: usize) -> Issue {
         _ => Text::new().plain(format!("It has {ports} rows of Port_Binding.")),
     };
     issue.effect = "Zones do not use it any more.".into();
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '_' || c == '.';
-    let value = if !name.is_empty() && name.chars().all(is_plain) {
-        name.to_owned()
-    } else {
-        format!("\"{}\"", name.replace('\\', r"\\").replace('"', "\\\""))
-    };
-    let condition = shell_argument(&format!("transit_switch={value}"));
+    let condition = column_argument("transit_switch", name);
     issue.commands = vec![
         command(format!("ovn-ic-nbctl ts-add {}", shell_argument(name))),
         command(format!(

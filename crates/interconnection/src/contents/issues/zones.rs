@@ -151,6 +151,30 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
     })
 }
 
+/// Returns an issue for each zone whose routes do not name their router, while those of another zone do.
+pub fn old_routes(contents: &Contents) -> Vec<Issue> {
+    let is_newer = |zone: &ZoneRows| zone.routes_with_router > 0 && zone.routes_without_router == 0;
+    if !contents.zones.values().any(is_newer) {
+        return Vec::new();
+    }
+    let zones = find(contents, |zone| zone.routes_without_router > 0);
+    together_if_many(&zones, |zones| {
+        let mut issue = Issue::new(
+            FindingKind::OvnIcTooOld,
+            Severity::Warning,
+            zones_key("old-routes", zones, "several"),
+            names(Text::from("The ovn-ic of "), zones).plain(" may be too old for other zones"),
+            Text::from("Upgrade it, or add ")
+                .code("external_ids:lr-id")
+                .plain(" to its routes."),
+        );
+        issue.effect = "Zones with OVN 25.03.0 do not learn its subnets.".into();
+        issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
+        issue.commands = first_command(zones, |zone| zone.command("ovn-ic --version"));
+        issue
+    })
+}
+
 /// Returns an issue for each zone with routes to next hops that no port has.
 pub fn unknown_next_hops(contents: &Contents) -> Vec<Issue> {
     let mut zones: BTreeMap<RowId, Vec<(&SwitchAddress, usize)>> = BTreeMap::new();

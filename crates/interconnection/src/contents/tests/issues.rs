@@ -355,3 +355,25 @@ fn many_issues_of_a_kind_are_counted() {
         "more-overlap-az200-az201: 20 more like this: Subnets of az200 and az201 overlap";
     assert_eq!(format!("{}: {}", last.key, last.what), expected);
 }
+
+#[test]
+fn routes_without_router_are_an_issue_beside_newer_ones() {
+    let mut contents = contents("");
+    let mut old_zones = |rows: &str, is_newer| {
+        let mut rows = super::changes(rows);
+        for (_, row) in &mut rows {
+            if let Some(crate::input::Row::Route { names_router, .. }) = row {
+                *names_router = Some(is_newer);
+            }
+        }
+        contents.apply(rows);
+        let issues = contents.issues();
+        let zones = issues
+            .iter()
+            .filter_map(|issue| issue.key.strip_prefix("old-routes-"));
+        zones.collect::<String>()
+    };
+    assert_eq!(old_zones("join az1 41 10.16.0.1/16", false), "");
+    assert_eq!(old_zones("join az2 42 10.17.0.1/16", true), "az1");
+    assert_eq!(old_zones("join az1 41 10.16.0.1/16", true), "");
+}

@@ -56,6 +56,7 @@ fn describe(contents: &mut Contents) -> String {
 fn overlapping(rows: &BTreeMap<RowId, Row>) -> BTreeSet<(RowId, Network)> {
     let routes = rows.values().filter_map(|row| match row {
         Row::Route {
+            names_router: None,
             zone,
             switch,
             table,

@@ -74,6 +74,7 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             key: 1,
         },
         "route" => Row::Route {
+            names_router: None,
             zone,
             switch: word(2),
             table: word(5),

@@ -68,8 +68,6 @@ fn summaries_follow_changes() {
     contents.apply(changes("-zone az1"));
     assert_eq!(contents.zones().len(), 1);
     assert_eq!(contents.zone("az1"), None);
-    contents.clear();
-    assert_eq!(contents.zones(), []);
 }
 
 #[test]

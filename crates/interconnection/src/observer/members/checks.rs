@@ -18,8 +18,17 @@ pub fn checks(members: &Members, now: Timestamp, findings: &[Finding]) -> Vec<Te
     let mut add = |text: String| checks.push(Text::new().plain(text));
 
     let all_report = reports.len() == hosts;
-    if is_cluster && all_report && reports.iter().all(|report| report.unreachable.is_empty()) {
-        add("Ports 6645 to 6648 answer between all members.".to_owned());
+    // A server that names no ports has tried none.
+    if is_cluster
+        && all_report
+        && reports
+            .iter()
+            .all(|report| !report.ports.is_empty() && report.unreachable.is_empty())
+    {
+        add(format!(
+            "Ports {} answer between all members.",
+            members.ports()
+        ));
     }
     if let Some(difference) = members.clock_difference(now)
         && !has(FindingKind::ClocksDiffer)

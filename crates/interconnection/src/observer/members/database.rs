@@ -62,12 +62,17 @@ impl Members {
         if leader == Some(host) || (leader.is_none() && host == self.own) {
             return true;
         }
+        // A process that has ended needs no timeout: both its Raft port and its client port are closed.
+        let has_failed = self.servers.get(host).is_some_and(|s| s.failure.is_some());
+        if has_failed && raft_member(seen, host).is_some_and(|member| member.disconnected) {
+            return false;
+        }
         let heard = raft_member(seen, host).and_then(|member| member.last_message);
         if seen.role == "leader" {
             return heard.is_some_and(|age| age <= MAX_SILENCE);
         }
         self.fresh(now, host).is_some()
             || heard.is_some_and(|age| age <= MAX_SILENCE)
-            || (leader.is_some() && self.servers.get(host).is_none_or(|s| s.failure.is_none()))
+            || (leader.is_some() && !has_failed)
     }
 }

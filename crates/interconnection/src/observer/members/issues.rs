@@ -1,7 +1,6 @@
 //! What is wrong with the members of the cluster.
 
-use std::collections::BTreeSet;
-
+use super::differences::{clocks, versions};
 use super::{MAX_LAGS, MAX_SILENCE, Members, is_disk_full};
 use crate::finding::{Issue, key, key_name};
 use crate::format;
@@ -22,17 +21,11 @@ const LARGE_LAG: u64 = 100_000;
 /// How long before its end a certificate is a finding, in milliseconds.
 pub const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
 
-/// Clocks that differ by less are no finding, in milliseconds: a report takes some time to arrive.
-const MAX_CLOCK_DIFFERENCE: u64 = 2_000;
-
-/// How long members may have different versions during an upgrade, in milliseconds.
-const UPGRADE_TIME: u64 = 600_000;
-
 /// How long an election or a restart may take, in milliseconds.
 const ELECTION_TIME: u64 = 10_000;
 
 /// How long a member may be away for a restart, in milliseconds.
-const RESTART_TIME: u64 = 30_000;
+pub const RESTART_TIME: u64 = 30_000;
 
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
@@ -129,8 +122,11 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let lacking = (database.voters / 2 + 1).saturating_sub(database.connected) as usize;
     let (what, remedy) = if gone.is_empty() || lacking == 0 {
         let what = Text::new().plain(format!("{} has no leader", database.name));
-        let remedy = "See whether the members reach each other on ports 6647 and 6648.";
-        (what, Text::from(remedy))
+        let remedy = format!(
+            "See whether the members reach each other on ports {}.",
+            members.ports()
+        );
+        (what, Text::new().plain(remedy))
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };
         let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
@@ -353,7 +349,10 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
     })?;
     let what = Text::from("Member ").address(&report.host);
     let what = what.plain(" cannot connect to ").address(address);
-    let remedy = Text::from("Let the firewall pass ports 6645 to 6648 between all members.");
+    let remedy = Text::new().plain(format!(
+        "Let the firewall pass ports {} between all members.",
+        members.ports()
+    ));
     let kind = FindingKind::MemberGone;
     let host = &report.host;
     let mut issue = issue(kind, Severity::Warning, "unreachable", host, what, remedy);
@@ -366,73 +365,4 @@ fn is_address_of(address: &str, host: &str) -> bool {
     let address = address.trim_start_matches('[');
     let rest = address.strip_prefix(host.trim_matches(['[', ']']));
     rest.is_some_and(|rest| rest.starts_with(':') || rest.starts_with("]:"))
-}
-
-fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
-    let programs: BTreeSet<&str> = members
-        .fresh_reports(now)
-        .map(|report| report.program.as_str())
-        .filter(|program| !program.is_empty())
-        .collect();
-    if programs.len() < 2 {
-        return None;
-    }
-    let all = programs.iter().map(|program| Text::from(*program));
-    let what = wording::list(Text::from("Members run "), all, "and");
-    let remedy = Text::from("Upgrade all members to the same version.");
-    let kind = FindingKind::MixedVersions;
-    let key = "versions".to_owned();
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
-    for report in members.fresh_reports(now) {
-        let host = report.host.clone();
-        issue.evidence = match issue.evidence.is_empty() {
-            true => issue.evidence,
-            false => issue.evidence.plain(", "),
-        };
-        issue.evidence = issue
-            .evidence
-            .address(&host)
-            .plain(": ")
-            .plain(&report.program);
-        issue.subjects.push(Subject::Member(host));
-    }
-    issue.evidence = issue.evidence.plain(".");
-    issue.grace = UPGRADE_TIME;
-    Some(issue)
-}
-
-fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
-    let difference = members.clock_difference(now)?;
-    if difference < MAX_CLOCK_DIFFERENCE {
-        return None;
-    }
-    let what = format!(
-        "The clocks of members differ by {}",
-        format::age(difference, 0)
-    );
-    let remedy =
-        Text::from("Synchronize the clocks of all members, with chrony or another client of NTP.");
-    let kind = FindingKind::ClocksDiffer;
-    let key = "clocks".to_owned();
-    let what = Text::new().plain(what);
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
-    issue.effect = Text::from("Times of events are wrong, and certificates can be refused.");
-    issue.subjects = members
-        .fresh_reports(now)
-        .map(|report| Subject::Member(report.host.clone()))
-        .collect();
-    issue.grace = RESTART_TIME;
-    Some(issue)
-}
-
-impl Members {
-    /// Returns by how much the clocks of members differ, in milliseconds. `None` if only one is known.
-    pub(super) fn clock_difference(&self, now: Timestamp) -> Option<u64> {
-        let differences: Vec<i64> = self
-            .fresh_reports(now)
-            .filter_map(|report| Some(self.servers.get(&report.host)?.clock_difference))
-            .collect();
-        let (min, max) = (differences.iter().min()?, differences.iter().max()?);
-        (differences.len() > 1).then(|| max.abs_diff(*min))
-    }
 }

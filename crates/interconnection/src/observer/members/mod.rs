@@ -2,11 +2,14 @@
 
 mod checks;
 mod database;
+mod differences;
 mod issues;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::wording;
+use crate::contents::compare_names;
+use crate::format::sentence_list;
 use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use crate::view::{Database, Member, Timestamp};
 
@@ -14,7 +17,7 @@ pub use checks::checks;
 pub use issues::issues;
 
 /// A report that is older says nothing any more, in milliseconds. Members report every 2 s.
-const MAX_REPORT_AGE: u64 = 15_000;
+pub const MAX_REPORT_AGE: u64 = 15_000;
 
 /// A member that the leader has not heard of for longer is not connected, in milliseconds. Elections start after 1 to 5 s
 /// of silence.
@@ -131,6 +134,8 @@ impl Members {
     pub fn members(&self, now: Timestamp) -> Vec<Member> {
         let mut hosts = self.raft_hosts();
         hosts.extend(self.servers.keys().cloned());
+        let mut hosts = Vec::from_iter(hosts);
+        hosts.sort_by(|a, b| compare_names(a, b));
         hosts.iter().map(|host| self.member(now, host)).collect()
     }
 
@@ -142,7 +147,8 @@ impl Members {
             .filter(|database| database.name.ends_with("Southbound"))
             .all(|database| {
                 let leader = database.leader.as_deref();
-                database.served && leader.is_none_or(|leader| self.fresh(now, leader).is_some())
+                database.served
+                    && leader.is_none_or(|leader| self.full_report(now, leader).is_some())
             })
     }
 
@@ -156,6 +162,28 @@ impl Members {
         let server = self.servers.get(host)?;
         let is_fresh = host == self.own || now.saturating_sub(server.reported) <= MAX_REPORT_AGE;
         server.report.as_ref().filter(|_| is_fresh)
+    }
+
+    /// Returns the fresh report of a server, unless it is an `ovsdb-server` or an older version: these only answer.
+    fn full_report(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
+        self.fresh(now, host)
+            .filter(|report| !report.databases.is_empty())
+    }
+
+    /// Returns the ports that members need between them, such as `6645 to 6648`.
+    fn ports(&self) -> String {
+        let ports = self
+            .own_report()
+            .into_iter()
+            .flat_map(|report| &report.ports);
+        let ports: BTreeSet<u16> = ports.copied().collect();
+        match ports.first().zip(ports.last()) {
+            None => "for clients and members".to_owned(),
+            Some((first, last)) if usize::from(last - first) + 1 == ports.len() => {
+                format!("{first} to {last}")
+            }
+            Some(_) => sentence_list(&ports.iter().map(u16::to_string).collect::<Vec<_>>()),
+        }
     }
 
     /// Returns all reports that are not too old.
@@ -245,7 +273,7 @@ impl Members {
     /// Returns the role of a member for a database. A member that does not report, such as an `ovsdb-server`, follows if
     /// the leader hears of it.
     fn role(&self, now: Timestamp, name: &str, host: &str) -> Option<String> {
-        if let Some(report) = self.fresh(now, host) {
+        if let Some(report) = self.full_report(now, host) {
             let database = report.databases.iter().find(|d| d.name == name)?;
             let raft = database.raft.as_ref();
             return Some(raft.map_or("standalone", |raft| &raft.role).to_owned());

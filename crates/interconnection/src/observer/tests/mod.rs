@@ -113,3 +113,26 @@ fn reports_with_extreme_times_are_harmless() {
         }
     }
 }
+
+#[test]
+fn commands_of_operators_are_never_left_out() {
+    let mut observer = Observer::new("a".to_owned());
+    for time in 1..=100 {
+        observer.record(time, "local socket", Text::from("removed a zone"));
+    }
+    assert_eq!(observer.tick(100).len(), 100);
+}
+
+#[test]
+fn sessions_of_a_member_end_with_its_reports() {
+    let mut peers = Peers::default();
+    let mut report = MemberReport {
+        sightings: vec![Sighting::default()],
+        ..MemberReport::default()
+    };
+    peers.report(0, &mut report);
+    peers.expire(members::MAX_REPORT_AGE);
+    assert_eq!(peers.sightings().count(), 1);
+    peers.expire(members::MAX_REPORT_AGE + 1);
+    assert_eq!(peers.sightings().count(), 0);
+}

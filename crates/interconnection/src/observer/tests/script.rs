@@ -72,7 +72,7 @@ fn execute(world: &mut World, command: &[&str], out: &mut String) {
             let views: Vec<String> = world
                 .servers
                 .iter()
-                .filter(|server| server.is_up)
+                .filter(|server| server.is_up && !server.program.ends_with("without-reports"))
                 .map(|server| show(&server.observer.view(now)))
                 .collect();
             out.push_str(&views[0]);
@@ -168,6 +168,8 @@ fn change_server(world: &mut World, host: &str, change: &[&str]) {
             server.silent_since = now;
             server.lag = lag.parse().expect("a number");
         }
+        ["rejects", "until", end] => world.servers[server].rejects_until = DAY + read_time(end),
+        ["is", "ahead", "by", time] => world.servers[server].clock_ahead = read_time(time),
         ["has", "space"] => {
             let server = &mut world.servers[server];
             server.disk_failure = None;
@@ -227,6 +229,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                     _ => None,
                 };
                 let route = Row::Route {
+                    names_router: None,
                     zone: id,
                     switch: (*switch).to_owned(),
                     table: String::new(),

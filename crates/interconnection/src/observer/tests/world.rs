@@ -29,6 +29,8 @@ pub struct Server {
     pub is_up: bool,
     pub disk_failure: Option<String>,
     pub lag: u64,
+    pub rejects_until: Timestamp,
+    pub clock_ahead: u64,
     pub program: String,
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
@@ -49,6 +51,8 @@ impl World {
             is_up: true,
             disk_failure: None,
             lag: 0,
+            rejects_until: 0,
+            clock_ahead: 0,
             program: "ovn-ic-db 0.1.0".to_owned(),
             certificate_end: None,
             silent_since: 0,
@@ -235,6 +239,13 @@ impl World {
 
     fn report(&self, i: usize) -> MemberReport {
         let server = &self.servers[i];
+        if server.program.ends_with("without-reports") {
+            return MemberReport {
+                host: server.host.clone(),
+                time: self.now,
+                ..MemberReport::default()
+            };
+        }
         let leader = self.leader.map(|leader| self.servers[leader].host.clone());
         let members = self.servers.iter().enumerate().map(|(j, member)| {
             let is_heard = member.is_up && member.disk_failure.is_none();
@@ -246,6 +257,7 @@ impl World {
             RaftMember {
                 host: member.host.clone(),
                 votes: true,
+                disconnected: !member.is_up,
                 matched: (self.leader == Some(i)).then(|| 1_000_000 - member.lag),
                 last_message: (i != j).then_some(last_message),
             }
@@ -274,7 +286,7 @@ impl World {
         MemberReport {
             host: server.host.clone(),
             program: server.program.clone(),
-            time: self.now,
+            time: self.now + server.clock_ahead,
             databases: databases.into(),
             disk_free: Some(if server.disk_failure.is_some() {
                 0
@@ -284,6 +296,8 @@ impl World {
             disk_failure: server.disk_failure.clone(),
             certificate_end: server.certificate_end,
             sync: Some(1.6),
+            violations: self.now.min(server.rejects_until),
+            ports: (6645..=6648).collect(),
             open_files: Some((58, 1024)),
             sightings: server.observer.sightings(),
             findings: server.observer.finding_starts(),

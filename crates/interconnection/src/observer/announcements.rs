@@ -1,0 +1,85 @@
+//! Turns what has changed since the last tick into events.
+
+use std::collections::BTreeMap;
+
+use super::Observer;
+use super::presence::{PresenceChange, PresenceChangeKind};
+use crate::text::Text;
+use crate::view::{Connection, Timestamp};
+
+/// More zones to which the same happens at the same time are one event: a member or a network has changed, or a tool has
+/// written them.
+const MAX_SINGLE_EVENTS: usize = 10;
+
+impl Observer {
+    pub(super) fn add_presence_events(&mut self, now: Timestamp, changes: Vec<PresenceChange>) {
+        let is_connected =
+            |change: &&PresenceChange| matches!(change.kind, PresenceChangeKind::Connected(_));
+        let connected = changes.iter().filter(is_connected).count();
+        let disconnected = changes
+            .iter()
+            .filter(|change| change.kind == PresenceChangeKind::Disconnected)
+            .count();
+        for (count, what) in [(connected, "connected"), (disconnected, "disconnected")] {
+            if count > MAX_SINGLE_EVENTS {
+                let what = Text::new().plain(format!("{count} zones {what}"));
+                self.events.add(now, now, &self.host, what);
+            }
+        }
+        for change in changes {
+            let what = match change.kind {
+                PresenceChangeKind::Connected(_) if connected > MAX_SINGLE_EVENTS => continue,
+                PresenceChangeKind::Disconnected if disconnected > MAX_SINGLE_EVENTS => continue,
+                PresenceChangeKind::Connected(host) => Text::from("connected from ").address(host),
+                PresenceChangeKind::Moved(from, to) => Text::from("connected from ")
+                    .address(to)
+                    .plain(", before from ")
+                    .address(from),
+                PresenceChangeKind::Disconnected => Text::from("disconnected"),
+                PresenceChangeKind::Interrupted(count) => {
+                    Text::new().plain(format!("disconnected for a moment {count} times in 10 min"))
+                }
+            };
+            self.events.add(now, change.time, &change.zone, what);
+        }
+    }
+
+    pub(super) fn add_zone_events(&mut self, now: Timestamp) {
+        let is_contested = |zone: &str| self.contests.contains(zone);
+        let events = self.changes.finish(now, &self.contents, is_contested);
+        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+        for event in &events {
+            *counts.entry(event.what.to_string()).or_default() += 1;
+        }
+        counts.retain(|_, count| *count > MAX_SINGLE_EVENTS);
+        for (what, count) in &counts {
+            let what = Text::new().plain(format!("{count} zones {what}"));
+            self.events.add(now, now, &self.host, what);
+        }
+        for event in events {
+            if counts.contains_key(&event.what.to_string()) {
+                continue;
+            }
+            let presence = self.presence.get(&event.zone);
+            let is_connected =
+                presence.is_some_and(|p| matches!(p.connection, Connection::Connected { .. }));
+            // That a new zone has connected says that it is registered.
+            if !(event.is_registration && is_connected) {
+                self.events
+                    .add_limited(now, event.time, &event.zone, event.what);
+            }
+        }
+    }
+
+    pub(super) fn add_member_events(&mut self, now: Timestamp) {
+        let members = self.members.members(now);
+        let databases = self.members.databases(now);
+        let is_gone = |member: &_| self.members.is_gone(now, member);
+        let events = self
+            .member_events
+            .update(&self.host, &members, &databases, is_gone);
+        for (host, what) in events {
+            self.events.add(now, now, &host, what);
+        }
+    }
+}

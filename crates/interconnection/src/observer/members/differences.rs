@@ -1,0 +1,88 @@
+//! What should be equal at all members and is not: versions and clocks.
+
+use std::collections::BTreeSet;
+
+use super::Members;
+use super::issues::RESTART_TIME;
+use crate::finding::Issue;
+use crate::format;
+use crate::observer::wording;
+use crate::text::Text;
+use crate::view::{FindingKind, Severity, Subject, Timestamp};
+
+/// Clocks that differ by less are no finding, in milliseconds: a report takes some time to arrive.
+const MAX_CLOCK_DIFFERENCE: u64 = 2_000;
+
+/// How long members may have different versions during an upgrade, in milliseconds.
+const UPGRADE_TIME: u64 = 600_000;
+
+/// Returns an issue if members run different programs.
+pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
+    let programs: BTreeSet<&str> = members
+        .fresh_reports(now)
+        .map(|report| report.program.as_str())
+        .filter(|program| !program.is_empty())
+        .collect();
+    if programs.len() < 2 {
+        return None;
+    }
+    let all = programs.iter().map(|program| Text::from(*program));
+    let what = wording::list(Text::from("Members run "), all, "and");
+    let remedy = Text::from("Upgrade all members to the same version.");
+    let kind = FindingKind::MixedVersions;
+    let key = "versions".to_owned();
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    for report in members.fresh_reports(now) {
+        let host = report.host.clone();
+        issue.evidence = match issue.evidence.is_empty() {
+            true => issue.evidence,
+            false => issue.evidence.plain(", "),
+        };
+        issue.evidence = issue
+            .evidence
+            .address(&host)
+            .plain(": ")
+            .plain(&report.program);
+        issue.subjects.push(Subject::Member(host));
+    }
+    issue.evidence = issue.evidence.plain(".");
+    issue.grace = UPGRADE_TIME;
+    Some(issue)
+}
+
+/// Returns an issue if the clocks of members differ.
+pub fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
+    let difference = members.clock_difference(now)?;
+    if difference < MAX_CLOCK_DIFFERENCE {
+        return None;
+    }
+    let what = format!(
+        "The clocks of members differ by {}",
+        format::age(difference, 0)
+    );
+    let remedy =
+        Text::from("Synchronize the clocks of all members, with chrony or another client of NTP.");
+    let kind = FindingKind::ClocksDiffer;
+    let key = "clocks".to_owned();
+    let what = Text::new().plain(what);
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from("Times of events are wrong, and certificates can be refused.");
+    issue.subjects = members
+        .fresh_reports(now)
+        .map(|report| Subject::Member(report.host.clone()))
+        .collect();
+    issue.grace = RESTART_TIME;
+    Some(issue)
+}
+
+impl Members {
+    /// Returns by how much the clocks of members differ, in milliseconds. `None` if only one is known.
+    pub(super) fn clock_difference(&self, now: Timestamp) -> Option<u64> {
+        let differences: Vec<i64> = self
+            .fresh_reports(now)
+            .filter_map(|report| Some(self.servers.get(&report.host)?.clock_difference))
+            .collect();
+        let (min, max) = (differences.iter().min()?, differences.iter().max()?);
+        (differences.len() > 1).then(|| max.abs_diff(*min))
+    }
+}

@@ -1,0 +1,119 @@
+//! Transactions that the southbound schema rejects again and again.
+//!
+//! An `ovn-ic` repeats a rejected transaction whenever it wakes, which its probes cause every 5 s. One before OVN 22.12
+//! can write a route twice, which later schemas reject. A rejected transaction leaves no rows, so its zone is known by
+//! the rows that are missing.
+
+use std::collections::HashMap;
+
+use super::zone_list::ZoneList;
+use crate::finding::Issue;
+use crate::input::MemberReport;
+use crate::text::Text;
+use crate::view::{Command, Connection, FindingKind, Severity, Timestamp, Zone};
+
+/// Rejections have ended after a pause of this length, in milliseconds.
+const MAX_PAUSE: u64 = 10_000;
+/// Rejections count when they have gone on for this time, in milliseconds.
+const MIN_DURATION: u64 = 20_000;
+
+/// The constraint violations at all members.
+#[derive(Debug, Default)]
+pub struct Rejections {
+    /// The time and the count in the last report of each member that still reports.
+    counts: HashMap<String, (Timestamp, u64)>,
+    /// The first and the last rejection of the latest series. `None` if there was none.
+    series: Option<(Timestamp, Timestamp)>,
+}
+
+impl Rejections {
+    /// Takes the report of a member.
+    pub fn report(&mut self, now: Timestamp, report: &MemberReport) {
+        self.counts
+            .retain(|_, (time, _)| now.saturating_sub(*time) <= MAX_PAUSE);
+        let former = self
+            .counts
+            .insert(report.host.clone(), (now, report.violations));
+        if former.is_some_and(|(_, count)| report.violations > count) {
+            let first = self.current(now).map_or(now, |(first, _)| first);
+            self.series = Some((first, now));
+        }
+    }
+
+    fn current(&self, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
+        self.series
+            .filter(|(_, last)| now.saturating_sub(*last) <= MAX_PAUSE)
+    }
+
+    /// Adds an issue if transactions keep being rejected, and removes the issue that only follows from it.
+    pub fn explain(&self, now: Timestamp, zones: &ZoneList, issues: &mut Vec<Issue>) {
+        let series = self
+            .current(now)
+            .filter(|(first, last)| last.saturating_sub(*first) >= MIN_DURATION);
+        let Some((since, _)) = series else {
+            return;
+        };
+        let is_attached = |zone: &Zone| !zone.gateways.is_empty() && !zone.ports.is_empty();
+        let mut incomplete = zones.iter().filter(|zone| {
+            !matches!(zone.connection, Connection::Gone { .. })
+                && (!is_attached(zone) || zone.subnet_count == 0)
+        });
+        let mut issue = match (incomplete.next(), incomplete.next()) {
+            (Some(zone), None) if is_attached(zone) => too_old(zone),
+            _ => of_unknown_zone(),
+        };
+        issue.since = Some(since);
+        issues.retain(|other| {
+            other.kind != FindingKind::NoSubnet || other.subjects != issue.subjects
+        });
+        issues.push(issue);
+    }
+}
+
+fn too_old(zone: &Zone) -> Issue {
+    let what = Text::from("The ovn-ic of ")
+        .name(&zone.name)
+        .plain(" seems too old for the schema");
+    let remedy = Text::from("Upgrade it to OVN 22.12 or newer. Its log has the rejected rows.");
+    let mut issue =
+        super::zone_issues::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);
+    issue.effect = Text::from("No zone learns a route to it.");
+    issue.evidence = Text::from(
+        "The southbound database keeps rejecting transactions, and only this zone has no routes. An ovn-ic before \
+         OVN 22.12 writes routes that newer schemas reject.",
+    );
+    issue.commands = vec![
+        Command {
+            at: zone.name.clone(),
+            line: "ovn-ic --version".to_owned(),
+        },
+        log_command(&zone.name),
+    ];
+    issue
+}
+
+fn of_unknown_zone() -> Issue {
+    let what = Text::from("The southbound database keeps rejecting writes");
+    let remedy = Text::from(
+        "Find the zone whose ovn-ic logs it. Upgrade an ovn-ic before OVN 22.12, which is too old for the schema, or \
+         change the name or tunnel address that is used twice.",
+    );
+    let mut issue = Issue::new(
+        FindingKind::WritesRejected,
+        Severity::Critical,
+        "rejected".to_owned(),
+        what,
+        remedy,
+    );
+    issue.effect = Text::from("The changes of that zone are not learned.");
+    issue.evidence = Text::from("Transactions violate a constraint of the schema again and again.");
+    issue.commands = vec![log_command("each zone")];
+    issue
+}
+
+fn log_command(at: &str) -> Command {
+    Command {
+        at: at.to_owned(),
+        line: "grep 'constraint violation' /var/log/ovn/ovn-ic.log".to_owned(),
+    }
+}

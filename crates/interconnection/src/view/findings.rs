@@ -1,0 +1,172 @@
+//! The findings of a view.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Severity, Timestamp};
+use crate::text::Text;
+
+/// Something that is wrong.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Finding {
+    /// What it is about, such as `gone-az3`. It stays the same while the finding lasts.
+    pub key: String,
+    /// Its place in the list, from 1.
+    pub number: usize,
+    /// The kind, such as `zone_gone`: see [`FindingKind`].
+    pub kind: FindingKind,
+    /// How bad it is.
+    pub severity: Severity,
+    /// Since when.
+    pub since: Timestamp,
+    /// What: a short sentence without a full stop.
+    pub what: Text,
+    /// What to do: one imperative sentence or two.
+    pub remedy: Text,
+    /// What it means for traffic. Empty if it means nothing.
+    #[serde(default)]
+    pub effect: Text,
+    /// How it is known.
+    #[serde(default)]
+    pub evidence: Text,
+    /// Commands that help.
+    #[serde(default)]
+    pub commands: Vec<Command>,
+    /// What it is about. The first one is the main one.
+    #[serde(default)]
+    pub subjects: Vec<Subject>,
+}
+
+/// What a finding is about, to be marked with its number.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Subject {
+    /// A zone by name.
+    Zone(String),
+    /// A subnet of a zone.
+    Subnet {
+        /// The zone's name.
+        zone: String,
+        /// The subnet as a network.
+        network: String,
+    },
+    /// A zone's port.
+    Port {
+        /// The zone's name.
+        zone: String,
+        /// The transit switch.
+        switch: String,
+    },
+    /// A server by its address.
+    Member(String),
+    /// A transit switch by name.
+    Switch(String),
+}
+
+impl Subject {
+    /// Returns the zone that the subject belongs to.
+    pub fn zone(&self) -> Option<&str> {
+        match self {
+            Subject::Zone(zone) | Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => {
+                Some(zone)
+            }
+            Subject::Member(_) | Subject::Switch(_) => None,
+        }
+    }
+}
+
+impl Finding {
+    /// Returns whether the finding is about a zone or something of it.
+    pub fn is_about(&self, zone: &str) -> bool {
+        self.subjects
+            .iter()
+            .any(|subject| subject.zone() == Some(zone))
+    }
+}
+
+/// The kinds of findings. JSON and metrics have their names in `snake_case`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingKind {
+    /// Subnets of different zones overlap.
+    SubnetOverlap,
+    /// Two zones use the same address on a transit switch.
+    AddressTwice,
+    /// Two clusters are registered under one name.
+    ZoneTwice,
+    /// A zone has not been connected for some time.
+    ZoneGone,
+    /// A zone has no gateway.
+    NoGateway,
+    /// A zone has no port on any transit switch.
+    NoPort,
+    /// A zone advertises no subnet.
+    NoSubnet,
+    /// A zone's `ovn-ic` is too old for the schema or for other zones, so that its routes are not learned.
+    OvnIcTooOld,
+    /// The southbound database keeps rejecting transactions, and no zone is known to send them.
+    WritesRejected,
+    /// A route has a next hop that no port has.
+    UnknownNextHop,
+    /// Rows belong to a zone that is not registered.
+    UnregisteredZone,
+    /// A tunnel key is used twice.
+    TunnelKeyTwice,
+    /// A tunnel address is used by gateways of different zones.
+    TunnelAddressTwice,
+    /// A transit switch of the northbound database is missing in the southbound one, or the other way round.
+    SwitchMismatch,
+    /// A member waits for an operator's decision.
+    DecisionNeeded,
+    /// A database has no quorum.
+    NoQuorum,
+    /// A member does not answer.
+    MemberGone,
+    /// A member is behind the leader.
+    MemberBehind,
+    /// A member's disk is full, or its file cannot be written.
+    DiskFull,
+    /// Members have different versions.
+    MixedVersions,
+    /// A certificate ends soon or has ended.
+    CertificateEnds,
+    /// The clocks of members differ.
+    ClocksDiffer,
+}
+
+impl FindingKind {
+    /// All kinds.
+    pub const ALL: [FindingKind; 22] = [
+        FindingKind::SubnetOverlap,
+        FindingKind::AddressTwice,
+        FindingKind::ZoneTwice,
+        FindingKind::ZoneGone,
+        FindingKind::NoGateway,
+        FindingKind::NoPort,
+        FindingKind::NoSubnet,
+        FindingKind::OvnIcTooOld,
+        FindingKind::WritesRejected,
+        FindingKind::UnknownNextHop,
+        FindingKind::UnregisteredZone,
+        FindingKind::TunnelKeyTwice,
+        FindingKind::TunnelAddressTwice,
+        FindingKind::SwitchMismatch,
+        FindingKind::DecisionNeeded,
+        FindingKind::NoQuorum,
+        FindingKind::MemberGone,
+        FindingKind::MemberBehind,
+        FindingKind::DiskFull,
+        FindingKind::MixedVersions,
+        FindingKind::CertificateEnds,
+        FindingKind::ClocksDiffer,
+    ];
+}
+
+/// A command that helps.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Command {
+    /// The cluster or host where it is typed. Empty: anywhere.
+    pub at: String,
+    /// The command, with a comment if need be.
+    pub line: String,
+}

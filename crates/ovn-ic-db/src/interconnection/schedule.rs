@@ -1,0 +1,95 @@
+//! Decides when the next look happens.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::select_all;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_server::service::Service;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::{Driver, timestamp};
+
+/// Minimum pause between two looks.
+const MIN_PAUSE: Duration = Duration::from_millis(200);
+/// The pause is this many times as long as the look before it, within the other two limits.
+const PAUSE_FACTOR: u32 = 20;
+/// Maximum pause between two looks, which is also the pause without commits.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+/// Pause between two readings of commits while new clients write. A database keeps the clients of its last 100 commits
+/// only, and a zone whose only commit is missed stays unknown.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
+
+/// Looks at the databases until `stopped` is ready.
+pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
+    if let Some(driver) = look_until(driver, stopped).await {
+        work(driver, |driver| driver.save(timestamp())).await;
+    }
+}
+
+async fn look_until(mut driver: Driver, mut stopped: oneshot::Receiver<()>) -> Option<Driver> {
+    let servers = driver.servers.iter();
+    let services: Vec<_> = servers
+        .map(|(_, server)| Arc::clone(&server.service))
+        .collect();
+    loop {
+        // A commit during the look must also end the wait after it.
+        let changed = next_commit(&services);
+        let started = Instant::now();
+        driver = work(driver, Driver::look).await?;
+        let ended = Instant::now();
+        let earliest = ended + ((ended - started) * PAUSE_FACTOR).clamp(MIN_PAUSE, MAX_PAUSE);
+        loop {
+            tokio::select! {
+                biased;
+                _ = &mut stopped => return Some(driver),
+                () = sleep_until(earliest) => break,
+                _ = next_commit(&services), if driver.expects_writers => {}
+            }
+            sleep(FOLLOW_PAUSE).await;
+            driver = work(driver, Driver::follow).await?;
+        }
+        // A database that is ready again shows at once.
+        let latest = if driver.handle.view().is_served() {
+            ended + MAX_PAUSE
+        } else {
+            earliest
+        };
+        let handle = driver.handle.clone();
+        tokio::select! {
+            _ = &mut stopped => return Some(driver),
+            _ = changed => {}
+            () = handle.woken() => {}
+            () = sleep_until(latest) => {}
+        }
+    }
+}
+
+/// Returns a future for the first commit after this call.
+fn next_commit(services: &[Arc<Service>]) -> impl Future<Output = ()> {
+    let mut changes = Vec::new();
+    for service in services {
+        let mut change = Box::pin(service.database_changes().notified());
+        change.as_mut().enable();
+        changes.push(change);
+    }
+    async {
+        select_all(changes).await;
+    }
+}
+
+/// Runs a step on a blocking thread. Returns `None` if it has failed, which is logged.
+async fn work(mut driver: Driver, step: fn(&mut Driver)) -> Option<Driver> {
+    let done = spawn_blocking_work(move || {
+        step(&mut driver);
+        driver
+    });
+    let db = IcDatabase::Southbound.short();
+    done.await
+        .inspect_err(|error| {
+            tracing::error!(db, "the view of the interconnection has failed: {error}")
+        })
+        .ok()
+}
