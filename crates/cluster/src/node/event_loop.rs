@@ -279,10 +279,10 @@ impl Inner {
         let from = message.head.from;
         match message.body {
             Body::InstallSnapshotRequest(_) => self.wire.peers.close(link),
-            Body::Extension(extension) if !is_no_member(&extension) => {
-                self.replica.received(from, extension, held);
+            Body::Extension(extension) if is_no_member(&extension) => {}
+            Body::Extension(_) | Body::ExecuteCommandReply(_) => {
+                self.inbox.received(from, message.body, held)
             }
-            Body::ExecuteCommandReply(reply) => self.replica.command_reply(from, reply),
             _ => {}
         }
     }
@@ -297,7 +297,7 @@ impl Inner {
                 self.report.lock().disconnections += 1;
                 self.wire.replies.forget(*server);
                 self.wire.forget_pre_voter(*server);
-                self.replica.disconnected(*server);
+                self.inbox.disconnected(*server);
             }
             ConnectionEvent::Refused {
                 address, refusal, ..

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use ovsdb_runtime::blocking::block_if_large;
 use tokio::sync::mpsc;
 
 use super::raft_instance::RaftInstance;
@@ -92,22 +91,21 @@ impl Inner {
                 ));
             }
             Body::RemoveServerReply(reply) => self.on_remove_server_reply(instance, from, &reply),
-            Body::ExecuteCommandRequest(request) => self.replica.command(from, request),
-            Body::ExecuteCommandReply(reply) => {
+            Body::ExecuteCommandReply(ref reply) => {
                 // The reply contains no term. A leader of a later term may have another entry at this index, so the
                 // entry's transaction ID is compared.
                 let entry = instance.store.get(reply.commit_index);
                 if entry.is_some_and(|entry| entry.payload.eid() == Some(reply.result)) {
                     self.on_committed(from, instance.vote().leader_id.term, reply.commit_index);
                 }
-                self.replica.command_reply(from, reply);
+                self.inbox.received(from, message.body, memory);
             }
             Body::Extension(message) if is_no_member(&message) => {
                 self.on_removal_notice(instance, link, from, &message.data);
             }
-            Body::Extension(message) => block_if_large(message.data.len(), || {
-                self.replica.received(from, message, memory)
-            }),
+            Body::Extension(_) | Body::ExecuteCommandRequest(_) => {
+                self.inbox.received(from, message.body, memory)
+            }
             Body::HelloRequest(_) => {}
         }
     }

@@ -109,8 +109,8 @@ impl Inner {
                 self.on_add_server_reply(reply, message.head.comment.as_deref());
                 Ok(false)
             }
-            Body::Extension(extension) => {
-                self.replica.received(from, extension, memory);
+            Body::Extension(_) => {
+                self.inbox.received(from, message.body, memory);
                 Ok(false)
             }
             _ => Ok(false),

@@ -23,6 +23,7 @@ mod pending_requests;
 mod pipeline;
 mod raft_instance;
 mod removed_offline;
+mod replica_inbox;
 mod rpc;
 mod shutdown;
 mod snapshots;
@@ -46,6 +47,7 @@ use self::core::{MemberCore, RaftState};
 use self::members::JoiningServer;
 use self::node_status::Diagnostics;
 use self::raft_instance::RaftInstance;
+use self::replica_inbox::ReplicaInbox;
 use self::rpc::RpcClient;
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{Index, ServerId, Servers, Term};
@@ -69,11 +71,13 @@ struct Events {
     /// Events that precede those in the queue.
     first: VecDeque<ConnectionEvent>,
     queue: mpsc::Receiver<ConnectionEvent>,
+    inbox: ReplicaInbox,
 }
 
 impl Events {
     /// Waits for the next event. Returns `None` if all connections have ended.
     async fn recv(&mut self) -> Option<ConnectionEvent> {
+        self.inbox.room().await;
         match self.first.pop_front() {
             Some(event) => Some(event),
             None => self.queue.recv().await,
@@ -103,6 +107,7 @@ struct Inner {
     identity: Identity,
     wire: Arc<RpcClient>,
     replica: Arc<dyn Replica>,
+    inbox: ReplicaInbox,
     /// Running instance. `None` before the first snapshot, and while the file cannot be used.
     instance: RwLock<Option<Arc<RaftInstance>>>,
     core: Mutex<MemberCore>,

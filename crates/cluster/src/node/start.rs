@@ -16,6 +16,7 @@ use tracing::Instrument;
 use super::compaction::CompactionState;
 use super::core::MemberCore;
 use super::node_status::Diagnostics;
+use super::replica_inbox::ReplicaInbox;
 use super::rpc::RpcClient;
 use super::{Counters, Events, Inner, Node, OpenedStore, chance, event_loop, members};
 use crate::database_snapshot::DatabaseSnapshot;
@@ -150,6 +151,7 @@ impl Node {
                 .clamp(1, event_loop::MAX_ELECTION_TIMER_MS),
         );
         let counters = Arc::new(Counters::default());
+        let stop = CancellationToken::new();
         let inner = Arc::new(Inner {
             fs,
             path,
@@ -161,6 +163,7 @@ impl Node {
                 chance(),
             )),
             identity,
+            inbox: ReplicaInbox::start(replica.clone(), stop.clone()),
             replica,
             instance: RwLock::default(),
             transferring: tokio::sync::Mutex::default(),
@@ -176,13 +179,14 @@ impl Node {
             peer_requests: Arc::new(Semaphore::new(MAX_PEER_REQUESTS)),
             wake: Notify::new(),
             left: CancellationToken::new(),
-            stop: CancellationToken::new(),
+            stop,
             config,
         });
         let opened = inner.open(file).await?;
         let events = Events {
             first: first.into(),
             queue: events,
+            inbox: inner.inbox.clone(),
         };
         let event_loop = event_loop::run(inner.clone(), opened, events);
         let task = tokio::spawn(event_loop.in_current_span());

@@ -212,8 +212,8 @@ async fn run_conversion(
         }
         event = tokio::select! {
             biased;
-            _ = changes.changed() => ConversionEvent::Ready,
             event = run_step(clustered, step, id, &schema, &mut replies) => event,
+            _ = changes.changed() => ConversionEvent::Ready,
         };
     }
 }
@@ -266,8 +266,8 @@ async fn run_step(
                 .await;
         }
         ConversionStep::AwaitLeader(timeout) => {
-            let mut changes = clustered.leadership.subscribe();
-            let _ = tokio::time::timeout(timeout, changes.changed()).await;
+            // A change of the leadership ends any step.
+            tokio::time::sleep(timeout).await;
             return ConversionEvent::Ready;
         }
         ConversionStep::Finish(_) => {}

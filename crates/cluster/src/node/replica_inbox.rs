@@ -1,0 +1,67 @@
+//! Delivers peers' messages to the replica in their order, on a task of its own.
+//!
+//! The replica may be applying a large entry. The event loop must not wait for that, as it handles the heartbeats.
+
+use std::sync::Arc;
+
+use ovsdb_runtime::blocking::block_if_large;
+use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
+use tracing::Instrument;
+
+use crate::entry::ServerId;
+use crate::replica::Replica;
+use crate::wire::Body;
+use crate::wire::transport::MessageMemory;
+
+/// Capacity of the inbox. When it is full, the event loop takes no further connection events.
+const MAX_QUEUED: usize = 4096;
+
+/// A server with its message, or with `None` if a connection with it is lost.
+type Delivery = (ServerId, Option<(Body, MessageMemory)>);
+
+/// The event loop's end of the inbox.
+#[derive(Clone)]
+pub(super) struct ReplicaInbox(mpsc::Sender<Delivery>);
+
+impl ReplicaInbox {
+    /// Starts the task, which ends with `stop`.
+    pub(super) fn start(replica: Arc<dyn Replica>, stop: CancellationToken) -> ReplicaInbox {
+        let (sender, mut receiver) = mpsc::channel(MAX_QUEUED);
+        let task = async move {
+            while let Some((from, message)) = receiver.recv().await {
+                match message {
+                    Some((Body::Extension(message), memory)) => {
+                        block_if_large(message.data.len(), || {
+                            replica.received(from, message, memory)
+                        })
+                    }
+                    Some((Body::ExecuteCommandRequest(request), _)) => {
+                        replica.command(from, request)
+                    }
+                    Some((Body::ExecuteCommandReply(reply), _)) => {
+                        replica.command_reply(from, reply)
+                    }
+                    Some(_) => {}
+                    None => replica.disconnected(from),
+                }
+            }
+        };
+        tokio::spawn(stop.run_until_cancelled_owned(task).in_current_span());
+        ReplicaInbox(sender)
+    }
+
+    /// Waits until there is room for one delivery, which is the most that a connection event causes.
+    pub(super) async fn room(&self) {
+        // This and the deliveries fail only when the member stops.
+        let _ = self.0.reserve().await;
+    }
+
+    pub(super) fn received(&self, from: ServerId, body: Body, memory: MessageMemory) {
+        let _ = self.0.try_send((from, Some((body, memory))));
+    }
+
+    pub(super) fn disconnected(&self, server: ServerId) {
+        let _ = self.0.try_send((server, None));
+    }
+}
