@@ -98,13 +98,19 @@ impl Version {
     ///
     /// The time depends on the number of changed rows, not on the size of the tables, as versions share unchanged data.
     pub fn changes_to(&self, later: &Version) -> Changes {
+        self.changes_in(self.tables().map(|(table, _)| table), later)
+    }
+
+    /// Like [`changes_to`](Self::changes_to), for some tables.
+    pub fn changes_in(&self, ids: impl Iterator<Item = TableId>, later: &Version) -> Changes {
         let mut tables = Vec::new();
-        for ((table, before), (_, after)) in self.tables().zip(later.tables()) {
-            let rows = before.changes_to(after);
+        for table in ids {
+            let rows = self.table(table).changes_to(later.table(table));
             if !rows.is_empty() {
                 tables.push(TableChanges { table, rows });
             }
         }
+        tables.sort_by_key(|changes| changes.table);
         Changes {
             schema: later.schema.clone(),
             tables,

@@ -198,7 +198,6 @@ impl Committer {
             return Ok(());
         }
         let start = self.appender.len();
-        self.buffer.clear();
         let mut waiting = VecDeque::with_capacity(batches.len());
         let mut panicked = false;
         for Batch {
@@ -221,6 +220,7 @@ impl Committer {
         } else {
             self.appender.append(&self.buffer)
         };
+        self.buffer.clear();
         let outcome = written.and_then(|()| {
             let mut acknowledged = start;
             if self.policy == SyncPolicy::OnRequest {

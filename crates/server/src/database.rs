@@ -8,7 +8,7 @@ mod replicated;
 
 pub use leadership::{CommitOutcome, ExecutedTransaction};
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
 use std::sync::{Arc, Weak};
 
@@ -58,7 +58,7 @@ pub struct Database {
 /// Jobs that wait for their execution, by their order.
 #[derive(Default)]
 struct Queue {
-    jobs: VecDeque<Job>,
+    jobs: BTreeMap<u64, Job>,
     /// Number of all jobs so far. It is the order of the last one.
     count: u64,
 }
@@ -67,7 +67,7 @@ impl Queue {
     fn push(&mut self, mut job: Job) {
         self.count += 1;
         job.order = self.count;
-        self.jobs.push_back(job);
+        self.jobs.insert(job.order, job);
     }
 }
 

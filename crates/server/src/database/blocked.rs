@@ -38,6 +38,10 @@ impl Blocked {
         self.jobs.insert(job.order, job);
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.jobs.len()
+    }
+
     fn remove_at(&mut self, order: u64) -> Option<Job> {
         self.released.remove(&order);
         let job = self.jobs.remove(&order)?;

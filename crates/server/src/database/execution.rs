@@ -128,7 +128,7 @@ impl Database {
     }
 
     fn next_job(&self) -> Option<Job> {
-        self.queue.lock().jobs.pop_front()
+        self.queue.lock().jobs.pop_first().map(|(_, job)| job)
     }
 
     /// Executes the blocked jobs that may be unblocked, and those that they unblock.
@@ -248,7 +248,9 @@ impl Writer {
     /// Makes a version the head, and marks the blocked jobs that its changes may unblock.
     pub(super) fn advance(&mut self, version: Version, changes: Changes) -> Arc<Commit> {
         self.head = version.clone();
-        blocking::block_if_many_rows(changes.row_count(), || self.blocked.release(&changes));
+        // At worst, each row is compared with each job.
+        let comparisons = changes.row_count().saturating_mul(self.blocked.len());
+        blocking::block_if_large(comparisons, || self.blocked.release(&changes));
         let changes = changes.into();
         Arc::new(Commit { version, changes })
     }

@@ -252,8 +252,7 @@ impl Database {
 
     /// Queues a job again that was not executed, or whose proposal was lost. It precedes all later jobs.
     pub fn requeue(&self, job: Job) {
-        let jobs = &mut self.queue.lock().jobs;
-        jobs.insert(jobs.partition_point(|other| other.order < job.order), job);
+        self.queue.lock().jobs.insert(job.order, job);
     }
 }
 

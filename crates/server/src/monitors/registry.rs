@@ -15,11 +15,9 @@ use crate::database::Database;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
 
-/// Number of commits after which all sessions are notified, so that none keeps an old version in memory for
-/// long.
-const REFRESH_COMMITS: u64 = 1024;
-/// Interval at which cached initial data of monitors is dropped.
-const INITIAL_CACHE_INTERVAL: Duration = Duration::from_secs(2);
+/// Interval at which cached initial data is dropped, and at which idle sessions release the old versions that they have
+/// seen last.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 struct MonitorEntry {
@@ -87,7 +85,7 @@ impl MonitorRegistry {
 
     /// Returns the number of different monitors, and the number of their cached updates.
     pub(crate) fn cached(&self) -> (usize, usize) {
-        let monitors = self.shared_monitors();
+        let monitors = self.select(|_| true);
         let cached_updates = monitors.iter().map(|shared| shared.cached_updates()).sum();
         (monitors.len(), cached_updates)
     }
@@ -109,26 +107,44 @@ impl MonitorRegistry {
 
     /// Encodes updates and notifies the sessions, until the database is dropped.
     pub(crate) async fn run(self: Arc<Self>, database: Weak<Database>) {
-        let mut refreshed = 0;
-        let mut forget = tokio::time::interval(INITIAL_CACHE_INTERVAL);
+        let (mut handled, mut refreshed) = (0, 0);
+        let mut ticks = tokio::time::interval(REFRESH_INTERVAL);
         loop {
-            tokio::select! {
-                () = self.commit_notify.notified() => {}
-                _ = forget.tick() => self.shared_monitors().iter().for_each(|shared| shared.forget_initial()),
-            }
+            let is_tick = tokio::select! {
+                () = self.commit_notify.notified() => false,
+                _ = ticks.tick() => true,
+            };
             let Some(database) = database.upgrade() else {
                 return;
             };
             let now = database.committed();
             let sequence = now.version.sequence();
-            let refresh = sequence >= refreshed + REFRESH_COMMITS;
-            if refresh {
+            if is_tick {
+                for shared in self.select(|_| true) {
+                    shared.forget_initial();
+                    if sequence != refreshed {
+                        self.wake(&shared);
+                    }
+                }
                 refreshed = sequence;
+                continue;
             }
-            for shared in self.shared_monitors() {
-                // If no session is ready for updates, they are encoded later, all at once.
-                let wanted = self.is_wanted(&shared);
-                if wanted && shared.advance(&database, &now) || refresh {
+            let changed: Option<BTreeSet<TableId>> = database.with_history(|history| {
+                let tables = history
+                    .after_sequence(handled)?
+                    .flat_map(|commit| &commit.changes.tables);
+                Some(tables.map(|changes| changes.table).collect())
+            });
+            handled = sequence;
+            let is_changed = |table| changed.as_ref().is_none_or(|all| all.contains(&table));
+            // If no session is ready for updates, they are encoded later, all at once.
+            let is_due = |entry: &MonitorEntry| {
+                let mut mailboxes = entry.subscribers.values();
+                entry.shared.monitor().tables().any(is_changed)
+                    && mailboxes.any(|mailbox| !mailbox.is_notified_of_updates())
+            };
+            for shared in self.select(is_due) {
+                if shared.advance(&database, &now) {
                     self.wake(&shared);
                     // Sessions can run in between.
                     tokio::task::yield_now().await;
@@ -137,19 +153,13 @@ impl MonitorRegistry {
         }
     }
 
-    fn shared_monitors(&self) -> Vec<Arc<SharedMonitor>> {
+    fn select(&self, which: impl Fn(&MonitorEntry) -> bool) -> Vec<Arc<SharedMonitor>> {
         let entries = self.entries.lock();
-        entries.values().map(|m| m.shared.clone()).collect()
-    }
-
-    /// Returns whether a subscribed session has fetched all updates of which it was notified.
-    fn is_wanted(&self, shared: &SharedMonitor) -> bool {
-        let entries = self.entries.lock();
-        let entry = entries.get(shared.monitor());
-        entry.is_some_and(|entry| {
-            let mut mailboxes = entry.subscribers.values();
-            mailboxes.any(|mailbox| !mailbox.is_notified_of_updates())
-        })
+        entries
+            .values()
+            .filter(|entry| which(entry))
+            .map(|entry| entry.shared.clone())
+            .collect()
     }
 
     fn wake(&self, shared: &SharedMonitor) {

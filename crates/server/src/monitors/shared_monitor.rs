@@ -26,7 +26,7 @@ pub(crate) struct Update {
     sequence: u64,
     /// ID of the last transaction.
     pub(crate) id: Uuid,
-    /// A `<table-updates>` object.
+    /// A `<table-updates>` object. Empty if merged changes cancel out.
     pub(crate) updates: Bytes,
 }
 
@@ -38,8 +38,8 @@ struct State {
     since: u64,
     recent: VecDeque<Update>,
     bytes: usize,
-    /// Sequence number up to which subscribers were notified.
-    notified: u64,
+    /// Whether there are updates of which subscribers were not notified.
+    has_new_updates: bool,
 }
 
 /// The initial data of a monitor at a commit.
@@ -71,7 +71,7 @@ impl SharedMonitor {
                 since: sequence,
                 recent: VecDeque::new(),
                 bytes: 0,
-                notified: sequence,
+                has_new_updates: false,
             }),
             initial: tokio::sync::Mutex::default(),
         }
@@ -90,16 +90,19 @@ impl SharedMonitor {
     pub(crate) fn advance(&self, database: &Database, now: &Arc<Committed>) -> bool {
         let mut state = self.state.lock();
         self.advance_to(&mut state, database, now);
-        let newest = state.recent.back().map_or(0, |update| update.sequence);
-        let has_updates = newest > state.notified;
-        state.notified = state.last.version.sequence();
-        has_updates
+        std::mem::take(&mut state.has_new_updates)
     }
 
     fn advance_to(&self, state: &mut State, database: &Database, now: &Arc<Committed>) {
         let (old, new) = (&state.last.version, &now.version);
         // After a conversion there are no updates: the sessions detect the conversion themselves.
         if old.sequence() >= new.sequence() || !self.fits(new.schema()) {
+            return;
+        }
+        // Versions share the tables that no commit between them has changed.
+        let is_unchanged = |table| std::ptr::eq(old.table(table), new.table(table));
+        if self.monitor.tables().all(is_unchanged) {
+            state.last = now.clone();
             return;
         }
         let commits = database.with_history(|history| {
@@ -118,7 +121,7 @@ impl SharedMonitor {
                 let merged = PastCommit {
                     sequence: new.sequence(),
                     id: new.id(),
-                    changes: old.changes_to(new).into(),
+                    changes: old.changes_in(self.monitor.tables(), new).into(),
                     session: None,
                 };
                 self.push(state, from, &merged);
@@ -130,7 +133,9 @@ impl SharedMonitor {
     fn push(&self, state: &mut State, from: u64, commit: &PastCommit) {
         let rows = commit.changes.row_count();
         let updates = block_if_many_rows(rows, || self.monitor.update(&commit.changes));
-        let Some(updates) = updates else {
+        // Merged changes can cancel out, but not for a session that has started between them.
+        let is_merged = from + 1 < commit.sequence;
+        let Some(updates) = updates.or(is_merged.then(Vec::new)) else {
             return;
         };
         let update = Update {
@@ -139,6 +144,7 @@ impl SharedMonitor {
             id: commit.id,
             updates: updates.into(),
         };
+        state.has_new_updates = true;
         state.bytes += update.updates.len();
         state.recent.push_back(update);
         while state.recent.len() > MAX_UPDATES || state.bytes > MAX_BYTES && state.recent.len() > 1
@@ -172,11 +178,17 @@ impl SharedMonitor {
         // A merged update may start before `seen`.
         let fits = state.recent.get(first).is_none_or(|u| u.from >= sequence);
         if sequence >= state.since && fits {
-            state.recent.range(first..).for_each(deliver);
+            let updates = state.recent.range(first..);
+            updates
+                .filter(|it| !it.updates.is_empty())
+                .for_each(deliver);
             return last;
         }
         drop(state);
-        if let Some(updates) = self.monitor.update(&seen.version.changes_to(&last.version)) {
+        let changes = seen
+            .version
+            .changes_in(self.monitor.tables(), &last.version);
+        if let Some(updates) = self.monitor.update(&changes) {
             deliver(&Update {
                 from: sequence,
                 sequence: last.version.sequence(),
@@ -228,3 +240,6 @@ impl SharedMonitor {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

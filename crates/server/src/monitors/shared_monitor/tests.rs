@@ -1,0 +1,41 @@
+use ovsdb::json::Document;
+use ovsdb_engine::Version;
+use ovsdb_engine::monitor::UpdateFormat;
+use ovsdb_engine::record::{self, Strictness};
+
+use super::*;
+use crate::commit_log::InMemoryLog;
+
+#[test]
+fn session_that_starts_between_merged_changes_gets_the_rest() {
+    let schema = br#"{"name":"D","tables":{"T":{"columns":{"n":{"type":"integer"}}}}}"#;
+    let schema = Arc::new(Schema::from_text(schema).expect("a schema"));
+    let database = Database::new(
+        Version::empty(schema.clone()),
+        Box::new(InMemoryLog),
+        Box::new(|| {}),
+    );
+    let request = Document::parse(r#"{"T":[{}]}"#).expect("JSON");
+    let monitor =
+        Monitor::parse(request.root(), UpdateFormat::Update2, &schema).expect("a monitor");
+    let first = database.committed();
+    let shared = SharedMonitor::new(Arc::new(monitor), schema, first.clone());
+    let commit = |row: &str| {
+        let record =
+            Document::parse(format!(r#"{{"T":{{"{}":{row}}}}}"#, Uuid::max())).expect("JSON");
+        let change = |version: &_| {
+            record::apply(version, record.root(), Strictness::Exact, &mut Uuid::new_v4)
+        };
+        database.apply(change).expect("a valid record");
+    };
+    // The history is shorter than this.
+    (0..200).for_each(|n| commit(&format!(r#"{{"n":{n}}}"#)));
+    let between = database.committed();
+    commit("null");
+    assert!(shared.advance(&database, &database.committed()));
+    for (seen, expected) in [(first, 0), (between, 1)] {
+        let mut updates = 0;
+        shared.catch_up(&database, &seen, |_| updates += 1);
+        assert_eq!(updates, expected);
+    }
+}
