@@ -8,6 +8,11 @@ use super::presence::Presence;
 use crate::input::RowId;
 use crate::view::{Connection, Timestamp, Writer, Zone};
 
+/// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.
+const MAX_FULL_ZONES: usize = 100;
+/// Number of subnets that a zone shows among more zones. A row of the page has as many.
+const BRIEF_SUBNETS: usize = 4;
+
 /// The zones by name. A zone that has not changed is not copied again.
 #[derive(Debug, Default)]
 pub struct ZoneList {
@@ -36,6 +41,10 @@ impl ZoneList {
             .map(|zone| (zone.rows.id.clone(), zone))
             .collect();
         for rows in zones {
+            let subnets = match zones.len() <= MAX_FULL_ZONES {
+                true => rows.subnets.len(),
+                false => rows.subnets.len().min(BRIEF_SUBNETS),
+            };
             let presence = presence.get(&rows.name);
             let connection = presence.map(|p| p.connection).unwrap_or_default();
             let writers = match contests.get(&rows.name) {
@@ -58,12 +67,14 @@ impl ZoneList {
                     && shown.connection == connection
                     && shown.writers == writers
                     && shown.changed == changed
+                    && shown.subnets.len() == subnets
             });
             self.zones.push(former.unwrap_or_else(|| {
                 let mut shown = Zone::clone(rows);
                 shown.connection = connection;
                 shown.writers = writers;
                 shown.changed = changed;
+                shown.subnets.truncate(subnets);
                 let (rows, shown) = (Arc::clone(rows), Arc::new(shown));
                 ShownZone { rows, shown }
             }));
@@ -96,5 +107,28 @@ pub fn with_subnets(shown: &Zone, whole: Zone) -> Zone {
         writers: shown.writers.clone(),
         changed: shown.changed,
         ..whole
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::Subnet;
+
+    #[test]
+    fn many_zones_show_fewer_subnets() {
+        let zone = |number: usize| Zone {
+            id: number.to_string(),
+            subnets: vec![Subnet::default(); 20],
+            ..Zone::default()
+        };
+        let zones: Vec<_> = (0..101).map(zone).map(Arc::new).collect();
+        let (presence, contests, changes) = Default::default();
+        let mut list = ZoneList::default();
+        for (count, subnets) in [(100, 20), (101, 4), (100, 20)] {
+            list.update(&zones[..count], &presence, &contests, &changes);
+            let shown: Vec<_> = list.iter().map(|zone| zone.subnets.len()).collect();
+            assert_eq!(shown, vec![subnets; count]);
+        }
     }
 }
