@@ -84,6 +84,7 @@ BENCH_FLAGS ?=
 bench: packages
 	$(CARGO) build --release -p ovn-ic-db
 	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
+	$(CARGO) run --release -p ovn-ic-db-tests --bin look-figures
 	$(CARGO) bench -p ovn-ic-interconnection --bench thousand_zones
 
 SOAK_SECONDS ?= 14400
