@@ -57,7 +57,10 @@ build:
 	$(CARGO) build -p ovn-ic-db
 
 # The program is built with the tests of its own package. Two more tests than processors: those with containers mostly wait.
-test: packages lint instructions
+# Installing packages mostly waits, too.
+test:
+	@$(MAKE) packages & installing=$$!; $(MAKE) lint; status=$$?; wait $$installing && exit $$status
+	@$(MAKE) instructions
 	@if command -v cargo-nextest >/dev/null; then \
 		echo "$(CARGO) nextest run --workspace"; \
 		$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2)); \

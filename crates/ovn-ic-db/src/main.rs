@@ -38,6 +38,7 @@ mod restore_command;
 mod run;
 mod schema_upgrader;
 mod screen_output;
+mod server_status;
 mod service_manager;
 mod settings;
 mod shell_word;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::client::ServerAddresses;
 use crate::command_line::{HealthFlags, ServerFlags};
-use crate::status_command::{Summary, query};
+use crate::server_status::{Summary, query};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::program;
 use result::{HealthRequirement, HealthResult};

@@ -1,6 +1,6 @@
 //! Judges the health of a server by the status of its two databases.
 
-use crate::status_command::{ServerLine, Summary};
+use crate::server_status::{ServerLine, Summary};
 
 /// The condition for a server to be healthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

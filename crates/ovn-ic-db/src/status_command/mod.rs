@@ -2,10 +2,7 @@
 //! Queries the servers' client ports.
 
 mod interconnection;
-pub mod query;
-mod reply;
 mod screen;
-mod summary;
 mod table;
 pub mod units;
 mod watch;
@@ -20,12 +17,12 @@ use serde::Serialize;
 use crate::client::ServerAddresses;
 use crate::command_line::{OutputFormat, QueryFlags, StatusFlags};
 use crate::screen_output::{print_json, print_screen};
+use crate::server_status::reply::ServerReply;
+use crate::server_status::{Summary, query};
 use crate::view_query::ViewQuery;
 use interconnection::Interconnection;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::program;
-use reply::ServerReply;
-pub use summary::{ServerLine, Summary};
 
 /// An element of the array that `--format json` prints.
 #[derive(Debug, Serialize)]

@@ -3,9 +3,9 @@
 use std::fmt::Write;
 
 use super::interconnection::{self, Interconnection};
-use super::summary::{Load, Rates, ServerLine, Summary};
 use super::table::{BAD, Cell, GOOD, HEADING, WARNING, write_table};
 use super::units;
+use crate::server_status::summary::{Load, Rates, ServerLine, Summary};
 use ovsdb_cluster::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use ovsdb_sockets::address::Address;
 
-use crate::status_command::{ServerLine, Summary};
+use crate::server_status::{ServerLine, Summary};
 
 /// The host of a Unix socket.
 const THIS_MACHINE: &str = "localhost";

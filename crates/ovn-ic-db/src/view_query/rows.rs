@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::reports::Reports;
 use crate::client::{LeaderRequirement, ServerAddresses, ServerConnection, fetch};
 use crate::interconnection::RowReader;
-use crate::status_command::{Summary, query};
+use crate::server_status::{Summary, query};
 
 /// Findings of rows count after some time, as `ovn-ic` needs a moment for related rows. The rows are taken to be this
 /// old, in milliseconds, so that all findings count.

@@ -19,36 +19,14 @@ use super::core::Core;
 use super::core::forwarding::ForwardResolution;
 use super::core::proposals::{InFlightProposal, PushResult};
 use super::core::role::DatabaseRole;
+use super::event::Event;
 use super::log_data::ProposalContent;
-use super::serve_followers::FollowerResult;
 use crate::commit_log::LossKind;
-use crate::job::Job;
 
 /// Delay before transactions are sent again to a leader that has not accepted them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum number of events that are handled before messages are sent. Messages with several transactions cost less.
 const MAX_EVENTS: usize = 256;
-
-/// Something that the core has to know.
-pub(super) enum Event {
-    /// The database has executed a transaction as the leader.
-    Executed(InFlightProposal, Option<ProposalContent>),
-    /// The log has rejected a proposal.
-    Rejected { term: u64, id: Uuid },
-    /// The database has a transaction for the leader.
-    Forward(Job),
-    /// The database has executed a transaction for a follower.
-    FollowerResult(FollowerResult),
-    /// The member's leadership has changed, or the database has its first data.
-    LeadershipChanged,
-    /// Everything that the database has forwarded is known to the core, so that this server can execute it as the leader
-    /// in this term.
-    TakeOver(u64),
-    /// There may be something to send to the leader.
-    Continue,
-    /// Transactions that the leader has rejected can be sent again.
-    Retry,
-}
 
 /// Handles events until the member stops.
 pub(super) async fn run(
@@ -95,12 +73,6 @@ impl ClusteredDatabase {
     /// Locks the core. Must not be called by a holder of the database's writer lock.
     pub(super) fn core(&self) -> MutexGuard<'_, Core> {
         blocking::lock(&self.core)
-    }
-
-    /// Sends an event. Its order among all others is kept.
-    pub(super) fn post(&self, event: Event) {
-        // After the end, the database has ended all transactions.
-        let _ = self.events.send(event);
     }
 
     /// Wakes the driver if there may be something to send.

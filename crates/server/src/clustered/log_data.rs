@@ -1,21 +1,13 @@
-//! Gives the database's transactions to the cluster's log, in the log's format.
+//! Transactions and conversions in the format of the cluster's log.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ovsdb::{Error, Schema, Tag};
 use ovsdb_cluster::database_snapshot::now;
 use ovsdb_cluster::file::create::write_data;
 use ovsdb_engine::{Changes, Commit, Version};
-use parking_lot::Mutex;
 
-use super::ClusteredDatabase;
-use super::core::proposals::InFlightProposal;
-use super::driver::Event;
-use crate::commit_log::{CommitCallback, CommitLog, Proposal};
 use crate::file_form::write_changes;
-use crate::job::Job;
-use crate::locks::SessionId;
 
 /// What an entry of the log contains.
 pub(super) enum ProposalContent {
@@ -55,68 +47,4 @@ pub(super) fn log_data(changes: &Changes, comment: Option<&str>) -> Bytes {
     }
     data.push(b']');
     data.into()
-}
-
-impl CommitLog for Arc<ClusteredDatabase> {
-    fn propose(&self, proposal: Proposal) {
-        let Proposal {
-            term,
-            commit,
-            comment,
-            done,
-            lost,
-            ..
-        } = proposal;
-        let proposal = InFlightProposal {
-            term,
-            id: commit.as_ref().map(|commit| commit.version.id()),
-            done,
-            lost,
-        };
-        let content = commit.map(|commit| ProposalContent::Changes(commit, comment));
-        self.post(Event::Executed(proposal, content));
-    }
-
-    fn resume(&self) {}
-
-    /// Converts the database. The member compacts its log itself.
-    fn replace(&self, term: u64, version: Version, done: CommitCallback) {
-        let done = Arc::new(Mutex::new(Some(done)));
-        let lost = done.clone();
-        let proposal = InFlightProposal {
-            term,
-            id: Some(version.id()),
-            done: Box::new(move |result| {
-                if let Some(done) = done.lock().take() {
-                    done(result);
-                }
-            }),
-            lost: Some(Box::new(move |_| {
-                if let Some(done) = lost.lock().take() {
-                    let why = "leadership lost during the conversion: check the database's schema version";
-                    done(Err(Error::new(Tag::IoError, why)));
-                }
-                None
-            })),
-        };
-        let content = ProposalContent::Conversion(version);
-        self.post(Event::Executed(proposal, Some(content)));
-    }
-
-    fn is_replicated(&self) -> bool {
-        true
-    }
-
-    fn has_forwarded(&self, session: SessionId) -> bool {
-        self.forwarded.has(session)
-    }
-
-    fn forward(&self, job: Job) {
-        self.forwarded.add(job.key.session);
-        self.post(Event::Forward(job));
-    }
-
-    fn have_converted(&self, schema: Arc<Schema>, done: CommitCallback) {
-        self.begin_conversion(schema, done);
-    }
 }

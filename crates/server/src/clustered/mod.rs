@@ -8,10 +8,12 @@
 //! to the leader and `serve_followers` to followers.
 
 mod admin;
+mod commit_log;
 mod conversion;
 mod conversion_protocol;
 mod core;
 mod driver;
+mod event;
 mod failure_injection;
 mod forward;
 mod forwarded_sessions;
@@ -41,7 +43,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use self::core::Core;
-use self::driver::Event;
+use self::event::Event;
 use self::forwarded_sessions::ForwardedSessions;
 use self::serve_followers::QueuedRequest;
 use crate::cluster_control::LocalMembers;

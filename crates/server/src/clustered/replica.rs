@@ -13,7 +13,7 @@ use ovsdb_engine::Version;
 use super::ClusteredDatabase;
 use super::conversion_protocol::{CONVERT, CONVERTED};
 use super::core::Core;
-use super::driver::Event;
+use super::event::Event;
 use super::protocol::{ANSWERS, TRANSACTIONS};
 use crate::commit_log::LossKind;
 use crate::server_database::{Model, Status};

@@ -20,7 +20,7 @@ use ovsdb_runtime::blocking::{block_if_large, spawn_blocking_work};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::ClusteredDatabase;
-use super::driver::Event;
+use super::event::{Event, FollowerResult};
 use super::protocol::{
     ANSWERS, ForwardOutcome, ForwardReply, ForwardRequest, ForwardResult, ForwardedTransaction,
 };
@@ -43,15 +43,6 @@ struct FollowerCallbacks {
     incarnation: Uuid,
     term: u64,
     number: u64,
-}
-
-/// The result of a transaction that this server has executed for a follower.
-pub(super) struct FollowerResult {
-    pub(super) follower: Uuid,
-    /// The follower's incarnation.
-    pub(super) incarnation: Uuid,
-    pub(super) term: u64,
-    pub(super) result: ForwardResult,
 }
 
 impl FollowerCallbacks {

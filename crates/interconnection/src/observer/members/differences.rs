@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Members;
-use super::issues::RESTART_TIME;
+use super::RESTART_TIME;
 use crate::finding::Issue;
 use crate::format;
 use crate::observer::wording;

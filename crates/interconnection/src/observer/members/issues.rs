@@ -1,5 +1,6 @@
 //! What is wrong with the members of the cluster.
 
+use super::RESTART_TIME;
 use super::differences::{clocks, versions};
 use super::{MAX_LAGS, MAX_SILENCE, Members, is_disk_full};
 use crate::finding::{Issue, key, key_name};
@@ -23,9 +24,6 @@ pub const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
 
 /// How long an election or a restart may take, in milliseconds.
 const ELECTION_TIME: u64 = 10_000;
-
-/// How long a member may be away for a restart, in milliseconds.
-pub const RESTART_TIME: u64 = 30_000;
 
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {

@@ -16,6 +16,9 @@ use crate::view::{Database, Member, Timestamp};
 pub use checks::checks;
 pub use issues::issues;
 
+/// How long a member may be away for a restart, in milliseconds.
+const RESTART_TIME: u64 = 30_000;
+
 /// A report that is older says nothing any more, in milliseconds. Members report every 2 s.
 pub const MAX_REPORT_AGE: u64 = 15_000;
 

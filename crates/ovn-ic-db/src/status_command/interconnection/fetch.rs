@@ -6,11 +6,11 @@ use std::time::Duration;
 use ovsdb_sockets::address::Address;
 use serde_json::{Value, json};
 
-use super::super::reply::ServerReply;
-use super::super::summary;
 use super::build::FetchResult;
 use super::tables::{self, FetchedTables, Tables};
 use crate::client::{CallError, Client, ServerAddresses, quoted};
+use crate::server_status::reply::ServerReply;
+use crate::server_status::summary;
 use ovn_ic_schemas::IcDatabase;
 
 /// Fetches the rows of both databases, each from the best server that replied to the previous query. Tries the next one
