@@ -109,7 +109,7 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
     program.start()?;
     ensure!(program.ctl("nb", &["show"])?.contains("kept"));
     // The log file still belongs to root, which is only a warning.
-    ensure!(program.said().contains("the log file cannot be opened"));
+    program.wait_for_output("the log file cannot be opened")?;
     program.stop()
 }
 

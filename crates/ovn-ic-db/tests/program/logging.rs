@@ -300,8 +300,9 @@ fn counters_match_the_executed_transactions() -> Result<()> {
 fn console_lines_follow_the_configured_pattern() -> Result<()> {
     let pattern = "-vPATTERN:console:<%A|%p|%m>";
     let server = start(Which::OvnIcDb, &["-vconsole:info", "-vvlog:off", pattern])?;
-    let said = server.said();
-    ensure!(said.contains("<ovsdb-server|INFO|"), "{said}");
+    wait_for("a line in the pattern", START_DEADLINE, || {
+        Ok(server.said().contains("<ovsdb-server|INFO|").then_some(()))
+    })?;
     let wrong = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
         .args(["ovsdb-server", "-vPATTERN:x:y"])
         .output()?;

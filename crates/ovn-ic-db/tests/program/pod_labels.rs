@@ -200,7 +200,7 @@ fn missing_service_account_is_a_warning() -> Result<()> {
         .set("KUBERNETES_SERVICE_HOST", "127.0.0.1")
         .set("OVN_IC_DB_SERVICE_ACCOUNT", "/nowhere");
     without.start()?;
-    ensure!(without.said().contains("/nowhere: no such directory"));
+    without.wait_for_output("/nowhere: no such directory")?;
     without.stop()?;
     let (code, said) = Program::new()?.set("POD_NAME", "../x").run_to_end()?;
     ensure!(

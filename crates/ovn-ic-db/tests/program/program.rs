@@ -292,6 +292,13 @@ impl Program {
         fs::read_to_string(self.path("output")).unwrap_or_default()
     }
 
+    /// Waits until the output contains a text, and returns it. Log lines are written by a thread of their own.
+    pub fn wait_for_output(&mut self, text: &str) -> Result<String> {
+        self.wait(text, |program| {
+            Ok(Some(program.said()).filter(|output| output.contains(text)))
+        })
+    }
+
     /// Connects to a database's client socket.
     pub fn client(&self, db: &str) -> Result<Client> {
         Ok(Client::unix(&self.socket(db))?)

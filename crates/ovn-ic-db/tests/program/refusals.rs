@@ -269,7 +269,8 @@ fn unknown_variables_are_warnings() -> Result<()> {
         .set("OVN_IC_DB_NB_PROT", "1")
         .set("OVN_IC_DB_CA_CERT", "/x");
     program.start()?;
-    let said = program.said();
+    program.wait_for_output("OVN_IC_DB_NB_PROT")?;
+    let said = program.wait_for_output("OVN_IC_DB_CA_CERT")?;
     let warned = |word: &str| {
         let mut lines = said.lines().filter(|line| line.contains("|WARN|"));
         lines.any(|line| line.contains(word))

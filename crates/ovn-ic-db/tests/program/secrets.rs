@@ -214,7 +214,7 @@ fn ca_bundles_are_read_completely() -> Result<()> {
         fs::write(keys.join("cacert"), bundle)?;
         let mut program = with_tls(Program::new()?, &keys);
         program.start()?;
-        let said = program.said();
+        let said = program.wait_for_output("TLS is on")?;
         let line = said
             .lines()
             .find(|line| line.contains("TLS is on"))

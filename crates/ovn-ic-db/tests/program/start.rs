@@ -129,10 +129,6 @@ fn sockets_are_open_before_databases_are_loaded() -> Result<()> {
         "where": [["name", "==", "s1"]], "columns": ["name"]}]);
     let reply = client.call("transact", select)?;
     assert_eq!(reply[0]["rows"], json!([{"name": "s1"}]));
-    assert!(
-        program.said().contains(&format!("{ROWS} rows")),
-        "{}",
-        program.said()
-    );
+    program.wait_for_output(&format!("{ROWS} rows"))?;
     Ok(())
 }
