@@ -35,7 +35,7 @@ const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg'
 const RELOAD_SECONDS: u32 = 30;
 /// Maximum number of zones with details below their rows, which are most of the page. With more zones, details do not
 /// repeat the findings of other zones either.
-const MAX_DETAILED_ZONES: usize = 200;
+const MAX_DETAILED_ZONES: usize = 100;
 
 /// A view with what several parts of the page need.
 struct Page<'a> {
