@@ -123,7 +123,7 @@ pub fn render(view: &View) -> String {
                         (findings::findings(view))
                         (picture::picture(&page))
                     }
-                    (zones::zones(&page))
+                    (zones::ZoneTable(&page))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {
                         span { "The same in a terminal: " code { "ovn-ic-db status" } } " "

@@ -21,29 +21,38 @@ const MAX_FLAGGED: usize = 8;
 /// Maximum number of gateways, ports or subnets below a row.
 const MAX_DETAILS: usize = 20;
 
-/// Returns the table. Zones with findings come first.
-pub fn zones(page: &Page) -> Markup {
-    let (flagged, others): (Vec<&Zone>, Vec<&Zone>) = page
-        .zones()
-        .partition(|zone| !page.marks.zone(&zone.name).all().is_empty());
-    html! {
-        @if !page.view.zones.is_empty() {
-            section.wide #zones aria-labelledby="zones-heading" {
-                h2 #zones-heading { "Zones" }
-                table.zones-table {
-                    thead {
-                        tr {
-                            @for heading in ["Zone", "Connected", "Gateways", "Ports", "Advertises", "Last change"] {
-                                th scope="col" { (heading) }
-                            }
-                        }
-                    }
-                    @for (place, zone) in flagged.into_iter().chain(others).enumerate() {
-                        (rows(page, zone, place < MAX_DETAILED_ZONES))
-                    }
-                }
-            }
+/// Room for a zone's rows in the page, in bytes. Longer rows make the page's buffer grow.
+const ROW_BYTES: usize = 2048;
+
+/// The table, in which zones with findings come first. It is written straight into the page, as it is most of a large one.
+pub struct ZoneTable<'a>(pub &'a Page<'a>);
+
+impl Render for ZoneTable<'_> {
+    fn render_to(&self, out: &mut String) {
+        let page = self.0;
+        if page.view.zones.is_empty() {
+            return;
         }
+        out.reserve(page.view.zones.len() * ROW_BYTES);
+        out.push_str(r#"<section class="wide" id="zones" aria-labelledby="zones-heading">"#);
+        out.push_str(r#"<h2 id="zones-heading">Zones</h2><table class="zones-table">"#);
+        let headings = [
+            "Zone",
+            "Connected",
+            "Gateways",
+            "Ports",
+            "Advertises",
+            "Last change",
+        ];
+        html! { thead { tr { @for heading in headings { th scope="col" { (heading) } } } } }
+            .render_to(out);
+        let (flagged, others): (Vec<&Zone>, Vec<&Zone>) = page
+            .zones()
+            .partition(|zone| !page.marks.zone(&zone.name).all().is_empty());
+        for (place, zone) in flagged.into_iter().chain(others).enumerate() {
+            rows(page, zone, place < MAX_DETAILED_ZONES).render_to(out);
+        }
+        out.push_str("</table></section>");
     }
 }
 
