@@ -1,16 +1,9 @@
-//! Adds the commit to the version, and the allocator's settings to the program.
-//!
-//! Both are here and not in Cargo's configuration, as `cargo install` does not read the configuration of the sources.
+//! Adds the commit to the version.
 
 use std::env;
 use std::error::Error;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-/// Settings of jemalloc: freed memory returns to the system after 0.1 s instead of 10 s, as a growing message buffer
-/// frees several times its final size. A string that the program defines takes precedence over jemalloc's weak symbol.
-const ALLOCATOR_SETTINGS: &str = "const char *_rjem_malloc_conf = \"dirty_decay_ms:100\";\n";
 
 /// Number of characters of the commit in the version.
 const COMMIT_LENGTH: usize = 12;
@@ -24,12 +17,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         None => number,
     };
     println!("cargo::rustc-env=OVN_IC_DB_VERSION={version}");
-
-    let source = Path::new(&env::var("OUT_DIR")?).join("allocator_settings.c");
-    fs::write(&source, ALLOCATOR_SETTINGS)?;
-    for object in cc::Build::new().file(source).try_compile_intermediates()? {
-        println!("cargo::rustc-link-arg-bins={}", object.display());
-    }
     Ok(())
 }
 

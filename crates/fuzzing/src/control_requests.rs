@@ -5,9 +5,12 @@ use std::sync::{Arc, LazyLock};
 
 use ovsdb::json::{Document, JsonKind};
 use ovsdb_cluster::wire::Address;
-use ovsdb_server::cluster_control::{self, LocalMembers};
-use ovsdb_server::control::{CommandOutput, Commands};
-use ovsdb_server::log_control::{self, Destination, Facility, Level, LogControl, ModuleLevels};
+use ovsdb_control::cluster_control;
+use ovsdb_control::vlog;
+use ovsdb_control::{CommandOutput, Commands};
+use ovsdb_logging::log_control::{LogControl, ModuleLevels};
+use ovsdb_logging::names::{Destination, Facility, Level};
+use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::remote::Remote;
 use tokio::runtime::{Builder, Runtime};
 
@@ -16,7 +19,7 @@ static RUNTIME: LazyLock<Runtime> =
 
 static COMMANDS: LazyLock<Commands> = LazyLock::new(|| {
     let mut commands = Commands::new("fuzzed 1.0");
-    log_control::register(&mut commands, Arc::new(NoLog));
+    vlog::register(&mut commands, Arc::new(NoLog));
     cluster_control::register(&mut commands, &Arc::new(LocalMembers::default()));
     commands.register("remotes", Some("REMOTE..."), 1, 5, |remotes| {
         std::future::ready(parse_remotes(&remotes))

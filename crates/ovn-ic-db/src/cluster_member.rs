@@ -7,11 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
+use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::Uuid;
 use ovsdb_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
 use ovsdb_cluster::file::{Address, ClusterFile, FileMembership};
 use ovsdb_cluster::node::{self, JoinConnections};
 use ovsdb_cluster::wire::transport;
+use ovsdb_process::control_commands::ServerContext;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_sockets::address::Transport;
 use ovsdb_tls::{SharedTls, Tls};
@@ -30,9 +32,6 @@ use crate::settings::{ClusterSettings, Settings};
 use crate::switch_reconciler::SwitchReconciler;
 use crate::transit_switches::DesiredSwitches;
 use crate::unjoined_member::UnjoinedMember;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_process::control_commands::ServerContext;
-use ovsdb_process::logging;
 
 /// The configuration and state of the Raft member of one database.
 pub struct ClusterMember {
@@ -268,7 +267,7 @@ impl ClusterMember {
         }
         let path = file.path().to_owned();
         let start = self.context.add_member(file, settings, connections);
-        let span = logging::of_database(self.database);
+        let span = ovsdb_logging::of_database(self.database);
         let member = start.instrument(span).await;
         let member = member.map_err(|error| hints::with_file_hint(error, &path))?;
         let cluster = match identity.cluster_id {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_cluster::admin::commands;
-use ovsdb_server::cluster_control::LocalMembers;
-use ovsdb_server::control::Commands;
+use ovsdb_control::Commands;
+use ovsdb_server::local_members::LocalMembers;
 
 /// The control command. Its second argument is the next leader, as for `cluster/kick`.
 pub const TRANSFER_LEADERSHIP: &str = "ovn-ic-db/transfer-leadership";

@@ -18,14 +18,11 @@ mod documentation_command;
 mod events_command;
 mod health_command;
 mod hints;
-mod http;
 mod inspection;
-mod interconnection;
 mod leadership_transfer;
 mod lock_file;
 mod member_list;
 mod membership;
-mod open_files;
 mod open_standalone;
 mod other_clusters;
 mod own_contents;
@@ -58,21 +55,16 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::logging::Logging;
+use ovsdb_allocator as _;
+use ovsdb_logging::Logging;
 use ovsdb_process::program;
 use ovsdb_process::threads::Threads;
 use ovsdb_tls::Tls;
-use tikv_jemallocator::Jemalloc;
 
 use command_line::{ClusterCommand, Command, CommandLine, RunFlags};
 use decision_command::Decision;
 use directories::Directories;
 use settings::{ConsoleOutput, Environment, SettingError, Settings, variables};
-
-/// Returns the memory of deleted rows to the system, on a background thread. The allocator of glibc keeps most of it,
-/// and makes transactions slower.
-#[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
 
 /// Name of the command, and of a link to this program, that takes the options of `ovsdb-server`.
 const SERVER_COMMAND: &str = "ovsdb-server";

@@ -7,12 +7,11 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ovsdb_server::control::Commands;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_control::Commands;
 use ovsdb_sockets::address::Address;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
-
-use ovn_ic_schemas::IcDatabase;
 
 /// The control command that makes the member rename its file to a backup and join the other cluster. It replies with
 /// the path of the backup.

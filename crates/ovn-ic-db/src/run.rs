@@ -1,40 +1,40 @@
 //! `ovn-ic-db run`: serves both interconnection databases in one process.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use ovn_ic_observability::http::{HttpContext, HttpServer};
+use ovn_ic_observability::interconnection::{Interconnection, InterconnectionConfig};
+use ovn_ic_observability::observed_server::ObservedServer;
+use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ovsdb_logging::Logging;
+use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
+use ovsdb_process::pid_file::PidFile;
+use ovsdb_process::shutdown::{ShutdownSignal, Signals};
+use ovsdb_process::tls_sources::TlsSources;
+use ovsdb_remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
-use ovsdb_server::pid_file::PidFile;
 use ovsdb_server::remote::Remote;
-use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_tls::{SharedTls, Tls};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::task::JoinSet;
 
 use crate::client::share_keys;
 use crate::cluster_member::ClusterMember;
 use crate::directories::Directories;
 use crate::hints;
-use crate::http::{HttpContext, HttpServer};
-use crate::interconnection::{Interconnection, InterconnectionConfig};
 use crate::leadership_transfer;
 use crate::membership::{self, LocalFile};
 use crate::open_standalone;
 use crate::pending_decisions::{self, Decisions};
 use crate::pod_labels::PodLabels;
-use crate::settings::{ClusterSettings, ConsoleOutput, Settings};
+use crate::settings::{self, ClusterSettings, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
 use crate::switch_reconciler::SwitchReconciler;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
-use ovsdb_process::logging::{self, Logging};
-use ovsdb_process::shutdown::{ShutdownSignal, Signals};
-use ovsdb_process::tls_sources::TlsSources;
 
 /// Reply to the control command `version`.
 const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
@@ -128,7 +128,7 @@ async fn serve(
     let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
     for ((database, decisions), port) in databases.zip(&mut ports) {
         // Log lines about listeners and control sockets belong to this database.
-        let _span = logging::of_database(database).entered();
+        let _span = ovsdb_logging::of_database(database).entered();
         let resources = open_resources(database, settings, directories, tls)?;
         *port = resources
             .listeners
@@ -159,7 +159,7 @@ async fn serve(
         servers.push(server);
     }
     let databases = IcDatabase::BOTH.into_iter().zip(servers.iter());
-    let databases = databases.map(|(database, server)| (database, Arc::clone(server.context())));
+    let databases = databases.map(|(database, server)| (database, observed(server)));
     let databases: Vec<_> = databases.collect();
     let started = Interconnection::start(InterconnectionConfig {
         program: VERSION,
@@ -174,19 +174,17 @@ async fn serve(
     });
     let handle = started.handle();
     *interconnection = Some(started);
-    // Dropping the set stops the HTTP server when this function returns.
-    let mut http = JoinSet::new();
-    let http_server = settings.http.map(HttpServer::open).transpose()?;
+    let http_server = settings.http.map(open_http).transpose()?;
     let http_origin = http_server.as_ref().map(HttpServer::origin);
-    if let Some(http_server) = http_server {
-        let context = HttpContext {
+    // The HTTP server stops when this function returns.
+    let _http_task = http_server.map(|server| {
+        server.start(HttpContext {
             databases,
             tls: tls.clone(),
             interconnection: Some(handle),
             names: settings.http_names.clone(),
-        };
-        http.spawn(http_server.serve(Arc::new(context)));
-    }
+        })
+    });
     if let (Some(pod), [northbound, southbound]) = (&settings.pod, servers.as_slice()) {
         let databases = [northbound, southbound].map(|server| &server.context().databases);
         let databases = databases.map(Arc::clone);
@@ -271,7 +269,7 @@ async fn load(
     let (northbound, southbound) = tokio::join!(northbound, southbound);
     if let (Err(_), Err(error)) = (&northbound, &southbound) {
         // The program exits with the first error, so the second one is logged here.
-        let span = logging::of_database(IcDatabase::Southbound);
+        let span = ovsdb_logging::of_database(IcDatabase::Southbound);
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     let found = [northbound?, southbound?];
@@ -317,7 +315,7 @@ async fn serve_standalone(
 ) -> anyhow::Result<()> {
     let file = prepare_standalone(database, path, settings.schemas).await?;
     let path = file.path().to_owned();
-    let span = logging::of_database(database);
+    let span = ovsdb_logging::of_database(database);
     let opened = span.in_scope(|| server.add(file, settings.durability))?;
     if database == IcDatabase::Northbound {
         let mut reconciler = SwitchReconciler::new(
@@ -357,7 +355,7 @@ async fn open_file(
     cluster: Option<ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
     let open = move || membership::open(database, &path, cluster.as_ref());
-    tokio::task::spawn_blocking(move || logging::of_database(database).in_scope(open)).await?
+    tokio::task::spawn_blocking(move || ovsdb_logging::of_database(database).in_scope(open)).await?
 }
 
 async fn prepare_standalone(
@@ -369,5 +367,21 @@ async fn prepare_standalone(
         let found = open_standalone::open_existing(database, &path)?;
         open_standalone::prepare(database, Path::new(&path), found, schemas)
     };
-    tokio::task::spawn_blocking(move || logging::of_database(database).in_scope(prepare)).await?
+    tokio::task::spawn_blocking(move || ovsdb_logging::of_database(database).in_scope(prepare))
+        .await?
+}
+
+fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
+    let has_tls = settings::http_has_tls(&Environment::of_process())?;
+    HttpServer::open(address, has_tls).map_err(|error| hints::with_http_hint(error, address))
+}
+
+fn observed(server: &DatabaseServer) -> Arc<ObservedServer> {
+    let context = server.context();
+    Arc::new(ObservedServer {
+        service: Arc::clone(&context.service),
+        databases: Arc::clone(&context.databases),
+        members: Arc::clone(&context.members),
+        accepts: Arc::clone(&context.accepts),
+    })
 }

@@ -6,17 +6,18 @@ use std::sync::atomic::AtomicBool;
 use anyhow::{Context, bail};
 use ovsdb_cluster::file::ClusterFile;
 use ovsdb_cluster::node::{self, JoinConnections};
+use ovsdb_control::cluster_control;
+use ovsdb_control::vlog;
+use ovsdb_control::{CommandOutput, Commands};
 use ovsdb_log::{Disk, SyncPolicy};
-use ovsdb_server::cluster_control::{self, LocalMembers};
+use ovsdb_logging::DatabaseLog;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_server::control::{CommandOutput, Commands};
 use ovsdb_server::database::Database;
-use ovsdb_server::log_control;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases, StandaloneDatabase};
+use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
 
-use crate::databases::{DatabaseHandle, Databases, StandaloneDatabase};
-use crate::logging::DatabaseLog;
 use crate::remote_reconciler::RemoteReconciler;
 use crate::shutdown::ShutdownSignal;
 use crate::statistics_commands;
@@ -37,7 +38,7 @@ pub struct ServerContext {
     /// The reconciler of the configured remotes.
     pub remote_reconciler: Arc<RemoteReconciler>,
     /// Whether clients are accepted.
-    pub accepts: AtomicBool,
+    pub accepts: Arc<AtomicBool>,
 }
 
 impl ServerContext {
@@ -120,7 +121,7 @@ pub fn commands(
     stop: ShutdownSignal,
 ) -> Commands {
     let mut commands = Commands::new(version);
-    log_control::register(&mut commands, Arc::new(log));
+    vlog::register(&mut commands, Arc::new(log));
     cluster_control::register(&mut commands, &context.members);
     commands.register("exit", Some(""), 0, 0, move |_| {
         tracing::info!("exit: stopping");

@@ -5,16 +5,16 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use anyhow::Context;
+use ovsdb_control::Commands;
 use ovsdb_log::SyncPolicy;
-use ovsdb_server::control::{self, Commands};
+use ovsdb_logging::DatabaseLog;
+use ovsdb_remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::database::Database;
 use ovsdb_server::listener::Listener;
-use ovsdb_server::pid_file::PidFile;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
-use ovsdb_server::remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_tls::SharedTls;
@@ -22,7 +22,7 @@ use tokio::task::{JoinHandle, JoinSet};
 use tracing::{Instrument as _, Span};
 
 use crate::control_commands::{self, ServerContext};
-use crate::logging::DatabaseLog;
+use crate::pid_file::PidFile;
 use crate::remote_reconciler::RemoteReconciler;
 use crate::reporter::reporter;
 use crate::shutdown::ShutdownSignal;
@@ -113,7 +113,7 @@ impl DatabaseServer {
             members: Arc::default(),
             remotes: resources.remotes,
             remote_reconciler,
-            accepts: AtomicBool::new(false),
+            accepts: Arc::default(),
         });
         let (databases, members) = (&context.databases, &context.members);
         let (databases, members) = (Arc::clone(databases), Arc::clone(members));
@@ -126,7 +126,8 @@ impl DatabaseServer {
             let serve = async move {
                 let name = listener.name().to_owned();
                 let asked = async move { stop.asked().await };
-                if let Err(error) = control::serve(listener, Arc::new(commands), asked).await {
+                if let Err(error) = ovsdb_control::serve(listener, Arc::new(commands), asked).await
+                {
                     tracing::error!("{name}: control socket failed: {error}");
                 }
             };

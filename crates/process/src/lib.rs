@@ -1,12 +1,11 @@
-//! Process infrastructure around served databases: log, settings, threads, control commands, TLS keys, exit status.
+//! Process infrastructure around served databases: settings, threads, control commands, TLS keys, exit status.
 //!
 //! A [`database_server::DatabaseServer`] is one service with its sockets and files. `ovn-ic-db run` opens one for each
 //! of its two databases, `ovn-ic-db ovsdb-server` a single one for all of its databases.
 
 pub mod control_commands;
 pub mod database_server;
-pub mod databases;
-pub mod logging;
+pub mod pid_file;
 pub mod program;
 pub mod remote_reconciler;
 mod reporter;

@@ -4,9 +4,9 @@ use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ovsdb_logging::Logging;
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-use crate::logging::{self, Logging};
 use crate::settings::Environment;
 use crate::threads::Threads;
 
@@ -40,7 +40,7 @@ pub fn printed(written: std::io::Result<()>) -> ExitCode {
 
 /// Returns the program's exit status: a failure if some output could not be written, otherwise `status`.
 pub fn end(status: ExitCode) -> ExitCode {
-    logging::flush();
+    ovsdb_logging::flush();
     match OUTPUT_FAILED.load(Ordering::Relaxed) && status == ExitCode::SUCCESS {
         true => ExitCode::FAILURE,
         false => status,
@@ -57,7 +57,7 @@ pub fn fail(error: &str, status: ExitCode) -> ExitCode {
 
 /// Prints an error like [`fail`], under the name of the program that this one replaces. Flushes the log before.
 pub fn fail_as(name: &str, error: &str, status: ExitCode) -> ExitCode {
-    logging::flush();
+    ovsdb_logging::flush();
     let _ = writeln!(std::io::stderr(), "{name}: {}", ovsdb_text::lines(error));
     status
 }
@@ -106,14 +106,14 @@ pub fn run(
 ) -> anyhow::Result<()> {
     raise_open_file_limit();
     let outcome = threads.run(server);
-    logging::flush();
+    ovsdb_logging::flush();
     outcome
 }
 
 /// Logs the reason for the program's failure. Prints it to standard error as well if the console's log level hides it.
 pub fn fail_logged(logging: &Logging, error: &anyhow::Error) -> ExitCode {
     tracing::error!("{error:#}");
-    logging::flush();
+    ovsdb_logging::flush();
     if !logging.console_shows_errors() {
         return fail(&format!("{error:#}"), ExitCode::FAILURE);
     }

@@ -5,11 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ovsdb_server::cluster_control::LocalMembers;
+use ovsdb_logging::DatabaseLog;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases};
+use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::report::{ContextProvider, FileReport, ProcessContext, ProcessReport};
-
-use crate::databases::{DatabaseHandle, Databases};
-use crate::logging::DatabaseLog;
 
 /// Returns the function that describes the process for a database's name. `version` is the program's name and version.
 pub fn reporter(

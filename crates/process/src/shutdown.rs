@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
+use ovsdb_logging::Logging;
 use rustix::process::Signal as UnixSignal;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
-
-use crate::logging::Logging;
 
 /// A shutdown request. All clones share it: any task can make the request or wait for it.
 #[derive(Debug, Clone, Default)]

@@ -3,17 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
+use ovsdb_control::coverage::{self, Totals};
+use ovsdb_control::file_form_control;
+use ovsdb_control::performance::{self, Timings};
+use ovsdb_control::table_log_control;
+use ovsdb_control::{CommandOutput, Commands, ControlCounters};
 use ovsdb_counters::{Counter, CounterLabel, Histogram, LabeledCounters};
-use ovsdb_server::cluster_control::LocalMembers;
-use ovsdb_server::control::{CommandOutput, Commands, ControlCounters};
-use ovsdb_server::coverage::{self, Totals};
-use ovsdb_server::file_form;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases};
+use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::memory_stats::{self, MemoryStats};
-use ovsdb_server::performance::{self, Timings};
 use ovsdb_server::service::Service;
-use ovsdb_server::table_log_control;
-
-use crate::databases::{DatabaseHandle, Databases};
 
 /// The sources of the statistics.
 #[derive(Clone)]
@@ -45,7 +44,7 @@ pub fn register(
     coverage::register(commands, move || cloned.totals());
     performance::register(commands, move || sources.timings());
     table_log_control::register(commands, service);
-    file_form::register(commands);
+    file_form_control::register(commands);
     let cloned = Arc::clone(service);
     let name = "ovsdb-server/disable-monitor-cond";
     commands.register(name, Some(""), 0, 0, move |_| {

@@ -4,11 +4,10 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ovsdb_server::remotes::ColumnPath;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_remotes::ColumnPath;
 use ovsdb_server::service::DatabaseLookup;
 use ovsdb_tls::{Files, Tls, TlsParameters};
-
-use ovn_ic_schemas::IcDatabase;
 
 /// The TLS settings as they are configured. Each is a file name or a parameter, or `db:DATABASE,TABLE,COLUMN`, which
 /// has it.

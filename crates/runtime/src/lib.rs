@@ -1,7 +1,9 @@
-//! How the program's tasks and threads get along: long work that must not delay other tasks, and log lines that a peer
-//! cannot cause without limit.
+//! How the program's tasks and threads get along: long work that must not delay other tasks, spawning, and log
+//! lines that a peer cannot cause without limit.
 
 pub mod blocking;
 mod log_rate_limiter;
+mod task;
 
 pub use log_rate_limiter::LogRateLimiter;
+pub use task::spawn;

@@ -4,11 +4,11 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ovsdb_server::control::{CommandOutput, Commands};
-
-use super::configurator::Configurator;
+use ovsdb_control::{CommandOutput, Commands};
 use ovsdb_process::control_commands::{ServerContext, change_remotes};
 use ovsdb_process::remote_reconciler::RemoteReconciler;
+
+use super::configurator::Configurator;
 
 /// The configurator of the server; empty until the server has loaded its configuration.
 pub type ConfiguratorCell = Arc<OnceLock<Arc<Configurator>>>;

@@ -18,13 +18,20 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ovsdb_log::os_error_text;
+use ovsdb_logging::Logging;
+use ovsdb_logging::log_control::LogControl;
+use ovsdb_logging::names::{Destination, Level};
+use ovsdb_logging::specification;
+use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
+use ovsdb_process::pid_file::PidFile;
+use ovsdb_process::program;
+use ovsdb_process::settings::{Environment, Sources, log_shape};
+use ovsdb_process::shutdown::{ShutdownSignal, Signals};
+use ovsdb_remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_replication::standby::ActiveBackup;
 use ovsdb_replication::upstream::SourceRemotes;
 use ovsdb_server::listener::Listener;
-use ovsdb_server::log_control::{self, Destination, Level, LogControl};
-use ovsdb_server::pid_file::PidFile;
 use ovsdb_server::remote::Remote;
-use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_tls::SharedTls;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
@@ -34,11 +41,6 @@ use commands::ConfiguratorCell;
 use configurator::{ConfigSource, Configurator};
 use opening::Opener;
 use options::{Options, Request};
-use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
-use ovsdb_process::logging::Logging;
-use ovsdb_process::program;
-use ovsdb_process::settings::{Environment, Sources, log_shape};
-use ovsdb_process::shutdown::{ShutdownSignal, Signals};
 use paths::Paths;
 use process_role::ProcessRole;
 
@@ -154,7 +156,7 @@ fn start_log(options: &Options, environment: &Environment<'_>) -> anyhow::Result
                 log.set_level(None, None, Level::Debug);
                 Ok(())
             }
-            spec => log_control::set(&log, spec),
+            spec => specification::set(&log, spec),
         };
         set.map_err(|error| anyhow::anyhow!("processing \"{spec}\": {error}"))?;
     }

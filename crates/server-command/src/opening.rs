@@ -8,17 +8,17 @@ use std::time::Duration;
 
 use ovsdb_cluster::wire::transport;
 use ovsdb_log::{Disk, SyncPolicy, TornRecord, os_error_text};
+use ovsdb_process::control_commands::ServerContext;
 use ovsdb_replication::relay::Relay;
 use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
 use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};
+use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile};
 use ovsdb_tls::SharedTls;
 use parking_lot::Mutex;
 
 use super::clustered;
 use crate::configuration::{DatabaseConfig, ServiceModel, Upstream};
-use ovsdb_process::control_commands::ServerContext;
-use ovsdb_process::databases::DatabaseHandle;
 
 /// Maximum time that a relay's first data delays the start. Scripts expect the data as soon as the server is ready.
 const RELAY_DATA_TIMEOUT: Duration = Duration::from_millis(500);

@@ -4,14 +4,14 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use ovsdb_server::remote_context::SessionOptions;
-use ovsdb_server::remotes::DesiredRemotes;
-
-use super::known::{self, OptionId, OptionValue};
-use super::process_role::ProcessRole;
 use ovsdb_log::SyncPolicy;
 use ovsdb_process::settings::sync_policy;
 use ovsdb_process::tls_sources::TlsSources;
+use ovsdb_remotes::DefaultOptions;
+use ovsdb_remotes::DesiredRemotes;
+
+use super::known::{self, OptionId, OptionValue};
+use super::process_role::ProcessRole;
 
 /// The options and databases of the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl Options {
         match id {
             OptionId::Remote => {
                 let text = text()?;
-                let options = SessionOptions::of(&text);
+                let options = DefaultOptions::OVSDB_SERVER.of(&text);
                 self.remotes.insert(text, options);
             }
             OptionId::Control => {

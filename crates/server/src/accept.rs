@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ovsdb_tls::PendingConnections;
+use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
 use crate::admission::MAX_PENDING_CONNECTIONS;
@@ -17,14 +18,14 @@ use crate::stream::Connection;
 impl Service {
     /// Accepts clients until the listener fails. `remotes` returns the remote of each connection. Cancelling
     /// this stops accepting, but the sessions continue until the service is closed.
-    pub async fn accept(self: Arc<Self>, listener: Arc<Listener>, remotes: impl RemoteLookup) {
+    pub async fn accept(self: Arc<Self>, listener: Arc<Listener>, remotes: Arc<dyn RemoteLookup>) {
         let mut pending =
             PendingConnections::new(MAX_PENDING_CONNECTIONS).on(self.overflow_runtime().cloned());
         loop {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 connection = pending.next() => {
-                    let remote = remotes.remote_of(&connection);
+                    let remote = Arc::clone(&remotes).remote_of(&connection);
                     drop(self.begin(connection, &remote));
                     continue;
                 }
@@ -35,7 +36,7 @@ impl Service {
                     pending.add(Arc::clone(admission).admit(connection, counters));
                 }
                 (Ok(connection), None) => {
-                    let remote = remotes.remote_of(&connection);
+                    let remote = Arc::clone(&remotes).remote_of(&connection);
                     drop(self.begin(connection, &remote));
                 }
                 (Err(error), _) => {
@@ -57,12 +58,15 @@ impl Service {
         let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone());
         let remote = Arc::clone(remote);
         let service = self.clone();
-        let Some(overflow_runtime) = overflow_runtime else {
-            let session = session::run(service, connection, id, mailbox, remote);
-            return (id, tokio::spawn(session));
-        };
+        let is_moved = overflow_runtime.is_some();
+        let _entered = overflow_runtime.map(Handle::enter);
         let session = async move {
-            match connection.moved_here() {
+            let connection = if is_moved {
+                connection.moved_here()
+            } else {
+                Ok(connection)
+            };
+            match connection {
                 Ok(connection) => session::run(service, connection, id, mailbox, remote).await,
                 Err(error) => {
                     tracing::warn!(parent: &service.span, "session failed to start on the overflow runtime: {error}");
@@ -70,6 +74,6 @@ impl Service {
                 }
             }
         };
-        (id, overflow_runtime.spawn(session))
+        (id, ovsdb_runtime::spawn(session))
     }
 }

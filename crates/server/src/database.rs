@@ -155,7 +155,7 @@ impl Database {
     }
 
     /// Returns the tables whose changes are logged.
-    pub(crate) fn table_log(&self) -> &TableLog {
+    pub fn table_log(&self) -> &TableLog {
         &self.table_log
     }
 

@@ -5,8 +5,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ovsdb_engine::{Changes, record};
 
-use crate::control::Commands;
-
 static DIFFERENCES: AtomicBool = AtomicBool::new(true);
 
 /// Sets whether modified columns are written as differences, or as new values.
@@ -14,17 +12,9 @@ pub fn set_differences(differences: bool) {
     DIFFERENCES.store(differences, Ordering::Relaxed);
 }
 
-/// Adds `ovsdb/file/column-diff-enable`. As with `ovsdb-server`, it is unknown if differences are enabled
-/// already.
-pub fn register(commands: &mut Commands) {
-    if DIFFERENCES.load(Ordering::Relaxed) {
-        return;
-    }
-    let name = "ovsdb/file/column-diff-enable";
-    commands.register(name, Some(""), 0, 0, |_| {
-        set_differences(true);
-        std::future::ready(Ok(String::new()))
-    });
+/// Returns whether modified columns are written as differences.
+pub fn has_differences() -> bool {
+    DIFFERENCES.load(Ordering::Relaxed)
 }
 
 /// Writes changes in the current format, see [`record::write_changes`].
@@ -34,6 +24,5 @@ pub(crate) fn write_changes(
     date: u64,
     comment: Option<&str>,
 ) -> bool {
-    let differences = DIFFERENCES.load(Ordering::Relaxed);
-    record::write_changes_as(out, changes, date, comment, differences)
+    record::write_changes_as(out, changes, date, comment, has_differences())
 }

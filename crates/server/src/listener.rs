@@ -133,7 +133,8 @@ impl Listener {
         }
     }
 
-    pub(crate) fn admission(&self) -> Option<&Arc<Admission>> {
+    /// Returns the rules for TLS on new connections, or `None` if all are accepted as they are.
+    pub fn admission(&self) -> Option<&Arc<Admission>> {
         self.admission.as_ref()
     }
 

@@ -30,6 +30,28 @@ pub struct SessionOptions {
     pub watch_hosts: bool,
 }
 
+impl SessionOptions {
+    /// Sets the column `inactivity_probe` in milliseconds: 0 turns it off, and the minimum is a second.
+    pub fn set_inactivity_probe(&mut self, milliseconds: i64) {
+        let least = |ms| Duration::from_millis(u64::try_from(ms).unwrap_or(0).max(1000));
+        self.probe_interval = (milliseconds != 0).then(|| least(milliseconds));
+    }
+
+    /// Sets the column `max_backoff` in milliseconds: 0 selects the default, and the minimum is a second.
+    pub fn set_max_backoff(&mut self, milliseconds: i64) {
+        self.max_backoff = match u64::try_from(milliseconds) {
+            Ok(0) => DEFAULT_MAX_BACKOFF,
+            Ok(ms) => Duration::from_millis(ms.max(1000)),
+            Err(_) => Duration::from_secs(1),
+        };
+    }
+
+    /// Returns whether open sessions must be closed to apply other options.
+    pub fn requires_new_session(&self, other: &SessionOptions) -> bool {
+        self.role != other.role || self.read_only != other.read_only || self.dscp != other.dscp
+    }
+}
+
 impl Default for SessionOptions {
     fn default() -> SessionOptions {
         SessionOptions {
@@ -79,11 +101,11 @@ impl RemoteContext {
 /// Finds the remote of a connection.
 pub trait RemoteLookup: Send + Sync + 'static {
     /// Returns the remote of a connection that was just accepted.
-    fn remote_of(&self, connection: &Connection) -> Arc<RemoteContext>;
+    fn remote_of(self: Arc<Self>, connection: &Connection) -> Arc<RemoteContext>;
 }
 
-impl RemoteLookup for Arc<RemoteContext> {
-    fn remote_of(&self, _: &Connection) -> Arc<RemoteContext> {
-        Arc::clone(self)
+impl RemoteLookup for RemoteContext {
+    fn remote_of(self: Arc<Self>, _: &Connection) -> Arc<RemoteContext> {
+        self
     }
 }

@@ -27,8 +27,9 @@ use crate::per_host_log_limit::PerHostLogLimit;
 use crate::program_methods::{MethodHandler, ProgramMethods};
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::server_database::{self, Model, Rows, Status};
-pub use clients::{ClientSession, client_host};
 use sessions::SessionHandle;
+
+pub use clients::{ClientSession, client_host};
 
 /// Maximum delay of the first reply about `_Server` while a database has no leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -84,7 +85,7 @@ pub struct Service {
     pub(crate) session_registry: Arc<SessionRegistry>,
     pub(crate) counters: Arc<ServiceCounters>,
     /// Span of the log lines about clients.
-    pub(crate) span: Span,
+    pub span: Span,
     pub(crate) context_provider: OnceLock<ContextProvider>,
     pub(crate) program_methods: ProgramMethods,
     /// Whether clients may use conditional monitoring.
@@ -376,7 +377,7 @@ fn serve(
         database_changes.notify_waiters();
     });
     let database = Database::new(version, commit_log, watcher);
-    tokio::spawn(monitors.clone().run(Arc::downgrade(&database)));
+    ovsdb_runtime::spawn(monitors.clone().run(Arc::downgrade(&database)));
     ServedDatabase {
         database,
         monitors,

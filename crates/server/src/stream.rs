@@ -49,7 +49,7 @@ pub enum Stream {
 
 impl Stream {
     /// Returns the underlying TCP connection, or `None` if there is none.
-    pub(crate) fn tcp(&self) -> Option<&TcpStream> {
+    pub fn tcp(&self) -> Option<&TcpStream> {
         match self {
             Stream::Tcp(stream) => Some(stream),
             Stream::Unix(_) | Stream::InMemory(_) => None,
@@ -58,7 +58,7 @@ impl Stream {
     }
 
     /// Sets the DiffServ code point of sent packets. Does nothing without TCP.
-    pub(crate) fn set_dscp(&self, dscp: u8) {
+    pub fn set_dscp(&self, dscp: u8) {
         if let Some(stream) = self.tcp() {
             mark(SockRef::from(stream), stream.local_addr().ok(), dscp);
         }

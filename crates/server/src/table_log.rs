@@ -17,7 +17,7 @@ const REFILL: Duration = Duration::from_secs(2);
 
 /// The tables of a database whose changes are logged.
 #[derive(Debug)]
-pub(crate) struct TableLog {
+pub struct TableLog {
     /// Whether `tables` has entries.
     any: AtomicBool,
     tables: Mutex<BTreeSet<String>>,
@@ -36,7 +36,7 @@ impl Default for TableLog {
 
 impl TableLog {
     /// Sets whether a table's changes are logged.
-    pub(crate) fn set(&self, table: &str, logged: bool) {
+    pub fn set(&self, table: &str, logged: bool) {
         let mut tables = self.tables.lock();
         match logged {
             true => tables.insert(table.to_owned()),
@@ -46,7 +46,7 @@ impl TableLog {
     }
 
     /// Returns the tables whose changes are logged.
-    pub(crate) fn tables(&self) -> BTreeSet<String> {
+    pub fn tables(&self) -> BTreeSet<String> {
         self.tables.lock().clone()
     }
 

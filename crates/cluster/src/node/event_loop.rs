@@ -3,6 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use openraft::async_runtime::WatchReceiver;
+use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_sockets::address::Address;
+
 use super::core::MemberCore;
 use super::foreign_members::ForeignMember;
 use super::health_issues::without_port;
@@ -12,9 +16,6 @@ use super::{Events, Inner, OpenedStore, chance};
 use crate::file::ClusterFile;
 use crate::wire::Body;
 use crate::wire::transport::{CloseReason, ConnectionEvent, PeerRejection};
-use openraft::async_runtime::WatchReceiver;
-use ovsdb_runtime::blocking::spawn_blocking_work;
-use ovsdb_sockets::address::Address;
 
 /// Interval for attempts to reopen a failed file, and for repeating requests to other servers.
 pub(super) const RETRY: Duration = Duration::from_secs(1);
@@ -395,10 +396,10 @@ impl Inner {
             self.request_join();
         } else if self.core.lock().removal.is_leaving {
             let (inner, instance) = (self.clone(), instance.clone());
-            tokio::spawn(async move { inner.ask_again_to_leave(&instance).await });
+            ovsdb_runtime::spawn(async move { inner.ask_again_to_leave(&instance).await });
         } else {
             let (inner, instance) = (self.clone(), instance.clone());
-            tokio::spawn(async move { inner.remove_predecessor(&instance).await });
+            ovsdb_runtime::spawn(async move { inner.remove_predecessor(&instance).await });
         }
     }
 

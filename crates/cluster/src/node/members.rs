@@ -6,6 +6,7 @@ use std::time::Duration;
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use ovsdb_sockets::address::Address;
 
 use super::core::membership::{
     AddDecision, ReconfigureError, decide_add_request, members_without, predecessor,
@@ -20,7 +21,6 @@ use crate::raft::membership_of;
 use crate::wire::Body;
 use crate::wire::message::{AddServerReply, RemoveServerReply, RemoveServerRequest};
 use crate::wire::transport::ConnectionId;
-use ovsdb_sockets::address::Address;
 
 /// Time to wait until a joining server has installed its first snapshot. Large snapshots have more time.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
@@ -94,7 +94,7 @@ impl Inner {
         let task = self
             .clone()
             .add_and_reply(instance.clone(), link, from, address);
-        tokio::spawn(task);
+        ovsdb_runtime::spawn(task);
         self.wire.failing.replace(
             FailureTest::TransferLeadershipAfterStartingToAdd,
             FailureTest::TransferLeadership,

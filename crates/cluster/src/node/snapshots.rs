@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use ovsdb_runtime::blocking::spawn_blocking_work;
+
 use super::core::install_queue::{InstallAction, ReceivedSnapshot};
 use super::raft_instance::RaftInstance;
 use super::{Inner, chance};
@@ -15,7 +17,6 @@ use crate::raft::state_machine::snapshot_of;
 use crate::wire::Body;
 use crate::wire::message::{InstallSnapshotReply, InstallSnapshotRequest};
 use crate::wire::transport::{ConnectionId, MessageMemory};
-use ovsdb_runtime::blocking::spawn_blocking_work;
 
 impl Inner {
     /// Queues a snapshot for installation. At most one is installed at a time.
@@ -38,7 +39,7 @@ impl Inner {
         let action = instance.installing.lock().push(snapshot);
         match action {
             InstallAction::Install(first) => {
-                tokio::spawn(self.clone().install_queued(instance.clone(), first));
+                ovsdb_runtime::spawn(self.clone().install_queued(instance.clone(), first));
             }
             InstallAction::Nothing => {}
             InstallAction::Close(link) => self.wire.peers.close(link),

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use super::claims::count;
 use super::network::Network;
 use crate::input::RowId;
+use crate::sorting;
 
 /// Maximum number of changed networks that are remembered. Beyond it, all networks of the scope are compared again.
 const MAX_CHANGED: usize = 10_000;
@@ -65,7 +66,7 @@ impl Overlap {
             let networks = networks.filter(|inner| !is_own || *inner == network);
             (zone, networks.take(MAX_NETWORKS).cloned().collect())
         });
-        let zones: BTreeMap<RowId, Vec<Network>> = zones.collect();
+        let zones: BTreeMap<RowId, Vec<Network>> = sorting::collect(zones);
         (zones.len() > 1).then(|| Overlap {
             network: network.clone(),
             outer_zones,

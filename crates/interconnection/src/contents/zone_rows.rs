@@ -7,6 +7,7 @@ use super::Contents;
 use super::name_order::{OrderedName, compare_names};
 use super::network::{Network, port_addresses};
 use crate::input::{Row, RowId};
+use crate::sorting;
 use crate::view::{Gateway, Port, Subnet, Zone};
 
 /// The rows of a zone.
@@ -42,11 +43,14 @@ impl ZoneRows {
 pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: usize) -> Zone {
     let gateways = rows.gateways.iter();
     let mut gateways: Vec<Gateway> = gateways.filter_map(|id| contents.gateway(*id)).collect();
-    gateways.sort_by(|a, b| compare_names(&a.host, &b.host).then_with(|| a.cmp(b)));
-    let hosts: BTreeMap<&str, &str> = gateways
-        .iter()
-        .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str()))
-        .collect();
+    sorting::sort_by(&mut gateways, |a, b| {
+        compare_names(&a.host, &b.host).then_with(|| a.cmp(b))
+    });
+    let hosts: BTreeMap<&str, &str> = sorting::collect(
+        gateways
+            .iter()
+            .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str())),
+    );
     let ports = rows.ports.iter();
     let mut ports: Vec<Port> = ports.filter_map(|id| contents.port(*id)).collect();
     for chassis in ports.iter_mut().filter_map(|port| port.gateway.as_mut()) {
@@ -54,13 +58,15 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
             *chassis = (*host).to_owned();
         }
     }
-    ports.sort_by(|a, b| compare_names(&a.switch, &b.switch).then_with(|| a.cmp(b)));
+    sorting::sort_by(&mut ports, |a, b| {
+        compare_names(&a.switch, &b.switch).then_with(|| a.cmp(b))
+    });
 
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
     let mut networks: Vec<(&Network, &str)> = routes
         .map(|route| (&route.network, route.scope.switch.as_str()))
         .collect();
-    networks.sort_unstable();
+    sorting::sort_by(&mut networks, Ord::cmp);
     networks.dedup();
     let mut groups = networks.chunk_by(|a, b| a.0 == b.0);
     let subnets: Vec<Subnet> = groups.by_ref().take(max_subnets).map(subnet).collect();
@@ -78,7 +84,7 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
 /// Returns a network with the switches that it is advertised over.
 fn subnet(routes: &[(&Network, &str)]) -> Subnet {
     let switches = routes.iter().map(|(_, switch)| (*switch).to_owned());
-    let switches: BTreeSet<OrderedName> = switches.map(OrderedName).collect();
+    let switches: BTreeSet<OrderedName> = sorting::collect(switches.map(OrderedName));
     Subnet {
         network: routes.first().map_or_else(String::new, |r| r.0.to_string()),
         switches: switches.into_iter().map(|name| name.0).collect(),
@@ -98,7 +104,7 @@ impl Contents {
             return None;
         };
         let addresses = tunnels.iter().filter_map(|id| self.tunnels.address(*id));
-        let addresses: BTreeSet<_> = addresses.collect();
+        let addresses: BTreeSet<_> = sorting::collect(addresses);
         Some(Gateway {
             host: if host.is_empty() { chassis } else { host }.clone(),
             chassis: chassis.clone(),

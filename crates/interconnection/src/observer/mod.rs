@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use crate::contents::Contents;
 use crate::finding::Issue;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Session, Sighting};
+use crate::sorting;
 use crate::text::Text;
 use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
 use contests::Contests;
@@ -41,11 +42,12 @@ use members::Members;
 use peers::Peers;
 use presence::Presence;
 use rejections::Rejections;
-pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
 use tracker::Tracker;
 use writers::Writers;
 use zone_changes::ZoneChanges;
 use zone_list::ZoneList;
+
+pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
 
 /// How long after the start the findings of before are taken for the same, in milliseconds.
 const START_TIME: u64 = 60_000;
@@ -240,7 +242,7 @@ impl Observer {
             })
             .collect();
         if zones.len() > MAX_ZONES {
-            zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
+            sorting::sort_by_key(&mut zones, |zone| std::cmp::Reverse(zone.last_write));
             zones.truncate(MAX_ZONES);
         }
         let findings = self.tracker.starts();

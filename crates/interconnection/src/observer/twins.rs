@@ -2,6 +2,7 @@
 //! times a second.
 
 use crate::input::Sighting;
+use crate::sorting;
 use crate::view::Timestamp;
 
 /// Number of seconds that are looked at.
@@ -28,7 +29,7 @@ pub fn twins<'a>(
     if busy.len() < 2 {
         return Vec::new();
     }
-    busy.sort_by_key(|sighting| {
+    sorting::sort_by_key(&mut busy, |sighting| {
         let since = sighting.connected_since.unwrap_or(Timestamp::MAX);
         (since, &sighting.host)
     });

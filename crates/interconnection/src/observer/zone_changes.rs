@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::wording;
 use crate::contents::Contents;
 use crate::input::RowId;
+use crate::sorting;
 use crate::text::Text;
 use crate::view::{Port, Subnet, Timestamp, Zone};
 
@@ -67,11 +68,11 @@ impl ZoneChanges {
         is_contested: impl Fn(&str) -> bool,
     ) -> Vec<ZoneEvent> {
         let mut events = Vec::new();
-        let former: BTreeSet<String> = self
-            .zones
-            .values()
-            .filter_map(|changed| Some(changed.before.as_ref()?.name.clone()))
-            .collect();
+        let former: BTreeSet<String> = sorting::collect(
+            self.zones
+                .values()
+                .filter_map(|changed| Some(changed.before.as_ref()?.name.clone())),
+        );
         self.zones.retain(|&id, changed| {
             let is_over = now.saturating_sub(changed.last) >= QUIET_TIME
                 || now.saturating_sub(changed.began) >= MAX_DELAY;
@@ -129,10 +130,11 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
 }
 
 fn moved_gateways(before: &[Port], after: &[Port]) -> Vec<Text> {
-    let former: BTreeMap<(&str, &str), &str> = before
-        .iter()
-        .filter_map(|port| Some(((&*port.switch, &*port.name), port.gateway.as_deref()?)))
-        .collect();
+    let former: BTreeMap<(&str, &str), &str> = sorting::collect(
+        before
+            .iter()
+            .filter_map(|port| Some(((&*port.switch, &*port.name), port.gateway.as_deref()?))),
+    );
     let moved = after.iter().filter_map(|port| {
         let to = port.gateway.as_deref()?;
         let from = *former.get(&(&*port.switch, &*port.name))?;
@@ -155,7 +157,7 @@ fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
 
 /// Returns the subnets that are advertised over fewer switches than before.
 fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
-    let left: BTreeSet<&str> = after.iter().map(|subnet| &*subnet.network).collect();
+    let left: BTreeSet<&str> = sorting::collect(after.iter().map(|subnet| &*subnet.network));
     let mut whole = Vec::new();
     let mut texts = Vec::new();
     for (switches, subnets) in added(after, before) {
@@ -175,10 +177,11 @@ fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
 
 /// Returns what the second list has and the first one lacks: subnets by the switches that they are added to.
 fn added<'a>(before: &'a [Subnet], after: &'a [Subnet]) -> BTreeMap<Vec<&'a str>, Vec<&'a str>> {
-    let before: BTreeMap<&str, &Vec<String>> = before
-        .iter()
-        .map(|subnet| (&*subnet.network, &subnet.switches))
-        .collect();
+    let before: BTreeMap<&str, &Vec<String>> = sorting::collect(
+        before
+            .iter()
+            .map(|subnet| (&*subnet.network, &subnet.switches)),
+    );
     let mut added: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
     for subnet in after {
         let former = before.get(&*subnet.network);

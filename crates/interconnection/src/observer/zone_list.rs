@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::contests::Contests;
 use super::presence::Presence;
 use crate::input::RowId;
+use crate::sorting;
 use crate::view::{Connection, Timestamp, Writer, Zone};
 
 /// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.
@@ -36,10 +37,8 @@ impl ZoneList {
         last_changes: &BTreeMap<String, Timestamp>,
     ) {
         let former = std::mem::take(&mut self.zones);
-        let mut former: BTreeMap<String, ShownZone> = former
-            .into_iter()
-            .map(|zone| (zone.rows.id.clone(), zone))
-            .collect();
+        let mut former: BTreeMap<String, ShownZone> =
+            sorting::collect(former.into_iter().map(|zone| (zone.rows.id.clone(), zone)));
         for rows in zones {
             let subnets = match zones.len() <= MAX_FULL_ZONES {
                 true => rows.subnets.len(),

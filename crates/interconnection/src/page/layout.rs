@@ -1,6 +1,7 @@
 //! Where zones stand in the picture: each has a card, or all zones on the same transit switches share a box.
 
 use super::switch_groups::{SwitchGroups, SwitchSet};
+use crate::sorting;
 
 /// Maximum number of zones that have a card each.
 pub const MAX_CARDS: usize = 8;
@@ -76,7 +77,7 @@ fn cards(groups: &SwitchGroups) -> Vec<Place> {
         })
     });
     let mut cards: Vec<Place> = cards.collect();
-    cards.sort_by(|one, other| one.zones.cmp(&other.zones));
+    sorting::sort_by(&mut cards, |one, other| one.zones.cmp(&other.zones));
     cards
 }
 
@@ -89,15 +90,15 @@ fn boxes(groups: &SwitchGroups) -> Vec<Place> {
     });
     let mut boxes: Vec<Place> = boxes.collect();
     // Zones on more switches come first, then the larger box.
-    boxes.sort_by_key(|one| {
+    sorting::sort_by_key(&mut boxes, |one| {
         let switches = one.switches.iter().flat_map(SwitchSet::iter).count();
         std::cmp::Reverse((switches, one.zones.len()))
     });
     if boxes.len() > MAX_BOXES {
-        boxes.sort_by_key(|one| std::cmp::Reverse(one.zones.len()));
+        sorting::sort_by_key(&mut boxes, |one| std::cmp::Reverse(one.zones.len()));
         let others = boxes.split_off(MAX_BOXES - 1);
         let mut zones: Vec<usize> = others.into_iter().flat_map(|one| one.zones).collect();
-        zones.sort_unstable();
+        sorting::sort_by(&mut zones, Ord::cmp);
         boxes.push(Place {
             zones,
             switches: None,

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use ovsdb::json::{Document, Json, write};
 use ovsdb::{Schema, Uuid, atom};
+use ovsdb_client::{Client, quoted};
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 
-use super::connection::{Client, quoted};
 use super::leader::{ServerConnection, schema_of, server_row};
 
 /// Maximum length of the reply with all rows, in bytes.

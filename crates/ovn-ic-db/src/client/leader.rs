@@ -6,12 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::Schema;
+use ovsdb_client::{CallError, Client};
 use ovsdb_sockets::address::Address;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-
-use super::connection::{CallError, Client};
 
 /// Pause before all servers are queried again, as the cluster may be electing a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);

@@ -1,10 +1,9 @@
 //! Queries a server's cluster in `_Server`, which all OVSDB servers have.
 
 use ovsdb::Uuid;
+use ovsdb_client::{CallError, Client};
 use ovsdb_sockets::address::Address;
 use serde_json::{Value, json};
-
-use super::connection::{CallError, Client};
 
 /// A server's membership in a database's cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,14 +5,14 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_client::keys;
+use ovsdb_process::program;
 use ovsdb_sockets::address::{Address, Transport};
 
-use super::keys;
 use crate::command_line::{KeyFlags, ServerFlags};
 use crate::directories::Directories;
 use crate::settings::{self, Environment, SettingError, Settings};
-use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
 
 /// The addresses of each database's servers, at least one each.
 #[derive(Debug, Clone, PartialEq, Eq)]

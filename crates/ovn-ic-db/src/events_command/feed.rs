@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use ovn_ic_interconnection::view::{Event, Timestamp};
+use ovn_ic_observability::interconnection::EVENTS;
 use serde_json::json;
 use tokio::time::timeout;
 
 use crate::client::{CallError, Client};
-use crate::interconnection::EVENTS;
 use crate::view_query::{NoReply, ViewQuery};
 
 /// The events of the best server.

@@ -12,15 +12,16 @@ use std::path::Path;
 
 use ovsdb_cluster::node::StartError;
 use ovsdb_log::{Holder, LogError};
-use ovsdb_server::pid_file::PidFileError;
+use ovsdb_process::pid_file::PidFileError;
 use ovsdb_server::standalone::OpenError;
 use rustix::io::Errno;
 
 use crate::membership::is_clustered;
 use crate::shell_word::shell_word;
+use ownership::ownership_hint;
+
 pub use addresses::{with_http_hint, with_port_hint, with_socket_hint};
 pub use file_creation::with_file_hint;
-use ownership::ownership_hint;
 
 /// The settings that select the directory of the database files.
 const DATABASE_DIR_SETTINGS: &str = "--db-dir or OVN_DBDIR";

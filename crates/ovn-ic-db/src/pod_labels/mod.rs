@@ -12,6 +12,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -20,8 +22,6 @@ use self::failure::{Failure, FailureKind};
 use self::leader_labels::LeaderLabels;
 use self::plan::{LabelAction, LabelPlan};
 use crate::settings::PodSettings;
-use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::databases::{DatabaseHandle, Databases};
 
 /// Interval between two checks for a change of leadership.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, stderr};
 
-use ovsdb_process::logging::Shape;
+use ovsdb_logging::Shape;
 
 use super::Settings;
 

@@ -9,19 +9,20 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_log::SyncPolicy;
+use ovsdb_logging::Shape;
+use ovsdb_process::settings::{
+    Given, Sources, addresses, level, log_shape, own_address, sync_policy,
+};
 use ovsdb_sockets::address::Transport;
 use tracing::level_filters::LevelFilter;
 
 use crate::command_line::RunFlags;
 use crate::directories::DirectorySettings;
 use crate::transit_switches::DesiredSwitches;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_process::logging::Shape;
+
 pub use ovsdb_process::settings::{Environment, SettingError};
-use ovsdb_process::settings::{
-    Given, Sources, addresses, level, log_shape, own_address, sync_policy,
-};
 
 mod cluster;
 mod console;
@@ -238,6 +239,18 @@ impl Settings {
 fn is_quiet(sources: &Sources<'_>) -> Result<bool, SettingError> {
     let given = sources.variable("OVN_IC_DB_QUIET")?;
     given.map_or(Ok(false), |given| given.boolean())
+}
+
+/// Returns whether `OVN_IC_DB_HTTP_TLS` is on. It needs the keys of the databases.
+pub fn http_has_tls(environment: &Environment<'_>) -> Result<bool, SettingError> {
+    let Some(given) = (Sources { environment }).variable("OVN_IC_DB_HTTP_TLS")? else {
+        return Ok(false);
+    };
+    let is_on = given.boolean()?;
+    if is_on && !tls_enabled(environment)? {
+        return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
+    }
+    Ok(is_on)
 }
 
 /// Reads the host names in `OVN_IC_DB_HTTP_NAMES`, separated by commas or white space.

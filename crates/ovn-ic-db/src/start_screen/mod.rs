@@ -8,7 +8,6 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::logging;
 
 use crate::directories::Directories;
 use crate::membership;
@@ -74,7 +73,7 @@ impl StartScreen {
     pub fn show(&self) {
         let text = self.to_string();
         let printer = std::thread::Builder::new().spawn(move || {
-            logging::flush();
+            ovsdb_logging::flush();
             // The server also works if the terminal is gone.
             let _ = io::stderr().write_all(ovsdb_text::lines(&text).as_bytes());
         });

@@ -11,6 +11,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ovn_ic_interconnection::view::{View, is_starting};
+use ovn_ic_observability::interconnection::{INTERCONNECTION, MAX_TEXT, RECORD};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_process::program;
 use ovsdb_sockets::address::Address;
@@ -20,10 +21,10 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::client::{CallError, Client, ServerAddresses};
 use crate::command_line::{OutputFormat, QueryFlags};
-use crate::interconnection::{INTERCONNECTION, MAX_TEXT, RECORD};
 use crate::settings::Environment;
-pub use failure::NoReply;
 use failure::ServerFailure;
+
+pub use failure::NoReply;
 
 /// Time to wait until a server has added an event. Servers without a reply are ignored, as the change is already made.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,12 +7,12 @@ use anyhow::Context;
 use ovn_ic_interconnection::input::{Commit, RowChange};
 use ovn_ic_interconnection::observer::Observer;
 use ovn_ic_interconnection::view::{Timestamp, View};
+use ovn_ic_observability::interconnection::RowReader;
 use ovn_ic_schemas::IcDatabase;
 use tokio::time::timeout;
 
 use super::reports::Reports;
 use crate::client::{LeaderRequirement, ServerAddresses, ServerConnection, fetch};
-use crate::interconnection::RowReader;
 use crate::server_status::{Summary, query};
 
 /// Findings of rows count after some time, as `ovn-ic` needs a moment for related rows. The rows are taken to be this

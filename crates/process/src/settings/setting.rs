@@ -5,12 +5,11 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
+use ovsdb_log::SyncPolicy;
+use ovsdb_logging::Shape;
 use tracing::level_filters::LevelFilter;
 
-use ovsdb_log::SyncPolicy;
-
 use super::environment::Environment;
-use crate::logging::Shape;
 
 /// An invalid setting. The program ends with status 2.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -14,12 +14,12 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use ovsdb::Uuid;
+use ovsdb_server::database::Database;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::standby_sync::StandbySync;
 use crate::upstream::{UpstreamConfig, run};
-use ovsdb_server::database::Database;
 
 pub use active_backup::{ActiveBackup, ActiveServer, BackupRole};
 pub use excluded::ExcludedTables;
@@ -92,7 +92,7 @@ impl Replication {
             replication.wake.clone(),
             replication.stop.clone(),
         );
-        tokio::spawn(async move {
+        ovsdb_runtime::spawn(async move {
             run(settings, &mut sync, wake, stop).await;
             if phase.get() == Phase::Failed {
                 on_failure();

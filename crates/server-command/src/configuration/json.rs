@@ -5,8 +5,9 @@ use std::fmt::Display;
 
 use ovsdb::json::{Document, Json, JsonKind, SyntaxError, write};
 use ovsdb::members::{Kinds, Members};
+use ovsdb_remotes::DefaultOptions;
+use ovsdb_remotes::DesiredRemotes;
 use ovsdb_server::remote_context::SessionOptions;
-use ovsdb_server::remotes::DesiredRemotes;
 
 use super::{Configuration, DatabaseConfig, ServiceModel, SyncConfig, Upstream};
 
@@ -90,7 +91,7 @@ fn parse_remotes(
     }
     for (name, json) in json.members() {
         let name = name.string().unwrap_or_default().into_owned();
-        let mut options = SessionOptions::of(&name);
+        let mut options = DefaultOptions::OVSDB_SERVER.of(&name);
         match json.kind() {
             JsonKind::Object => parse_options(json, &mut options, true, warnings),
             JsonKind::Null => {}

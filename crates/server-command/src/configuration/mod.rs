@@ -6,8 +6,9 @@ mod json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ovsdb_remotes::DefaultOptions;
+use ovsdb_remotes::DesiredRemotes;
 use ovsdb_server::remote_context::SessionOptions;
-use ovsdb_server::remotes::DesiredRemotes;
 
 pub use json::{MAX_SIZE, parse, write};
 
@@ -83,7 +84,7 @@ impl Upstream {
     pub fn new(remotes: &str, model: ServiceModel) -> Upstream {
         let options = SessionOptions {
             probe_interval: model.probe_interval(),
-            ..SessionOptions::of(remotes)
+            ..DefaultOptions::OVSDB_SERVER.of(remotes)
         };
         Upstream {
             remotes: remotes.to_owned(),

@@ -98,7 +98,7 @@ impl MemberAdmin for ClusteredDatabase {
     fn remove(&self, server: Uuid) -> Result<(), AdminError> {
         let node = self.started_node()?;
         let name = self.name.clone();
-        tokio::spawn(async move {
+        ovsdb_runtime::spawn(async move {
             if let Err(error) = node.kick(server).await {
                 tracing::warn!(db = &*name, "removing server {server} failed: {error}");
             }
@@ -114,7 +114,7 @@ impl MemberAdmin for ClusteredDatabase {
     fn leave(&self) -> Result<(), AdminError> {
         let node = self.started_node()?;
         let name = self.name.clone();
-        tokio::spawn(async move {
+        ovsdb_runtime::spawn(async move {
             if let Err(error) = node.leave().await {
                 tracing::warn!(db = &*name, "leaving cluster failed: {error}");
             }
@@ -124,7 +124,7 @@ impl MemberAdmin for ClusteredDatabase {
 
     fn change_election_timer(&self, milliseconds: u64) -> Result<(), AdminError> {
         let node = self.started_node()?;
-        tokio::spawn(async move { node.change_election_timer(milliseconds).await });
+        ovsdb_runtime::spawn(async move { node.change_election_timer(milliseconds).await });
         Ok(())
     }
 
@@ -135,7 +135,7 @@ impl MemberAdmin for ClusteredDatabase {
 
     fn transfer_leadership(&self, to: Option<Uuid>) -> Result<(), AdminError> {
         let node = self.started_node()?;
-        tokio::spawn(async move { node.transfer_leadership(to).await });
+        ovsdb_runtime::spawn(async move { node.transfer_leadership(to).await });
         Ok(())
     }
 

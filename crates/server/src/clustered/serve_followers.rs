@@ -261,7 +261,7 @@ impl ClusteredDatabase {
         };
         let progress = itself.clone();
         let is_finished = finished.clone();
-        tokio::spawn(async move {
+        ovsdb_runtime::spawn(async move {
             let first = tokio::time::Instant::now() + PROGRESS_INTERVAL;
             let mut ticks = tokio::time::interval_at(first, PROGRESS_INTERVAL);
             loop {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 use super::Service;
-use crate::locks::SessionId;
+use crate::locks::{LockStatus, SessionId};
 use crate::mailbox::{DISCONNECT, Mailbox, OPTIONS, SHUTDOWN, SessionEvent};
 use crate::remote_context::RemoteContext;
 
@@ -24,6 +24,11 @@ pub(super) struct SessionHandle {
 }
 
 impl Service {
+    /// Returns the locks that a session owns, waits for or has lost.
+    pub fn lock_status(&self, session: SessionId) -> LockStatus {
+        self.locks.lock().status(session)
+    }
+
     /// Registers a new session. Returns its ID, and whether it must run on the overflow runtime.
     pub(crate) fn enter(
         &self,
@@ -96,7 +101,7 @@ impl Service {
     }
 
     /// Returns the number of a remote's sessions.
-    pub(crate) fn session_count_of(&self, remote: &Arc<RemoteContext>) -> usize {
+    pub fn session_count_of(&self, remote: &Arc<RemoteContext>) -> usize {
         let sessions = self.sessions.lock();
         let all = sessions.values();
         all.filter(|session| Arc::ptr_eq(&session.remote, remote))

@@ -16,9 +16,9 @@ use ovsdb_cluster::wire::Announcement;
 use ovsdb_cluster::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
 use ovsdb_engine::{RbacRole, Transaction, Version};
 use ovsdb_log::{Disk, Lock};
-use ovsdb_server::cluster_control::LocalMembers;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::job::{Job, JobCallbacks, JobKey};
+use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::service::Service;
 use tokio::sync::oneshot;
 

@@ -9,6 +9,7 @@ use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
+use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity};
 
@@ -311,10 +312,10 @@ fn ports_and_subnets(contents: &Contents, zone: &NamedZone) -> (Vec<Span>, usize
             _ => None,
         })
         .collect();
-    switches.sort_by(|a, b| crate::contents::compare_names(a, b));
+    sorting::sort_by(&mut switches, |a, b| crate::contents::compare_names(a, b));
     switches.dedup();
     let switches = switches.into_iter().map(|name| Span::Name(name.to_owned()));
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
-    let subnets: BTreeSet<_> = routes.map(|route| &route.network).collect();
+    let subnets: BTreeSet<_> = sorting::collect(routes.map(|route| &route.network));
     (switches.collect(), subnets.len())
 }

@@ -1,0 +1,26 @@
+//! Links the settings of jemalloc into the program.
+//!
+//! They are here and not in Cargo's configuration, as `cargo install --git` does not read that of the sources.
+
+use std::error::Error;
+use std::path::Path;
+use std::{env, fs};
+
+/// Freed memory returns to the system after 0.1 s instead of 10 s, as a growing message buffer frees several times its
+/// final size.
+const SETTINGS: &str = "dirty_decay_ms:100";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed=build.rs");
+    let source = Path::new(&env::var("OUT_DIR")?).join("settings.c");
+    // This definition takes precedence over jemalloc's weak symbol, if the linker is made to include it.
+    fs::write(
+        &source,
+        format!("const char *_rjem_malloc_conf = \"{SETTINGS}\";\n"),
+    )?;
+    cc::Build::new()
+        .file(source)
+        .link_lib_modifier("+whole-archive")
+        .try_compile("allocator_settings")?;
+    Ok(())
+}

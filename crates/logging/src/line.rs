@@ -1,0 +1,180 @@
+//! The text of log lines.
+
+use std::fmt;
+
+use ovn_ic_schemas::IcDatabase;
+use serde_json::Value;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Level};
+use tracing_subscriber::fmt::format::Writer;
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+
+/// Maximum length of a line's message, in characters. A longer message is truncated.
+pub(crate) const MAX_LENGTH: usize = 8000;
+/// Maximum length of a message at level debug, where messages contain the JSON of clients.
+const MAX_DEBUG_LENGTH: usize = 65536;
+
+/// Returns the maximum length of a message at a level, in characters.
+pub(crate) fn max_length(level: Level) -> usize {
+    match level > Level::INFO {
+        true => MAX_DEBUG_LENGTH,
+        false => MAX_LENGTH,
+    }
+}
+
+/// The parts of an event that its line contains.
+#[derive(Default)]
+pub(crate) struct Parts {
+    pub(crate) message: String,
+    /// The fields of the event other than `message` and `db`, in their order.
+    pub(crate) fields: Vec<(&'static str, Value)>,
+    pub(crate) tag: DatabaseTag,
+    /// Whether the text must equal that of `ovsdb-server`, and the database's name is not added to it.
+    pub(crate) verbatim: bool,
+}
+
+/// The database that an event or a span is about.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct DatabaseTag {
+    /// The database whose log file the event goes to; `None` for the log files of both.
+    pub(crate) database: Option<IcDatabase>,
+    /// The name of any other database.
+    pub(crate) other: Option<String>,
+}
+
+impl DatabaseTag {
+    /// Sets the database from the value of the field `db`, a short name or a full one.
+    fn set(&mut self, name: &str) {
+        let has_name =
+            |database: &IcDatabase| name == database.short() || name == database.database();
+        self.database = IcDatabase::BOTH.into_iter().find(has_name);
+        self.other = match self.database {
+            Some(_) => None,
+            None => Some(name.to_owned()),
+        };
+    }
+
+    /// Returns whether no database is set.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.database.is_none() && self.other.is_none()
+    }
+
+    /// Returns the name for the member `db` of a JSON line, or `None` if no database is set.
+    pub(crate) fn name(&self) -> Option<&str> {
+        let short = self.database.map(IcDatabase::short);
+        short.or(self.other.as_deref())
+    }
+}
+
+impl Parts {
+    pub(crate) fn of(event: &Event<'_>) -> Parts {
+        let mut parts = Parts::default();
+        event.record(&mut parts);
+        // Lines about changed rows have the format of `ovsdb-server`.
+        parts.verbatim = event.metadata().target() == "transaction";
+        parts
+    }
+
+    /// Returns the text of a line for a destination with the lines of both databases: it names the database.
+    pub(crate) fn named_text(&self, max_length: usize) -> String {
+        let mut text = self.text(max_length);
+        if let Some(database) = self.tag.database
+            && !self.verbatim
+            && !self.message.starts_with(database.database())
+        {
+            text.push_str(" db=");
+            text.push_str(database.short());
+        }
+        text
+    }
+
+    /// Returns the message and the fields on one line, truncated to `max_length` characters.
+    pub(crate) fn text(&self, max_length: usize) -> String {
+        let mut text = String::with_capacity(128);
+        // Text of a client may contain line ends. Escaped, they cannot forge log lines.
+        let mut push = |part: &str| text.push_str(&ovsdb_text::line(part));
+        push(&self.message);
+        if let Some(other) = &self.tag.other
+            && !self.verbatim
+            && !self.message.starts_with(other.as_str())
+        {
+            push(&format!(" db={other}"));
+        }
+        for (name, value) in &self.fields {
+            match value {
+                Value::String(value) => push(&format!(" {name}={value}")),
+                value => push(&format!(" {name}={value}")),
+            }
+        }
+        truncate(&mut text, max_length);
+        text
+    }
+}
+
+/// Returns the current time in UTC with milliseconds (RFC 3339).
+pub(crate) fn now() -> String {
+    let mut time = String::with_capacity(128);
+    // It fails only if the clock does. The line is written without a time then.
+    let _ = SystemTime.format_time(&mut Writer::new(&mut time));
+    if let Some(point) = time.find('.') {
+        time.truncate(point + 4);
+        time.push('Z');
+    }
+    time
+}
+
+/// Truncates a text to `max_length` characters, and marks it with `...`.
+pub(crate) fn truncate(text: &mut String, max_length: usize) {
+    if let Some((end, _)) = text.char_indices().nth(max_length) {
+        text.truncate(end);
+        text.push_str("...");
+    }
+}
+
+impl Parts {
+    fn push(&mut self, field: &Field, value: Value) {
+        self.fields.push((field.name(), value));
+    }
+}
+
+impl Visit for Parts {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        match field.name() {
+            "db" => self.tag.set(value),
+            "message" => value.clone_into(&mut self.message),
+            _ => self.push(field, value.into()),
+        }
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.push(field, value.into());
+    }
+
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        self.push(field, value.into());
+    }
+
+    fn record_f64(&mut self, field: &Field, value: f64) {
+        self.push(field, value.into());
+    }
+
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.push(field, value.into());
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.record_str(field, &format!("{value:?}"));
+    }
+}
+
+impl Visit for DatabaseTag {
+    fn record_str(&mut self, field: &Field, value: &str) {
+        if field.name() == "db" {
+            self.set(value);
+        }
+    }
+
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.record_str(field, &format!("{value:?}"));
+    }
+}

@@ -1,0 +1,78 @@
+//! `/metrics`: collects the values of all metrics for each request.
+
+mod catalogue;
+mod clients;
+mod data;
+mod exposition;
+mod file;
+mod interconnection;
+mod process;
+mod raft;
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_server::database_handles::DatabaseHandle;
+use ovsdb_tls::KeySet;
+
+use self::exposition::{Exposition, float};
+use super::{HttpContext, readiness};
+use crate::observed_server::ObservedServer;
+
+/// Returns all metrics in Prometheus's text format.
+///
+/// # Errors
+/// If a metric is invalid.
+pub fn text(context: &HttpContext) -> prometheus::Result<String> {
+    let mut exposition = Exposition::default();
+    exposition.number(&catalogue::BUILD_INFO, &[env!("CARGO_PKG_VERSION")], 1);
+    if let Some(tls) = &context.tls {
+        add_certificates(&mut exposition, &tls.current());
+    }
+    process::add(&mut exposition);
+    if let Some(handle) = &context.interconnection {
+        interconnection::add(&mut exposition, &handle.view());
+    }
+    for (database, server) in &context.databases {
+        add_database(&mut exposition, *database, server);
+    }
+    exposition.text()
+}
+
+/// Adds the expiry times of the certificates in use.
+fn add_certificates(exposition: &mut Exposition, keys: &KeySet) {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    let now = now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
+    let authority = keys.next_authority_to_expire(now);
+    for (metric, certificate) in [
+        (&catalogue::CERTIFICATE_EXPIRY, Some(keys.certificate())),
+        (&catalogue::AUTHORITY_EXPIRY, authority),
+    ] {
+        if let Some(certificate) = certificate {
+            let end = u64::try_from(certificate.not_after).unwrap_or(0);
+            exposition.add(metric, &[], float(end));
+        }
+    }
+}
+
+fn add_database(exposition: &mut Exposition, database: IcDatabase, server: &ObservedServer) {
+    let name = database.database();
+    let ready = readiness::check_database(database, server).ready;
+    exposition.flag(&catalogue::READY, &[name], ready);
+    let handle = server.databases.get(name);
+    if let Some(database) = data::add(exposition, name, &server.service) {
+        clients::add_transactions(exposition, name, &database);
+    }
+    clients::add_sessions(exposition, name, &server.service);
+    if let Some(handle) = &handle {
+        file::add(exposition, name, handle);
+    }
+    if let Some(member) = server.members.get(name) {
+        raft::add_status(exposition, name, &member.status());
+    }
+    if let Some(DatabaseHandle::Member(member)) = &handle
+        && let Some(node) = member.node()
+    {
+        raft::add_counters(exposition, name, node);
+    }
+}

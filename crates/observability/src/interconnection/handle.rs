@@ -1,0 +1,192 @@
+//! The handle through which other parts of the program see the interconnection.
+
+use std::sync::{Arc, OnceLock};
+
+use bytes::Bytes;
+use ovn_ic_interconnection::input::MemberReport;
+use ovn_ic_interconnection::observer::Observer;
+use ovn_ic_interconnection::text::Text;
+use ovn_ic_interconnection::view::{Event, View};
+use ovsdb_runtime::blocking;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::{Notify, watch};
+
+use super::timestamp;
+
+/// A cheap handle on the view of the interconnection.
+#[derive(Clone)]
+pub struct InterconnectionHandle(Arc<Shared>);
+
+struct Shared {
+    observer: Mutex<Observer>,
+    current: Mutex<Current>,
+    /// The number of the current view.
+    changes: watch::Sender<u64>,
+    /// Notified when there is something to do before the next look.
+    wake: Notify,
+}
+
+/// What was made at the last look.
+struct Current {
+    view: Arc<View>,
+    /// The view as JSON text, for all clients that ask for it.
+    json: Arc<OnceLock<Result<Bytes, String>>>,
+    report: MemberReport,
+}
+
+impl InterconnectionHandle {
+    /// Creates the handle of an observer.
+    pub(super) fn new(observer: Observer) -> InterconnectionHandle {
+        let view = observer.view(timestamp());
+        InterconnectionHandle(Arc::new(Shared {
+            observer: Mutex::new(observer),
+            current: Mutex::new(Current {
+                view: Arc::new(view),
+                json: Arc::default(),
+                report: MemberReport::default(),
+            }),
+            changes: watch::Sender::new(0),
+            wake: Notify::new(),
+        }))
+    }
+
+    /// Returns the view, which is at most about a second old.
+    pub fn view(&self) -> Arc<View> {
+        Arc::clone(&self.0.current.lock().view)
+    }
+
+    /// Returns a view with everything that belongs to one zone, or `None` if there is no zone of that name.
+    pub fn zone(&self, name: &str) -> Option<View> {
+        self.observer().zone(timestamp(), name)
+    }
+
+    /// Returns the events with higher numbers, oldest first.
+    pub fn events_after(&self, number: u64) -> Vec<Event> {
+        self.observer().events_after(number)
+    }
+
+    /// Adds an event, which is also logged.
+    pub fn record(&self, subject: &str, what: Text) {
+        self.observer().record(timestamp(), subject, what);
+        self.0.wake.notify_one();
+    }
+
+    /// Returns a number that grows whenever the view has changed in more than times and measured values.
+    pub fn changes(&self) -> watch::Receiver<u64> {
+        self.0.changes.subscribe()
+    }
+
+    /// Returns the view as JSON text. The text is made once for all clients.
+    pub fn json(&self) -> Result<Bytes, String> {
+        let (view, json) = {
+            let current = self.0.current.lock();
+            (Arc::clone(&current.view), Arc::clone(&current.json))
+        };
+        json.get_or_init(|| super::json(&*view)).clone()
+    }
+
+    /// Returns this server's report, with what the observer knows now.
+    pub(super) fn report(&self) -> MemberReport {
+        let observer = self.observer();
+        let (sightings, findings) = (observer.sightings(), observer.finding_starts());
+        drop(observer);
+        MemberReport {
+            time: timestamp(),
+            sightings,
+            findings,
+            ..self.0.current.lock().report.clone()
+        }
+    }
+
+    /// Locks the observer, which may be reading the rows of a large database.
+    pub(super) fn observer(&self) -> MutexGuard<'_, Observer> {
+        blocking::lock(&self.0.observer)
+    }
+
+    /// Sets this server's report.
+    pub(super) fn set_report(&self, report: MemberReport) {
+        self.0.current.lock().report = report;
+    }
+
+    /// Sets the view.
+    pub(super) fn set_view(&self, view: View) {
+        let view = Arc::new(view);
+        let mut current = self.0.current.lock();
+        let old = std::mem::replace(&mut current.view, Arc::clone(&view));
+        current.json = Arc::default();
+        drop(current);
+        if differ(&old, &view) {
+            self.0.changes.send_modify(|number| *number += 1);
+        }
+    }
+
+    /// Waits until there is something to do before the next look.
+    pub(super) async fn woken(&self) {
+        self.0.wake.notified().await;
+    }
+}
+
+/// Returns whether two views differ in more than times and measured values, which always change.
+fn differ(old: &View, new: &View) -> bool {
+    let databases = |view: &View| -> Vec<_> {
+        let databases = view.databases.iter().cloned();
+        databases
+            .map(|mut database| {
+                database.changes = 0.0;
+                database
+            })
+            .collect()
+    };
+    let members = |view: &View| -> Vec<_> {
+        let members = view.members.iter().cloned();
+        members
+            .map(|mut member| {
+                (member.lag, member.last_message, member.disk_free) = (None, None, None);
+                member
+            })
+            .collect()
+    };
+    old.verdict != new.verdict
+        || old.findings != new.findings
+        || old.switches != new.switches
+        || old.zones != new.zones
+        || old.events.last() != new.events.last()
+        || databases(old) != databases(new)
+        || members(old) != members(new)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use ovn_ic_interconnection::view::{Member, Switch};
+
+    #[test]
+    fn only_real_changes_are_announced() {
+        let handle = InterconnectionHandle::new(Observer::new("10.0.0.1".to_owned()));
+        let changes = handle.changes();
+        let member = |free, note: &str| Member {
+            disk_free: Some(free),
+            note: note.to_owned(),
+            ..Member::default()
+        };
+        let view = |time, member| View {
+            time,
+            members: vec![member],
+            ..View::default()
+        };
+        handle.set_view(view(1, member(7, "")));
+        assert_eq!(*changes.borrow(), 1);
+        handle.set_view(view(2, member(8, "")));
+        assert_eq!(*changes.borrow(), 1);
+        assert_eq!(handle.view().time, 2);
+        handle.set_view(view(3, member(0, "disk full")));
+        assert_eq!(*changes.borrow(), 2);
+        handle.set_view(View {
+            switches: vec![Switch::default()],
+            ..view(4, member(0, "disk full"))
+        });
+        assert_eq!(*changes.borrow(), 3);
+        let json = handle.json().expect("JSON");
+        assert!(json.starts_with(b"{"));
+    }
+}

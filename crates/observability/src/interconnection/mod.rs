@@ -1,0 +1,331 @@
+//! Feeds the observer of the interconnection with what happens in this server, and gives its view to others.
+//!
+//! A look happens once a second, and soon after each commit. It reads the new commits, the open sessions, this server's
+//! state and the answers of other members, and makes the view. All of that is on a blocking thread, and the pauses are
+//! much longer than the work, so that clients do not notice it.
+
+mod follow;
+mod handle;
+mod methods;
+mod own_report;
+mod peers;
+mod recent_durations;
+mod remembered;
+mod rows;
+mod schedule;
+#[cfg(test)]
+mod testing;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ovn_ic_interconnection::input::{Commit, MemberReport, Session};
+use ovn_ic_interconnection::observer::Observer;
+use ovn_ic_interconnection::view::{Event, Timestamp};
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_runtime::LogRateLimiter;
+use ovsdb_server::service::client_host;
+use ovsdb_tls::Tls;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+use self::follow::{DatabaseFollower, session_number};
+use self::own_report::OwnReporter;
+use self::peers::{ClientPorts, PeerAnswer, Peers};
+use self::remembered::RememberedFile;
+use crate::observed_server::ObservedServer;
+
+pub use self::handle::InterconnectionHandle;
+pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, json};
+pub use self::rows::RowReader;
+
+/// Time between two reports of this server, in milliseconds.
+const REPORT_INTERVAL: u64 = 2_000;
+/// Maximum time for the last look, before the program ends.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum number of events that are logged at once, and the time after which one more is.
+const MAX_LOGGED_EVENTS: u32 = 500;
+const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
+/// The table that clients monitor that are an `ovn-ic`.
+const ZONE_TABLE: &str = "Availability_Zone";
+
+/// What the program knows at its start.
+pub struct InterconnectionConfig {
+    /// Name and version of the program.
+    pub program: &'static str,
+    /// The databases with their servers.
+    pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
+    /// The directory of the database files.
+    pub directory: PathBuf,
+    /// The TLS files, or `None` if TLS is off.
+    pub tls: Option<Arc<Tls>>,
+    /// The northbound and southbound client ports, which are the same on all nodes. 0 for a free one.
+    pub client_ports: [u16; 2],
+    /// The address of this node and those of all nodes. `None` for a standalone server.
+    pub nodes: Option<(String, BTreeSet<String>)>,
+}
+
+/// The running task.
+pub struct Interconnection {
+    handle: InterconnectionHandle,
+    stop: oneshot::Sender<()>,
+    task: JoinHandle<()>,
+}
+
+impl Interconnection {
+    /// Starts to follow the databases, and serves the methods for clients.
+    pub fn start(config: InterconnectionConfig) -> Interconnection {
+        let servers = config.databases.clone();
+        let driver = Driver::new(config);
+        let handle = driver.handle.clone();
+        let handler = methods::handler(handle.clone());
+        for (_, server) in &servers {
+            let service = &server.service;
+            service.set_program_methods(methods::NAMES, Arc::clone(&handler));
+        }
+        let (stop, stopped) = oneshot::channel();
+        let task = ovsdb_runtime::spawn(schedule::run(driver, stopped));
+        Interconnection { handle, stop, task }
+    }
+
+    /// Returns the handle for other parts of the program.
+    pub fn handle(&self) -> InterconnectionHandle {
+        self.handle.clone()
+    }
+
+    /// Ends the task, and writes the file with what is kept over a restart.
+    pub async fn close(self) {
+        // The task has ended if the receiver is gone.
+        let _ = self.stop.send(());
+        let _ = tokio::time::timeout(CLOSE_TIMEOUT, self.task).await;
+    }
+}
+
+/// Does the work of each look.
+struct Driver {
+    handle: InterconnectionHandle,
+    host: String,
+    followers: Vec<DatabaseFollower>,
+    /// Whether each database had data at the last look.
+    served: Vec<bool>,
+    servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
+    reporter: OwnReporter,
+    /// Time of the last report.
+    reported: Timestamp,
+    /// The leaders that this server's members knew at the last report.
+    leaders: Vec<Option<String>>,
+    client_ports: [u16; 2],
+    /// The sessions that made the commits of the last look.
+    writers: BTreeSet<u64>,
+    /// Whether clients that are not known yet may write soon: the last look found a new one, or no commit.
+    expects_writers: bool,
+    nodes: BTreeSet<String>,
+    peers: Peers,
+    file: RememberedFile,
+    event_log_limit: LogRateLimiter,
+}
+
+impl Driver {
+    fn new(config: InterconnectionConfig) -> Driver {
+        let (address, nodes) = config.nodes.unzip();
+        let reporter = OwnReporter::new(
+            address,
+            config.program,
+            config.databases.clone(),
+            config.directory.clone(),
+            config.tls.clone(),
+        );
+        let host = reporter.host();
+        let [northbound, southbound] = config.client_ports;
+        let databases = config.databases.iter();
+        Driver {
+            handle: InterconnectionHandle::new(Observer::new(host.clone())),
+            host,
+            followers: databases
+                .map(|(database, server)| {
+                    DatabaseFollower::new(Arc::clone(&server.service), *database)
+                })
+                .collect(),
+            served: vec![false; config.databases.len()],
+            servers: config.databases,
+            reporter,
+            reported: 0,
+            leaders: Vec::new(),
+            client_ports: config.client_ports,
+            writers: BTreeSet::new(),
+            expects_writers: false,
+            nodes: nodes.unwrap_or_default(),
+            peers: Peers::new(ClientPorts {
+                northbound,
+                southbound,
+                tls: config.tls.is_some(),
+            }),
+            file: RememberedFile::new(&config.directory),
+            event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
+        }
+    }
+
+    fn next_commits(&mut self, now: Timestamp) -> Vec<Commit> {
+        let followers = self.followers.iter_mut();
+        followers
+            .flat_map(|follower| follower.next_commits(now))
+            .collect()
+    }
+
+    /// Gives the new commits to the observer, without making a view.
+    fn follow(&mut self) {
+        let commits = self.next_commits(timestamp());
+        let mut observer = self.handle.observer();
+        for commit in commits {
+            observer.commit(commit);
+        }
+    }
+
+    /// Brings the observer up to date, and makes the view.
+    fn look(&mut self) {
+        self.check_start();
+        let now = timestamp();
+        let commits = self.next_commits(now);
+        let origins = commits.iter().filter_map(|commit| commit.origin.as_ref());
+        let writers: BTreeSet<u64> = origins.map(|origin| origin.session).collect();
+        self.expects_writers = !self.served.contains(&false)
+            && (commits.is_empty() || !writers.is_subset(&self.writers));
+        self.writers = writers;
+        let sessions = self.sessions(now);
+        let answers = self.peers.take_answers(now);
+        let report = self.due_report(now);
+
+        let mut observer = self.handle.observer();
+        observer.sessions(now, sessions);
+        for commit in commits {
+            observer.commit(commit);
+        }
+        if let Some(report) = report {
+            self.handle.set_report(report.clone());
+            observer.report(now, report);
+        }
+        for (host, answer) in answers {
+            match answer {
+                PeerAnswer::Report(report) => observer.report(now, *report),
+                PeerAnswer::Lost(why) => observer.member_lost(now, &host, &why),
+            }
+        }
+        let events = observer.tick(now);
+        let view = observer.view(now);
+        drop(observer);
+
+        self.handle.set_view(view);
+        self.log(&events);
+        if self.file.is_due(now) {
+            self.save(now);
+        }
+    }
+
+    /// Begins again with a new observer if a database was loaded, as its rows are not events, or if only the file of a
+    /// member has shown this server's address.
+    fn check_start(&mut self) {
+        let served: Vec<bool> = self.followers.iter().map(|it| it.is_served()).collect();
+        let mut pairs = served.iter().zip(&self.served);
+        let is_loaded = pairs.any(|(now, before)| *now && !before);
+        let host = self.reporter.host();
+        self.served = served;
+        if !is_loaded && host == self.host {
+            return;
+        }
+        let mut observer = Observer::new(host.clone());
+        if let Some(remembered) = self.file.read() {
+            observer.remember(remembered);
+        }
+        *self.handle.observer() = observer;
+        self.host = host;
+        self.reported = 0;
+        for follower in &mut self.followers {
+            follower.begin_again();
+        }
+    }
+
+    /// Returns the open sessions that monitor the zones.
+    fn sessions(&self, now: Timestamp) -> Vec<Session> {
+        let mut sessions = Vec::new();
+        for (database, server) in &self.servers {
+            let found = server
+                .service
+                .sessions_monitoring(database.database(), ZONE_TABLE);
+            sessions.extend(found.into_iter().map(|session| Session {
+                id: session_number(*database, session.id),
+                host: session.host,
+                since: now.saturating_sub(milliseconds(session.age)),
+            }));
+        }
+        sessions
+    }
+
+    /// Returns this server's report if it is time for one. Also determines the members to ask.
+    fn due_report(&mut self, now: Timestamp) -> Option<MemberReport> {
+        let leaders = self
+            .reporter
+            .members()
+            .map(|member| member.leader.map(|id| id.to_string()));
+        let leaders: Vec<_> = leaders.collect();
+        // The exit status of `status` depends on the report, so a change of leader does not wait.
+        let is_steady = leaders == self.leaders && self.handle.view().is_served();
+        if is_steady && now.abs_diff(self.reported) < REPORT_INTERVAL {
+            return None;
+        }
+        self.leaders = leaders;
+        let mut ports = self.client_ports.to_vec();
+        self.reported = now;
+        let mut hosts = self.nodes.clone();
+        for member in self.reporter.members() {
+            let port = member.address.rsplit(':').next();
+            ports.extend(port.and_then(|port| port.parse::<u16>().ok()));
+            let servers = member.servers.iter().chain(&member.changes);
+            hosts.extend(servers.map(|server| client_host(&server.address)));
+        }
+        hosts.remove(&self.host);
+        self.peers.set_hosts(&hosts);
+        let mut report = self.reporter.report(now);
+        report.ports = ports;
+        report.unreachable.extend(self.peers.unreachable());
+        Some(report)
+    }
+
+    /// Logs events in the southbound log, unless clients cause too many. The logger escapes what users have written.
+    fn log(&self, events: &[Event]) {
+        let db = IcDatabase::Southbound.short();
+        for event in events {
+            match self.event_log_limit.allow() {
+                Some(0) => tracing::info!(db, "{}: {}", event.subject, event.what),
+                Some(missing) => {
+                    let (subject, what) = (&event.subject, &event.what);
+                    tracing::info!(
+                        db,
+                        "{subject}: {what} ({missing} events before it not logged)"
+                    );
+                }
+                None => {}
+            }
+        }
+    }
+
+    /// Writes what is kept over a restart, unless this server does not have all data yet.
+    fn save(&mut self, now: Timestamp) {
+        if self.served.contains(&false) {
+            return;
+        }
+        let remembered = self.handle.observer().remembered();
+        self.file.write(now, remembered);
+    }
+}
+
+/// Returns the current time.
+fn timestamp() -> Timestamp {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, milliseconds)
+}
+
+fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

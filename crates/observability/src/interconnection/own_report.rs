@@ -1,0 +1,318 @@
+//! What this server knows of itself: its databases, its members of their clusters, its disk and its certificate.
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ovn_ic_interconnection::view::Timestamp;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb::Tag;
+use ovsdb_cluster::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
+use ovsdb_counters::HistogramValues;
+use ovsdb_server::counters::ErrorKind;
+use ovsdb_server::database_handles::DatabaseHandle;
+use ovsdb_server::service::client_host;
+use ovsdb_tls::Tls;
+
+use super::recent_durations::RecentDurations;
+use crate::observed_server::ObservedServer;
+use crate::open_files;
+
+/// Makes the reports of this server.
+pub struct OwnReporter {
+    /// The server's address in its cluster, or `None` if the settings have none.
+    address: Option<String>,
+    /// The name of this machine at the start of the server.
+    host_name: String,
+    program: String,
+    servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
+    directory: PathBuf,
+    tls: Option<Arc<Tls>>,
+    syncs: RecentDurations,
+    latencies: RecentDurations,
+}
+
+impl OwnReporter {
+    /// Creates a reporter. `directory` contains the database files.
+    pub fn new(
+        address: Option<String>,
+        program: &str,
+        servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
+        directory: PathBuf,
+        tls: Option<Arc<Tls>>,
+    ) -> OwnReporter {
+        OwnReporter {
+            address,
+            host_name: host_name(),
+            program: program.to_owned(),
+            servers,
+            directory,
+            tls,
+            syncs: RecentDurations::default(),
+            latencies: RecentDurations::default(),
+        }
+    }
+
+    /// Returns the server's address in its cluster, or the host name of a standalone server.
+    pub fn host(&self) -> String {
+        if let Some(address) = &self.address {
+            return address.clone();
+        }
+        // The file of a member names its address, too.
+        let member = self.members().next();
+        member.map_or_else(
+            || self.host_name.clone(),
+            |member| client_host(&member.address),
+        )
+    }
+
+    /// Returns the status of this server's cluster members.
+    pub fn members(&self) -> impl Iterator<Item = MemberStatus> + '_ {
+        let members = self
+            .servers
+            .iter()
+            .filter_map(|(database, server)| server.members.get(database.database()));
+        members.map(|member| member.status())
+    }
+
+    /// Returns the number of southbound transactions that have violated a constraint.
+    fn violations(&self) -> u64 {
+        let southbound = self
+            .servers
+            .iter()
+            .filter(|(database, _)| *database == IcDatabase::Southbound);
+        let errors = southbound.flat_map(|(_, server)| server.service.counters().errors.all());
+        let violations =
+            errors.filter(|(kind, _)| matches!(kind, ErrorKind::Ovsdb(Tag::ConstraintViolation)));
+        violations.map(|(_, count)| count).sum()
+    }
+
+    /// Returns the report, without what the observer adds and with only those ports of members that the cluster itself
+    /// cannot reach.
+    pub fn report(&mut self, now: Timestamp) -> MemberReport {
+        let handles: Vec<DatabaseHandle> = self
+            .servers
+            .iter()
+            .filter_map(|(database, server)| server.databases.get(database.database()))
+            .collect();
+        let syncs = self
+            .syncs
+            .percentile_99(now, handles.iter().filter_map(syncs));
+        let latencies = self.servers.iter().filter_map(|(database, server)| {
+            let database = server.service.database(database.database())?;
+            Some(database.counters().latency.values())
+        });
+        let latency = self.latencies.percentile_99(now, latencies);
+        let loads = self
+            .servers
+            .iter()
+            .filter_map(|(database, server)| server.service.load(database.database()));
+        let transactions = loads.map(|load| load.transactions.minute).sum();
+        MemberReport {
+            host: self.host(),
+            program: self.program.clone(),
+            time: now,
+            databases: self
+                .servers
+                .iter()
+                .map(|(database, server)| database_report(*database, server))
+                .collect(),
+            disk_free: disk_free(&self.directory),
+            disk_failure: handles.iter().find_map(disk_failure),
+            sync: syncs,
+            latency,
+            transactions: per_second(transactions),
+            open_files: open_files::count().zip(open_files::limit()),
+            certificate_end: self.tls.as_ref().and_then(|tls| {
+                let end = tls.current().certificate().not_after;
+                u64::try_from(end).ok()?.checked_mul(1000)
+            }),
+            unreachable: self
+                .members()
+                .flat_map(|member| unreachable(&member))
+                .collect(),
+            violations: self.violations(),
+            ports: Vec::new(),
+            sightings: Vec::new(),
+            findings: Vec::new(),
+        }
+    }
+}
+
+fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseReport {
+    let name = database.database();
+    let served = server.service.database(name);
+    let version = served.map(|served| served.committed().version.schema().version.clone());
+    let changes = server.service.load(name).map(|load| load.changes.minute);
+    let member = server.members.get(name).map(|member| member.status());
+    DatabaseReport {
+        name: name.to_owned(),
+        schema_version: version.unwrap_or_default(),
+        changes: per_second(changes.unwrap_or(0)),
+        raft: member.as_ref().map(raft_report),
+        decision: member.and_then(|member| member.decision),
+    }
+}
+
+fn raft_report(member: &MemberStatus) -> RaftReport {
+    let role = match (member.state, member.role) {
+        (MemberState::Joining, _) => "joining",
+        (_, Role::Leader) => "leader",
+        (_, Role::Candidate) => "candidate",
+        (_, Role::Follower) => "follower",
+    };
+    let known = || member.servers.iter().chain(&member.changes);
+    let leader = known().find(|server| Some(server.id) == member.leader);
+    let last_index = member.log.end.saturating_sub(1);
+    let mut members: Vec<RaftMember> = Vec::new();
+    for server in known() {
+        let host = client_host(&server.address);
+        if members.iter().any(|member| member.host == host) {
+            continue;
+        }
+        let is_own = server.id == member.server_id;
+        members.push(RaftMember {
+            host,
+            votes: has_vote(server),
+            matched: match is_own {
+                true => Some(last_index),
+                false => server.progress.map(|progress| progress.matched),
+            },
+            last_message: server.last_message,
+            disconnected: !is_own && !is_connected(member, server),
+        });
+    }
+    RaftReport {
+        role: role.to_owned(),
+        term: member.term,
+        leader: leader.map(|leader| client_host(&leader.address)),
+        last_index,
+        members,
+    }
+}
+
+/// Returns whether a server has a vote already, or still.
+fn has_vote(server: &ServerStatus) -> bool {
+    match server.phase {
+        Phase::Stable | Phase::Removing => true,
+        Phase::CatchingUp | Phase::CaughtUp | Phase::Committing => false,
+    }
+}
+
+/// Returns whether a member has a Raft connection with a server.
+fn is_connected(member: &MemberStatus, server: &ServerStatus) -> bool {
+    let mut links = member.connections.iter();
+    links.any(|link| link.connected && link.server == Some(server.id))
+}
+
+/// Returns the Raft ports of other members without a connection, as [`MemberReport::unreachable`] has them.
+fn unreachable(member: &MemberStatus) -> Vec<String> {
+    let others = member
+        .servers
+        .iter()
+        .filter(|server| server.id != member.server_id);
+    let lost = others.filter(|server| !is_connected(member, server));
+    lost.map(|server| {
+        let address = server.address.split_once(':');
+        let address = address.map_or(&*server.address, |(_, address)| address);
+        format!("{address} (not connected)")
+    })
+    .collect()
+}
+
+/// Returns the durations of a database's disk syncs.
+fn syncs(handle: &DatabaseHandle) -> Option<HistogramValues> {
+    Some(match handle {
+        DatabaseHandle::Standalone(database) => database.log.counters().syncs.values(),
+        DatabaseHandle::Member(member) => member.node()?.counters().file.syncs.values(),
+    })
+}
+
+/// Returns why a database's file cannot be written, or `None` if it can.
+fn disk_failure(handle: &DatabaseHandle) -> Option<String> {
+    let status = handle.storage_status();
+    let status = status.strip_prefix("status: ").unwrap_or(&status);
+    (status != "ok").then(|| status.to_owned())
+}
+
+fn disk_free(directory: &std::path::Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
+    disk.f_bavail.checked_mul(disk.f_frsize)
+}
+
+fn host_name() -> String {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname");
+    let name = name.unwrap_or_default().trim().to_owned();
+    match name.is_empty() {
+        true => "localhost".to_owned(),
+        false => name,
+    }
+}
+
+/// Returns the average rate of events in a minute.
+fn per_second(in_minute: u64) -> f64 {
+    f64::from(u32::try_from(in_minute).unwrap_or(u32::MAX)) / 60.0
+}
+
+#[cfg(test)]
+mod tests {
+    use ovsdb_cluster::entry::ServerId;
+    use ovsdb_cluster::status::{ConnectionStatus, PeerLogProgress};
+
+    use super::*;
+
+    fn server(id: u128, phase: Phase, matched: Option<u64>) -> ServerStatus {
+        ServerStatus {
+            id: ServerId::from_u128(id),
+            address: format!("tcp:10.0.0.{id}:6647"),
+            phase,
+            vote: None,
+            progress: matched.map(|matched| PeerLogProgress {
+                next: matched + 1,
+                matched,
+            }),
+            last_message: (id != 1).then_some(30),
+        }
+    }
+
+    #[test]
+    fn report_of_leader_has_its_members() {
+        let own = ServerId::from_u128(1);
+        let mut member = MemberStatus::joining("D", own, "tcp:10.0.0.1:6647".to_owned());
+        assert_eq!(raft_report(&member).role, "joining");
+        member.state = MemberState::Member;
+        member.role = Role::Leader;
+        member.leader = Some(own);
+        member.log.end = 10;
+        member.servers = vec![
+            server(1, Phase::Stable, None),
+            server(2, Phase::Stable, Some(7)),
+        ];
+        member.changes = vec![server(3, Phase::CatchingUp, Some(2))];
+        let connection = |id| ConnectionStatus {
+            server: Some(ServerId::from_u128(id)),
+            address: String::new(),
+            dialled: true,
+            connected: id == 3,
+            waiting: 0,
+        };
+        member.connections = vec![connection(2), connection(3)];
+        let report = raft_report(&member);
+        let leader = (&*report.role, report.leader.as_deref(), report.last_index);
+        assert_eq!(leader, ("leader", Some("10.0.0.1"), 9));
+        let members = report.members.iter();
+        let members: Vec<_> = members
+            .map(|member| (&*member.host, member.votes, member.matched))
+            .collect();
+        assert_eq!(
+            members,
+            [
+                ("10.0.0.1", true, Some(9)),
+                ("10.0.0.2", true, Some(7)),
+                ("10.0.0.3", false, Some(2))
+            ]
+        );
+        assert_eq!(unreachable(&member), ["10.0.0.2:6647 (not connected)"]);
+    }
+}

@@ -1,0 +1,399 @@
+//! Asks the other members of the cluster for their reports, and whether their client ports answer.
+//!
+//! Each member has a task with one connection to each of its client ports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ovn_ic_interconnection::input::MemberReport;
+use ovn_ic_interconnection::view::Timestamp;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_client::{CallError, Client, quoted};
+use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_server::report;
+use ovsdb_sockets::address::{Address, Transport};
+use parking_lot::Mutex;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
+
+use super::methods::REPORT;
+use super::timestamp;
+
+/// Pause between two questions.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Time within which a member must answer, connecting included.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(4);
+/// Maximum length of an answer, in bytes. The report of a member that has seen 1,000 zones has about 200 kB.
+const MAX_REPLY: usize = 8 << 20;
+/// Maximum number of members that are asked. Further ones are shown as the leader sees them.
+const MAX_PEERS: usize = 64;
+
+/// Where the members accept clients.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientPorts {
+    /// The northbound port.
+    pub northbound: u16,
+    /// The southbound port.
+    pub southbound: u16,
+    /// Whether this server has TLS keys. Then members are asked with TLS first.
+    pub tls: bool,
+}
+
+/// The answer of a member.
+#[derive(Debug, Clone, PartialEq)]
+pub enum PeerAnswer {
+    /// Its report. That of another program or version only has a host, a program and a time.
+    Report(Box<MemberReport>),
+    /// Why there is none.
+    Lost(String),
+}
+
+/// What is known of a member.
+#[derive(Debug, Default)]
+struct PeerState {
+    /// The last answer and its time, until it is taken.
+    answer: Option<(Timestamp, PeerAnswer)>,
+    /// Ports that do not answer, with reasons.
+    unreachable: Vec<String>,
+}
+
+type PeerStates = Arc<Mutex<BTreeMap<String, PeerState>>>;
+
+/// The tasks that ask the members.
+#[derive(Debug)]
+pub struct Peers {
+    ports: ClientPorts,
+    states: PeerStates,
+    tasks: JoinSet<()>,
+    running: BTreeMap<String, AbortHandle>,
+}
+
+impl Peers {
+    /// Creates it without tasks.
+    pub fn new(ports: ClientPorts) -> Peers {
+        Peers {
+            ports,
+            states: PeerStates::default(),
+            tasks: JoinSet::new(),
+            running: BTreeMap::new(),
+        }
+    }
+
+    /// Sets the hosts to ask. Must be called in a runtime.
+    pub fn set_hosts(&mut self, hosts: &BTreeSet<String>) {
+        // The ports of others are unknown if this server has free ones.
+        let is_known = self.ports.northbound != 0 && self.ports.southbound != 0;
+        let wanted: BTreeSet<&String> = match is_known {
+            true => hosts.iter().take(MAX_PEERS).collect(),
+            false => BTreeSet::new(),
+        };
+        let states = &self.states;
+        self.running.retain(|host, task| {
+            let stays = wanted.contains(host);
+            if !stays {
+                task.abort();
+                states.lock().remove(host);
+            }
+            stays
+        });
+        while self.tasks.try_join_next().is_some() {}
+        for host in wanted {
+            if !self.running.contains_key(host) {
+                states.lock().insert(host.clone(), PeerState::default());
+                let asking = ask_always(host.clone(), self.ports, Arc::clone(states));
+                let task = self.tasks.spawn(asking);
+                self.running.insert(host.clone(), task);
+            }
+        }
+    }
+
+    /// Returns the answers since the last call, with the members' clocks as they are now.
+    pub fn take_answers(&self, now: Timestamp) -> Vec<(String, PeerAnswer)> {
+        let mut states = self.states.lock();
+        let answers = states.iter_mut().filter_map(|(host, state)| {
+            let (received, mut answer) = state.answer.take()?;
+            if let PeerAnswer::Report(report) = &mut answer {
+                let elapsed = now.saturating_sub(received);
+                report.time = report.time.saturating_add(elapsed);
+            }
+            Some((host.clone(), answer))
+        });
+        answers.collect()
+    }
+
+    /// Returns the client ports that do not answer, as [`MemberReport::unreachable`] has them.
+    pub fn unreachable(&self) -> Vec<String> {
+        let states = self.states.lock();
+        let ports = states.values().flat_map(|state| &state.unreachable);
+        ports.cloned().collect()
+    }
+}
+
+/// Asks a member until the task is aborted.
+async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
+    let mut northbound = PeerPort::new(&host, ports.northbound, ports.tls);
+    let mut southbound = PeerPort::new(&host, ports.southbound, ports.tls);
+    loop {
+        let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
+        let failures = [
+            echo.err().map(|error| (northbound.port, reason(&error))),
+            match &answer {
+                PeerAnswer::Lost(why) => Some((southbound.port, why.clone())),
+                PeerAnswer::Report(_) => None,
+            },
+        ];
+        if let Some(state) = states.lock().get_mut(&host) {
+            let failures = failures.into_iter().flatten();
+            state.unreachable = failures
+                .map(|(port, why)| match host.contains(':') {
+                    true => format!("[{host}]:{port} ({why})"),
+                    false => format!("{host}:{port} ({why})"),
+                })
+                .collect();
+            state.answer = Some((timestamp(), answer));
+        }
+        sleep(INTERVAL).await;
+    }
+}
+
+/// A client port of a member, and the connection to it.
+struct PeerPort {
+    port: u16,
+    /// The addresses with and without TLS, in this order.
+    addresses: Vec<Address>,
+    client: Option<Client>,
+    /// The program behind this connection, if it does not know [`REPORT`].
+    other_program: Option<String>,
+}
+
+impl PeerPort {
+    fn new(host: &str, port: u16, tls: bool) -> PeerPort {
+        let transports = [tls.then_some(Transport::Ssl), Some(Transport::Tcp)];
+        let addresses = transports.into_iter().flatten().filter_map(|transport| {
+            let prefix = match transport {
+                Transport::Ssl => "ssl",
+                Transport::Tcp => "tcp",
+            };
+            let address = match host.contains(':') {
+                true => format!("{prefix}:[{host}]:{port}"),
+                false => format!("{prefix}:{host}:{port}"),
+            };
+            address.parse().ok()
+        });
+        PeerPort {
+            port,
+            addresses: addresses.collect(),
+            client: None,
+            other_program: None,
+        }
+    }
+
+    /// Asks for the member's report.
+    async fn ask(&mut self, host: &str) -> PeerAnswer {
+        if self.other_program.is_some() {
+            match self.call("echo", "[]").await {
+                Err(error) => return PeerAnswer::Lost(reason(&error)),
+                Ok(_) if self.other_program.is_some() => return self.report_of_other_program(host),
+                // The connection is new, and so may be the program.
+                Ok(_) => {}
+            }
+        }
+        match self.call(REPORT, "[]").await {
+            Ok(reply) => match block_if_large(reply.len(), || serde_json::from_slice(&reply)) {
+                Ok(report) => PeerAnswer::Report(Box::new(MemberReport {
+                    host: host.to_owned(),
+                    ..report
+                })),
+                Err(error) => PeerAnswer::Lost(format!("invalid report: {error}")),
+            },
+            Err(CallError::UnknownMethod) => {
+                self.other_program = Some(self.program().await);
+                self.report_of_other_program(host)
+            }
+            Err(error) => PeerAnswer::Lost(reason(&error)),
+        }
+    }
+
+    fn report_of_other_program(&self, host: &str) -> PeerAnswer {
+        PeerAnswer::Report(Box::new(MemberReport {
+            host: host.to_owned(),
+            program: self.other_program.clone().unwrap_or_default(),
+            time: timestamp(),
+            ..MemberReport::default()
+        }))
+    }
+
+    /// Returns the program of a member that has no reports: an older version of this one, or `ovsdb-server`.
+    async fn program(&mut self) -> String {
+        let database = IcDatabase::Southbound.database();
+        let params = format!("[{}]", quoted(database));
+        let status = self.call(report::METHOD, &params).await;
+        let status = status.and_then(|status| {
+            serde_json::from_slice::<serde_json::Value>(&status)
+                .map_err(|error| CallError::Protocol(error.to_string()))
+        });
+        match status {
+            Ok(status) => {
+                let program = status["process"]["program"].as_str();
+                program.unwrap_or("ovn-ic-db").to_owned()
+            }
+            Err(CallError::UnknownMethod) => "ovsdb-server".to_owned(),
+            // It knows the method, but not the database.
+            Err(_) => "ovn-ic-db".to_owned(),
+        }
+    }
+
+    /// Calls a method on the kept connection, or on a new one if that is closed.
+    async fn call(&mut self, method: &str, params: &str) -> Result<Vec<u8>, CallError> {
+        let called = timeout(REPLY_TIMEOUT, self.call_without_limit(method, params)).await;
+        let result = called.unwrap_or_else(|_| {
+            let seconds = REPLY_TIMEOUT.as_secs();
+            let text = format!("no answer within {seconds} s");
+            Err(io::Error::new(io::ErrorKind::TimedOut, text).into())
+        });
+        if let Err(CallError::Io(_) | CallError::Closed | CallError::Protocol(_)) = &result {
+            self.client = None;
+            self.other_program = None;
+        }
+        result
+    }
+
+    async fn call_without_limit(
+        &mut self,
+        method: &str,
+        params: &str,
+    ) -> Result<Vec<u8>, CallError> {
+        if let Some(client) = &mut self.client {
+            match client.call(method, params).await {
+                Err(CallError::Io(_) | CallError::Closed) => {}
+                result => return result,
+            }
+        }
+        self.client = None;
+        self.other_program = None;
+        let client = connect_to_any(&self.addresses).await?;
+        self.client.insert(client).call(method, params).await
+    }
+}
+
+/// Connects to the first address that works. That is the one with TLS, unless it is not on yet at the member.
+async fn connect_to_any(addresses: &[Address]) -> Result<Client, CallError> {
+    let mut first_error = None;
+    for address in addresses {
+        match connect(address).await {
+            Ok(client) => return Ok(client),
+            Err(error) => {
+                first_error.get_or_insert(error);
+            }
+        }
+    }
+    Err(first_error.unwrap_or(CallError::Closed))
+}
+
+async fn connect(address: &Address) -> Result<Client, CallError> {
+    let mut client = Client::connect(address).await?;
+    client.set_max_message(MAX_REPLY);
+    // Otherwise the server closes the connection when a database is added or converted.
+    client.call("set_db_change_aware", "[true]").await?;
+    Ok(client)
+}
+
+/// Returns why a member does not answer, in lower case.
+fn reason(error: &CallError) -> String {
+    let text = error.to_string();
+    let mut letters = text.chars();
+    match letters.next() {
+        Some(first) => first.to_lowercase().chain(letters).collect(),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Serves one connection after the other. `reply` returns the result or the error of a method.
+    async fn serve(listener: TcpListener, reply: fn(&str) -> Result<Value, Value>) {
+        loop {
+            let (mut stream, _) = listener.accept().await.expect("a client");
+            let mut buffer = vec![0; 4096];
+            while let Ok(length @ 1..) = stream.read(&mut buffer).await {
+                let request: Value = serde_json::from_slice(&buffer[..length]).expect("a request");
+                let method = request["method"].as_str().expect("a method");
+                let (result, error) = match reply(method) {
+                    Ok(result) => (result, Value::Null),
+                    Err(error) => (Value::Null, error),
+                };
+                let message = json!({"id": request["id"], "result": result, "error": error});
+                let text = message.to_string();
+                stream.write_all(text.as_bytes()).await.expect("sent");
+            }
+        }
+    }
+
+    async fn ask(reply: fn(&str) -> Result<Value, Value>) -> PeerAnswer {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        let server = tokio::spawn(serve(listener, reply));
+        let mut peer = PeerPort::new("127.0.0.1", port, false);
+        let first = peer.ask("127.0.0.1").await;
+        let second = peer.ask("127.0.0.1").await;
+        server.abort();
+        let program = |answer: &PeerAnswer| match answer {
+            PeerAnswer::Report(report) => Ok(report.program.clone()),
+            PeerAnswer::Lost(why) => Err(why.clone()),
+        };
+        assert_eq!(program(&first), program(&second));
+        first
+    }
+
+    #[tokio::test]
+    async fn program_of_member_is_recognized() {
+        let answer = ask(|method| match method {
+            REPORT => Ok(json!({"host": "x", "program": "ovn-ic-db 9", "later": 1})),
+            _ => Ok(json!([])),
+        });
+        let PeerAnswer::Report(report) = answer.await else {
+            panic!("no report");
+        };
+        assert_eq!(
+            (&*report.host, &*report.program),
+            ("127.0.0.1", "ovn-ic-db 9")
+        );
+        let unknown = |method: &str| match method {
+            "echo" | "set_db_change_aware" => Ok(json!([])),
+            _ => Err(json!("unknown method")),
+        };
+        let PeerAnswer::Report(report) = ask(unknown).await else {
+            panic!("no report");
+        };
+        assert_eq!(report.program, "ovsdb-server");
+        let older = |method: &str| match method {
+            "echo" | "set_db_change_aware" => Ok(json!([])),
+            report::METHOD => Ok(json!({"process": {"program": "ovn-ic-db 0.0.9"}})),
+            _ => Err(json!("unknown method")),
+        };
+        let PeerAnswer::Report(report) = ask(older).await else {
+            panic!("no report");
+        };
+        assert_eq!(report.program, "ovn-ic-db 0.0.9");
+    }
+
+    #[tokio::test]
+    async fn failures_have_a_reason() {
+        let invalid = ask(|_| Ok(json!(7))).await;
+        assert!(matches!(invalid, PeerAnswer::Lost(why) if why.starts_with("invalid report")));
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let port = listener.local_addr().expect("an address").port();
+        drop(listener);
+        let mut peer = PeerPort::new("127.0.0.1", port, false);
+        let answer = peer.ask("127.0.0.1").await;
+        assert_eq!(answer, PeerAnswer::Lost("connection refused".to_owned()));
+    }
+}

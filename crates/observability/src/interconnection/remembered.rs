@@ -1,0 +1,181 @@
+//! The file with what the observer keeps over a restart: which hosts wrote which zones. The server works without it, so
+//! that a failure is only a warning.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, ensure};
+use ovn_ic_interconnection::observer::Remembered;
+use ovn_ic_interconnection::view::Timestamp;
+use ovn_ic_schemas::IcDatabase;
+use ovsdb_log::os_error_text;
+use serde_json::Value;
+
+/// Name of the file, which is beside the databases.
+const NAME: &str = "ovn_ic_zones.json";
+/// Minimum time between two writes, in milliseconds.
+const WRITE_INTERVAL: u64 = 10_000;
+/// Maximum size of the file, in bytes. A larger one is not read: 1,000 zones take less than 1 MiB.
+const MAX_SIZE: u64 = 64 << 20;
+
+/// The file.
+pub struct RememberedFile {
+    path: PathBuf,
+    /// Time of the last attempt to write.
+    tried: Timestamp,
+    /// What the file contains.
+    contents: Option<Remembered>,
+    /// Whether the last write has failed. Only the first failure is logged.
+    is_failing: bool,
+}
+
+impl RememberedFile {
+    /// Returns the file in a directory, without reading it.
+    pub fn new(directory: &Path) -> RememberedFile {
+        RememberedFile {
+            path: directory.join(NAME),
+            tried: 0,
+            contents: None,
+            is_failing: false,
+        }
+    }
+
+    /// Reads the file. Returns `None` if there is none or it cannot be used, which is logged.
+    pub fn read(&mut self) -> Option<Remembered> {
+        match read(&self.path) {
+            Ok(remembered) => {
+                self.contents.clone_from(&remembered);
+                remembered
+            }
+            Err(error) => {
+                warn(&self.path, &format!("not read: {error:#}"));
+                None
+            }
+        }
+    }
+
+    /// Returns whether it is time for a write.
+    pub fn is_due(&self, now: Timestamp) -> bool {
+        now.abs_diff(self.tried) >= WRITE_INTERVAL
+    }
+
+    /// Writes the file if its contents have changed.
+    pub fn write(&mut self, now: Timestamp, remembered: Remembered) {
+        self.tried = now;
+        if self.contents.as_ref() == Some(&remembered) {
+            return;
+        }
+        match write(&self.path, &remembered) {
+            Ok(()) => {
+                self.contents = Some(remembered);
+                self.is_failing = false;
+            }
+            Err(error) => {
+                if !std::mem::replace(&mut self.is_failing, true) {
+                    warn(&self.path, &format!("not written: {error:#}"));
+                }
+            }
+        }
+    }
+}
+
+fn warn(path: &Path, reason: &str) {
+    let db = IcDatabase::Southbound.short();
+    tracing::warn!(db, "{}: {reason}", path.display());
+}
+
+fn read(path: &Path) -> anyhow::Result<Option<Remembered>> {
+    let found = match fs::metadata(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        found => found.map_err(|error| anyhow::anyhow!(os_error_text(&error)))?,
+    };
+    ensure!(found.is_file(), "not a regular file");
+    let mut text = Vec::new();
+    let file = File::open(path).map_err(|error| anyhow::anyhow!(os_error_text(&error)))?;
+    file.take(MAX_SIZE + 1).read_to_end(&mut text)?;
+    let size = u64::try_from(text.len()).unwrap_or(u64::MAX);
+    ensure!(size <= MAX_SIZE, "larger than {MAX_SIZE} bytes");
+    let contents: Value = serde_json::from_slice(&text).context("damaged")?;
+    let version = contents["version"].as_u64().context("damaged")?;
+    ensure!(
+        version <= u64::from(Remembered::default().version),
+        "written by a newer version of this program"
+    );
+    let remembered = serde_json::from_value(contents).context("damaged")?;
+    Ok(Some(remembered))
+}
+
+/// Replaces the file, so that a reader never finds an incomplete one.
+fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
+    let text = serde_json::to_vec(remembered)?;
+    let new = path.with_extension("json.new");
+    let written = (|| {
+        let mut options = OpenOptions::new();
+        let options = options.write(true).create(true).truncate(true).mode(0o640);
+        options.open(&new)?.write_all(&text)?;
+        fs::rename(&new, path)
+    })();
+    written.map_err(|error| {
+        // An incomplete file takes room on a full disk.
+        let _ = fs::remove_file(&new);
+        anyhow::anyhow!(os_error_text(&error))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn some() -> Remembered {
+        let text = r#"{"version":1,"zones":[{"name":"az1","host":"10.0.0.1","last_write":7}]}"#;
+        serde_json::from_str(text).expect("valid")
+    }
+
+    #[test]
+    fn file_is_read_as_written() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let mut file = RememberedFile::new(directory.path());
+        assert_eq!(file.read(), None);
+        assert!(file.is_due(WRITE_INTERVAL));
+        file.write(WRITE_INTERVAL, some());
+        assert!(!file.is_due(2 * WRITE_INTERVAL - 1));
+        assert_eq!(RememberedFile::new(directory.path()).read(), Some(some()));
+        let names = fs::read_dir(directory.path()).expect("files").count();
+        assert_eq!(names, 1, "no other file stays");
+    }
+
+    #[test]
+    fn unusable_file_is_replaced() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join(NAME);
+        for text in [
+            "",
+            "{",
+            "[]",
+            "{}",
+            r#"{"version":1,"zones":7}"#,
+            r#"{"version":2,"zones":[]}"#,
+        ] {
+            fs::write(&path, text).expect("written");
+            let mut file = RememberedFile::new(directory.path());
+            assert_eq!(file.read(), None, "{text}");
+            file.write(1, some());
+            assert_eq!(file.read(), Some(some()), "{text}");
+        }
+    }
+
+    #[test]
+    fn failed_write_is_tried_again() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let missing = directory.path().join("later");
+        let mut file = RememberedFile::new(&missing);
+        file.write(1, some());
+        assert!(file.is_failing);
+        fs::create_dir(&missing).expect("a directory");
+        file.write(2, some());
+        assert!(!file.is_failing);
+        assert_eq!(file.read(), Some(some()));
+    }
+}

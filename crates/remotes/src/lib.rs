@@ -1,0 +1,322 @@
+//! The remotes of a running service. [`RemoteManager`] listens and connects as configured (ovsdb-server(1),
+//! `--remote`).
+
+mod active_remote;
+mod column;
+mod rows;
+mod served_port;
+mod status;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ovsdb_server::admission::{Admission, Plaintext};
+use ovsdb_server::dial;
+use ovsdb_server::listener::Listener;
+use ovsdb_server::probe;
+use ovsdb_server::remote::Remote;
+use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
+use ovsdb_server::service::Service;
+use ovsdb_tls::SharedTls;
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tracing::Instrument as _;
+
+use served_port::Claim;
+
+pub use column::{ColumnPath, Lookup};
+pub use rows::{StatusLookup, differences};
+pub use served_port::ServedPort;
+pub use status::RemoteStatus;
+
+/// The configured remotes by name, with their options.
+pub type DesiredRemotes = BTreeMap<String, SessionOptions>;
+
+/// The connections that `ptcp:` remotes accept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TcpAdmission {
+    /// Only connections without TLS, as `ovsdb-server`.
+    Plain,
+    /// Connections with TLS, and those without as specified.
+    Both(Plaintext),
+}
+
+/// Default options of TCP and TLS remotes. Clients of other remotes are not probed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DefaultOptions {
+    /// Inactivity time after which a client is probed. `None` turns probing off.
+    pub probe_interval: Option<Duration>,
+    /// Whether failed hosts of clients are detected before a probe times out.
+    pub watch_hosts: bool,
+}
+
+impl DefaultOptions {
+    /// The defaults of `ovsdb-server`.
+    pub const OVSDB_SERVER: DefaultOptions = DefaultOptions {
+        probe_interval: Some(probe::DEFAULT_INTERVAL),
+        watch_hosts: false,
+    };
+
+    /// Returns the default options of a remote.
+    pub fn of(self, remote: &str) -> SessionOptions {
+        let mut methods = ["tcp:", "ptcp:", "ssl:", "pssl:"].iter();
+        match methods.any(|method| remote.starts_with(method)) {
+            true => SessionOptions {
+                probe_interval: self.probe_interval,
+                watch_hosts: self.watch_hosts,
+                ..SessionOptions::default()
+            },
+            false => SessionOptions::default(),
+        }
+    }
+}
+
+/// Opens and closes the remotes of one service.
+pub struct RemoteManager {
+    service: Arc<Service>,
+    /// Base directory of relative paths.
+    directory: PathBuf,
+    keys: SharedTls,
+    tcp: TcpAdmission,
+    served: Option<Arc<ServedPort>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    open: BTreeMap<String, Open>,
+    /// Remotes that could not be opened, with the last logged error.
+    failed: BTreeMap<String, String>,
+    /// Whether clients are accepted.
+    accepting: bool,
+}
+
+/// An open remote.
+struct Open {
+    remote: Arc<RemoteContext>,
+    kind: OpenKind,
+    task: Option<JoinHandle<()>>,
+}
+
+enum OpenKind {
+    Passive(Arc<Listener>),
+    Active(Arc<Mutex<active_remote::RemoteState>>),
+}
+
+impl Drop for Open {
+    fn drop(&mut self) {
+        if let Some(task) = &self.task {
+            task.abort();
+        }
+    }
+}
+
+impl RemoteManager {
+    /// Creates a manager without remotes. Relative paths of Unix sockets are in `directory`. `served` is the
+    /// port that the service has independently of the configuration.
+    pub fn new(
+        service: Arc<Service>,
+        directory: PathBuf,
+        keys: SharedTls,
+        tcp: TcpAdmission,
+        served: Option<Arc<ServedPort>>,
+    ) -> RemoteManager {
+        RemoteManager {
+            service,
+            directory,
+            keys,
+            tcp,
+            served,
+            state: Mutex::default(),
+        }
+    }
+
+    /// Returns the keys for TLS connections.
+    pub fn keys(&self) -> &SharedTls {
+        &self.keys
+    }
+
+    /// Opens and closes remotes to match `desired`. Must be called inside a tokio runtime. A remote that cannot
+    /// be opened is logged once, and tried again on the next call.
+    pub fn set(&self, desired: &DesiredRemotes) {
+        let _span = self.service.span.enter();
+        let mut state = self.state.lock();
+        let (same, others): (DesiredRemotes, DesiredRemotes) = desired
+            .clone()
+            .into_iter()
+            .partition(|(name, _)| self.claim(name) == Claim::Same);
+        if let Some(served) = &self.served {
+            served.set(&same, &self.service);
+        }
+        let desired = &others;
+        let accepting = state.accepting;
+        let closed: Vec<(String, Open)> = state
+            .open
+            .extract_if(.., |name, open| {
+                let options = desired.get(name);
+                options.is_none_or(|options| open.remote.options().requires_new_session(options))
+            })
+            .collect();
+        for (name, open) in closed {
+            if !desired.contains_key(&name) {
+                tracing::info!("{name}: remote deconfigured");
+            }
+            let remote = Arc::clone(&open.remote);
+            drop(open);
+            self.service.disconnect(&remote);
+        }
+        state.failed.retain(|name, _| desired.contains_key(name));
+        for (name, options) in desired {
+            match state.open.get(name) {
+                Some(open) if *open.remote.options() == *options => {}
+                Some(open) => {
+                    open.remote.set_options(options.clone());
+                    self.service.options_changed(&open.remote);
+                }
+                None => match self.open(name, options, accepting) {
+                    Ok(open) => {
+                        state.failed.remove(name);
+                        state.open.insert(name.clone(), open);
+                    }
+                    Err(error) => {
+                        let error = error.to_string();
+                        if state.failed.get(name) != Some(&error) {
+                            tracing::error!("{name}: listen failed: {error}");
+                            state.failed.insert(name.clone(), error);
+                        }
+                    }
+                },
+            }
+        }
+    }
+
+    /// Returns whether some remotes could not be opened by the last call of [`set`](Self::set).
+    pub fn has_failed(&self) -> bool {
+        !self.state.lock().failed.is_empty()
+    }
+
+    /// Starts accepting clients and connecting to active remotes. Until then, clients wait in the listen
+    /// backlog.
+    pub fn accept(&self) {
+        let mut state = self.state.lock();
+        state.accepting = true;
+        for open in state.open.values_mut() {
+            self.start_task(open);
+        }
+    }
+
+    /// Closes all remotes. Their sessions continue until the service is closed.
+    pub fn close(&self) {
+        let mut state = self.state.lock();
+        state.open.clear();
+        state.accepting = false;
+    }
+
+    /// Returns the names of the open remotes: `ptcp:6641:0.0.0.0`.
+    pub fn listening(&self) -> Vec<String> {
+        let state = self.state.lock();
+        let names = state.open.values().map(|open| match &open.kind {
+            OpenKind::Passive(listener) => listener.remotes(),
+            OpenKind::Active(_) => vec![open.remote.name().to_owned()],
+        });
+        names.flatten().collect()
+    }
+
+    /// Returns the status of a remote. One that is not open counts as not connected.
+    pub fn status(&self, name: &str) -> RemoteStatus {
+        let served = self.served.as_ref();
+        if let Some(status) = served.and_then(|served| served.status(name, &self.service)) {
+            return status;
+        }
+        let state = self.state.lock();
+        let Some(open) = state.open.get(name) else {
+            return RemoteStatus::without_session();
+        };
+        match &open.kind {
+            OpenKind::Passive(listener) => {
+                let connections = self.service.session_count_of(&open.remote);
+                RemoteStatus::listening(connections, listener.port())
+            }
+            OpenKind::Active(remote_state) => remote_state.lock().status(&self.service),
+        }
+    }
+
+    fn claim(&self, name: &str) -> Claim {
+        let served = self.served.as_ref();
+        served.map_or(Claim::Other, |served| served.claim(name))
+    }
+
+    fn open(&self, name: &str, options: &SessionOptions, accepting: bool) -> io::Result<Open> {
+        if self.claim(name) == Claim::NeedsTls {
+            let why = "this port is served without TLS; ENABLE_SSL=true turns it on";
+            return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
+        }
+        let kind = match name.parse::<Remote>() {
+            Ok(remote) => OpenKind::Passive(Arc::new(self.listen(&remote, options)?)),
+            Err(why) => match dial::address(name) {
+                Ok(_) => OpenKind::Active(active_remote::RemoteState::new()),
+                Err(_) => return Err(io::Error::new(io::ErrorKind::InvalidInput, why)),
+            },
+        };
+        let mut open = Open {
+            remote: RemoteContext::new(name, options.clone()),
+            kind,
+            task: None,
+        };
+        if accepting {
+            self.start_task(&mut open);
+        }
+        Ok(open)
+    }
+
+    fn listen(&self, remote: &Remote, options: &SessionOptions) -> io::Result<Listener> {
+        let mut listener = match remote {
+            Remote::Unix(path) => Listener::open(&Remote::Unix(self.directory.join(path)))?,
+            other => Listener::open(other)?,
+        };
+        listener.set_dscp(options.dscp);
+        let plaintext = match (remote, self.tcp) {
+            (Remote::Tls(_), _) => Some(Plaintext::Refuse),
+            (Remote::Tcp(_), TcpAdmission::Both(plaintext)) => Some(plaintext),
+            _ => None,
+        };
+        if let Some(plaintext) = plaintext {
+            let admission = Admission::new(self.keys.clone(), plaintext);
+            listener.set_admission(Arc::new(admission));
+        }
+        Ok(listener)
+    }
+
+    fn start_task(&self, open: &mut Open) {
+        if open.task.is_some() {
+            return;
+        }
+        let service = Arc::clone(&self.service);
+        let remote = Arc::clone(&open.remote);
+        let span = self.service.span.clone();
+        let task = match &open.kind {
+            OpenKind::Passive(listener) => {
+                let accepting = service.accept(Arc::clone(listener), remote);
+                ovsdb_runtime::spawn(accepting.instrument(span))
+            }
+            OpenKind::Active(remote_state) => {
+                let Ok(address) = dial::address(remote.name()) else {
+                    return;
+                };
+                let target = active_remote::ActiveRemote {
+                    address,
+                    directory: self.directory.clone(),
+                    keys: self.keys.clone(),
+                };
+                let remote_state = Arc::clone(remote_state);
+                let connecting =
+                    active_remote::maintain_session(service, remote, target, remote_state);
+                ovsdb_runtime::spawn(connecting.instrument(span))
+            }
+        };
+        open.task = Some(task);
+    }
+}
