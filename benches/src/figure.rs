@@ -105,7 +105,7 @@ pub struct Figure {
 /// Ratio of ovn-ic-db to `ovsdb-server`. A value over 1 means that ovn-ic-db is better.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Ratio {
-    /// Ratio of the medians of the rounds. With short turns, the median of their ratios.
+    /// Median of the ratios of the rounds, or of short turns if there are any.
     pub value: f64,
     /// Lowest ratio of a round. With short turns, the lower quartile.
     pub low: f64,
@@ -140,33 +140,42 @@ impl Figure {
                 high: turns[turns.len() - 1 - quarter],
             });
         }
-        let oriented = |ovn_ic_db: f64, ovsdb_server: f64| {
-            if self.meaning.more_is_better {
-                ovn_ic_db / ovsdb_server
-            } else {
-                ovsdb_server / ovn_ic_db
-            }
-        };
-        let value = |measurement: &Measurement| Some(measurement.value);
-        let of_medians = oriented(
-            self.median(ovn_ic_db, value)?,
-            self.median(Role::OvsdbServer, value)?,
-        );
+        let ratios =
+            self.round_ratios(ovn_ic_db, |measurement| match self.meaning.more_is_better {
+                true => Some(measurement.value.recip()),
+                false => Some(measurement.value),
+            })?;
+        Some(Ratio {
+            low: ratios.iter().copied().reduce(f64::min)?,
+            high: ratios.iter().copied().reduce(f64::max)?,
+            value: median(ratios)?,
+        })
+    }
+
+    /// Returns the median ratio of a cost in the rounds, or `None` if it was not measured.
+    pub fn cost_ratio(
+        &self,
+        ovn_ic_db: Role,
+        cost: impl Fn(&Measurement) -> Option<f64>,
+    ) -> Option<f64> {
+        median(self.round_ratios(ovn_ic_db, cost)?)
+    }
+
+    /// Returns a cost of `ovsdb-server` divided by that of ovn-ic-db, for each round. The machine's speed varies less
+    /// within a round than between rounds.
+    fn round_ratios(
+        &self,
+        ovn_ic_db: Role,
+        cost: impl Fn(&Measurement) -> Option<f64>,
+    ) -> Option<Vec<f64>> {
         let pairs = self
             .rounds
-            .get(&ovn_ic_db)?
+            .get(&Role::OvsdbServer)?
             .iter()
-            .zip(self.rounds.get(&Role::OvsdbServer)?);
-        let (mut low, mut high) = (f64::INFINITY, 0.0_f64);
-        for (mine, theirs) in pairs {
-            let pair = oriented(mine.value, theirs.value);
-            (low, high) = (low.min(pair), high.max(pair));
-        }
-        Some(Ratio {
-            value: of_medians,
-            low,
-            high,
-        })
+            .zip(self.rounds.get(&ovn_ic_db)?);
+        pairs
+            .map(|(theirs, mine)| Some(cost(theirs)? / cost(mine)?))
+            .collect()
     }
 
     /// Returns the measurements of all roles.

@@ -3,9 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-
-/// `USER_HZ`, the unit of the times in `/proc/PID/stat`. It is 100 on all common architectures.
-const TICKS_PER_SECOND: u64 = 100;
+use nix::time::ClockId;
+use nix::unistd::Pid;
 
 /// Returns the resident memory of a process in bytes (`Rss` in `/proc/PID/smaps_rollup`).
 pub fn resident(pid: u32) -> Result<u64> {
@@ -40,19 +39,10 @@ pub fn settled_resident(pid: u32) -> Result<u64> {
 
 /// Returns the processor time of all threads of a process until now, in user mode and in the kernel.
 pub fn processor_time(pid: u32) -> Result<Duration> {
-    let path = format!("/proc/{pid}/stat");
-    let text = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-    // The second field is the program's name in parentheses, which may contain spaces.
-    let fields = text.rsplit_once(')').context("no name in stat")?.1;
-    let ticks = fields
-        .split_whitespace()
-        .skip(11)
-        .take(2)
-        .map(str::parse::<u64>);
-    let ticks = ticks
-        .sum::<Result<u64, _>>()
-        .context("invalid times in stat")?;
-    Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_SECOND))
+    let time = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed())).and_then(ClockId::now);
+    Ok(time
+        .with_context(|| format!("cannot read the processor time of process {pid}"))?
+        .into())
 }
 
 fn total_time(pids: &[u32]) -> Result<Duration> {

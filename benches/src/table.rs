@@ -3,7 +3,7 @@
 use crate::contender::Role;
 use crate::figure::{Figure, Figures, Measurement, Ratio};
 
-const HEADINGS: [&str; 10] = [
+const HEADINGS: [&str; 12] = [
     "",
     "unit",
     "ovsdb-server",
@@ -14,6 +14,8 @@ const HEADINGS: [&str; 10] = [
     "p99",
     "longest",
     "server CPU",
+    "longest ratio",
+    "CPU ratio",
 ];
 
 /// Share of a processor from which on the load generator may limit the rate, not the server.
@@ -70,6 +72,10 @@ fn line(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
     };
     let pair = |of: &dyn Fn(&Measurement) -> Option<f64>| both(&|role| figure.median(role, of));
     let longest = |measurement: &Measurement| measurement.longest.map(|time| time.as_secs_f64());
+    let cost_ratio = |cost: &dyn Fn(&Measurement) -> Option<f64>| {
+        let ratio = figure.cost_ratio(ovn_ic_db, cost);
+        ratio.map_or(String::new(), |ratio| format!("{ratio:.2}"))
+    };
     vec![
         name(figure, ovn_ic_db),
         figure.meaning.unit.to_owned(),
@@ -81,6 +87,8 @@ fn line(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
         pair(&|measurement| measurement.p99.map(|time| time.as_secs_f64())),
         both(&|role| figure.greatest(role, longest)),
         pair(&|measurement| measurement.server_time),
+        cost_ratio(&longest),
+        cost_ratio(&|measurement| measurement.server_time),
     ]
 }
 
@@ -129,7 +137,7 @@ fn as_markdown(lines: &[Vec<String>]) -> String {
     for (number, cells) in lines.iter().enumerate() {
         text.push_str(&format!("| {} |\n", cells.join(" | ")));
         if number == 0 {
-            text.push_str("|---|---|--:|--:|--:|--:|--:|--:|--:|--:|\n");
+            text.push_str("|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n");
         }
     }
     text
