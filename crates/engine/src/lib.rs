@@ -14,6 +14,7 @@ pub mod convert;
 mod draft;
 mod execute;
 pub mod history;
+mod index;
 pub mod monitor;
 mod operation;
 mod query;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ovsdb::{Atom, ColumnId, Condition, Datum, TableId, TableSchema};
 
 use crate::draft::Draft;
+use crate::index::index_hash;
 use crate::row::Row;
 use crate::scan::scan;
 
@@ -28,7 +29,7 @@ pub(crate) fn find_rows(draft: &Draft, table: TableId, condition: &Condition) ->
         let values = index
             .iter()
             .filter_map(|column| condition.equal_to(*column));
-        let candidates = draft.version.table(table).index_matches(number, values);
+        let candidates = draft.version.table(table).indexes[number].find(index_hash(values));
         let rows = candidates.filter_map(|uuid| draft.row(table, &uuid));
         return rows.filter(matches).cloned().collect();
     }

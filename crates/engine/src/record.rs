@@ -305,8 +305,7 @@ fn apply_row(
     if json.kind() != JsonKind::Object {
         return Err(Error::syntax(json, "row must be JSON object"));
     }
-    let schema = draft.version.schema().clone();
-    let table_schema = schema.table(table);
+    let table_schema = draft.version.schema().table(table);
     let is_diff = is_diff && old.is_some();
     let mut row = match &old {
         Some(old) => (**old).clone(),
@@ -317,13 +316,9 @@ fn apply_row(
         }
     };
     for (name, value) in json.members() {
-        let name = name.string().unwrap_or_default();
-        let Some(id) = table_schema.find(&name) else {
-            if strictness == Strictness::Converting {
-                continue;
-            }
-            let details = format!("No column {name} in table {}.", table_schema.name);
-            return Err(Error::about(json, Tag::UnknownColumn, details));
+        let id = match table_schema.column_of_member(json, name) {
+            Err(_) if strictness == Strictness::Converting => continue,
+            found => found?,
         };
         let value = parse_column(row.get(id), value, table_schema, id, is_diff)?;
         row.set(id, value);

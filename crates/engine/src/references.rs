@@ -191,14 +191,13 @@ fn delete_unreferenced_rows(
     schema: &Schema,
     counts: &mut StrongCounts,
 ) -> Result<(), Error> {
-    let candidates: BTreeSet<RowId> = draft
+    let mut candidates: Vec<RowId> = draft
         .touched
         .keys()
         .chain(counts.0.keys())
         .filter(|(table, _)| !schema.table(*table).is_root)
         .copied()
         .collect();
-    let mut candidates: Vec<RowId> = candidates.into_iter().collect();
     while let Some((table, uuid)) = candidates.pop() {
         if schema.table(table).is_root || counts.get(draft, (table, uuid)) > 0 {
             continue;

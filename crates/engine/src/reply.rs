@@ -18,10 +18,9 @@ impl Default for Reply {
 impl Reply {
     /// Creates a reply without results.
     pub fn new() -> Self {
-        Reply {
-            json: b"[".to_vec(),
-            results: 0,
-        }
+        let mut json = Vec::with_capacity(64);
+        json.push(b'[');
+        Reply { json, results: 0 }
     }
 
     /// Begins a result. The caller appends its JSON to the returned buffer.

@@ -1,15 +1,14 @@
 //! Tables: rows, and indexes that make checks possible without a table scan.
 
 use std::collections::HashMap;
-use std::collections::hash_map::RandomState;
-use std::hash::{BuildHasher, Hash, Hasher};
-use std::sync::{Arc, LazyLock, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
-use ovsdb::{ColumnId, Datum, TableId, TableSchema, Uuid};
+use ovsdb::{ColumnId, TableId, TableSchema, Uuid};
 
 use crate::changes::RowChange;
+use crate::index::{Index, index_hash};
 use crate::row::Row;
 
 /// A weak reference to a row of the table that contains this entry.
@@ -30,9 +29,8 @@ type RowKey = (u64, u64);
 #[derive(Debug, Clone, Default)]
 pub struct Table {
     rows: OrdMap<RowKey, Arc<Row>>,
-    /// For each unique index, pairs of a row's hash over the index columns and its UUID. Rows with equal hashes must be
-    /// compared by value.
-    indexes: Vec<OrdSet<(u64, RowKey)>>,
+    /// The unique indexes, in the order of the schema.
+    pub(crate) indexes: Arc<[Index]>,
     /// The number of strong references from other rows to each row; rows without references are omitted.
     strong: OrdMap<Uuid, u64>,
     /// The weak references from other rows to rows of this table.
@@ -65,20 +63,10 @@ impl NameIndex {
     }
 }
 
-/// The hasher for indexes. It has a random key, so that clients cannot choose values that collide.
-static INDEX_HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
-
-/// Returns the hash of the values in the columns of an index.
-fn index_hash<'a>(values: impl Iterator<Item = &'a Datum>) -> u64 {
-    let mut hasher = INDEX_HASHER.build_hasher();
-    values.for_each(|value| value.hash(&mut hasher));
-    hasher.finish()
-}
-
 impl Table {
     pub(crate) fn new(schema: &TableSchema) -> Self {
         Table {
-            indexes: vec![OrdSet::new(); schema.indexes.len()],
+            indexes: vec![Index::default(); schema.indexes.len()].into(),
             ..Table::default()
         }
     }
@@ -150,15 +138,16 @@ impl Table {
             Some(new) => self.rows.insert(key, new.clone()),
             None => self.rows.remove(&key),
         };
-        for (index, columns) in self.indexes.iter_mut().zip(&schema.indexes) {
+        for (number, columns) in schema.indexes.iter().enumerate() {
             if matches!((&old, new), (Some(old), Some(new)) if old.is_equal_in(columns, new)) {
                 continue;
             }
+            let index = &mut Arc::make_mut(&mut self.indexes)[number];
             if let Some(old) = &old {
-                index.remove(&(index_hash(old.values(columns)), key));
+                index.remove(index_hash(old.values(columns)), uuid);
             }
             if let Some(new) = new {
-                index.insert((index_hash(new.values(columns)), key));
+                index.insert(index_hash(new.values(columns)), uuid);
             }
         }
         old
@@ -169,18 +158,6 @@ impl Table {
         let row = self.rows.get_mut(&uuid.as_u64_pair())?;
         Arc::make_mut(row).set_version(version);
         Some(row.clone())
-    }
-
-    /// Returns the rows that may have these values in the columns of an index.
-    pub(crate) fn index_matches<'a>(
-        &self,
-        index: usize,
-        values: impl Iterator<Item = &'a Datum>,
-    ) -> impl Iterator<Item = Uuid> {
-        let hash = index_hash(values);
-        self.indexes[index]
-            .range((hash, (0, 0))..=(hash, (u64::MAX, u64::MAX)))
-            .map(|(_, (high, low))| Uuid::from_u64_pair(*high, *low))
     }
 
     /// Returns the number of strong references from other rows to a row.

@@ -9,6 +9,7 @@ use ovsdb::{AtomicType, ColumnId, Error, TableId, TableSchema};
 
 use crate::changes::RowChange;
 use crate::draft::Draft;
+use crate::index::index_hash;
 use crate::row::Row;
 
 /// Checks the unique indexes for the modified rows of a draft.
@@ -19,15 +20,17 @@ pub(crate) fn check_indexes(draft: &Draft) -> Result<(), Error> {
             draft.version.table(table),
             draft.version.schema().table(table),
         );
-        for (number, index) in schema.indexes.iter().enumerate() {
+        for (hashes, index) in rows.indexes.iter().zip(&schema.indexes) {
             // A conflict with unchanged values is found at the other row, which must have changed.
-            if old.as_ref().is_some_and(|old| old.is_equal_in(index, new)) {
+            if !hashes.has_equal_hashes()
+                || old.as_ref().is_some_and(|old| old.is_equal_in(index, new))
+            {
                 continue;
             }
             let is_modified = |row: &&Arc<Row>| draft.touched.contains_key(&(table, row.uuid()));
             // As in `ovsdb-server`, the error prefers a row that the transaction has not modified.
-            let conflict = rows
-                .index_matches(number, new.values(index))
+            let conflict = hashes
+                .find(index_hash(new.values(index)))
                 .filter(|other| other != uuid)
                 .filter_map(|other| rows.get(&other))
                 .filter(|other| other.is_equal_in(index, new))

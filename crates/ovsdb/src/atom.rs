@@ -47,6 +47,7 @@ impl AtomicType {
     }
 
     /// Returns the default value.
+    #[inline]
     pub fn default_atom(self) -> Atom {
         match self {
             AtomicType::Integer => Atom::Integer(0),
@@ -86,6 +87,7 @@ impl Atom {
     }
 
     /// Creates a string atom.
+    #[inline]
     pub fn string(text: &str) -> Atom {
         Atom::String(SmolStr::new(text))
     }
@@ -181,6 +183,7 @@ impl PartialOrd for Atom {
 
 impl PartialEq for Atom {
     /// Compares without [`Ord::cmp`], which is slower: a `select` can compare every row of a table.
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             (Atom::Integer(a), Atom::Integer(b)) => a == b,

@@ -258,6 +258,7 @@ impl ColumnType {
     }
 
     /// Returns the value of a column that an insert leaves out.
+    #[inline]
     pub fn default_datum(&self) -> Datum {
         if self.min == 0 {
             return Datum::Empty;

@@ -43,17 +43,17 @@ impl<'a> Message<'a> {
         let (mut method, mut params, mut result, mut error, mut id) =
             (None, None, None, None, None);
         for (name, value) in json.members() {
-            let slot = match name.string().as_deref() {
-                Some("method") => {
+            let slot = match name.string_bytes().as_deref() {
+                Some(b"method") => {
                     method = Some(value);
                     continue;
                 }
-                Some("params") => &mut params,
-                Some("result") => &mut result,
-                Some("error") => &mut error,
-                Some("id") => &mut id,
-                name => {
-                    let name = name.unwrap_or_default();
+                Some(b"params") => &mut params,
+                Some(b"result") => &mut result,
+                Some(b"error") => &mut error,
+                Some(b"id") => &mut id,
+                _ => {
+                    let name = name.string().unwrap_or_default();
                     return Err(format!("message has unexpected member \"{name}\""));
                 }
             };

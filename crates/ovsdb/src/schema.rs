@@ -5,7 +5,9 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use crate::column_type::ColumnType;
+use crate::error::{Error, Tag};
 use crate::ids::{ColumnId, TableId};
+use crate::json::Json;
 
 /// The schema of a column.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,13 +37,24 @@ pub struct TableSchema {
     pub is_root: bool,
     /// The unique indexes, each a list of columns.
     pub indexes: Vec<Vec<ColumnId>>,
-    pub(crate) by_name: FxHashMap<Arc<str>, ColumnId>,
+    pub(crate) by_name: FxHashMap<Box<[u8]>, ColumnId>,
 }
 
 impl TableSchema {
     /// Returns the column with a name, which can be `_uuid` or `_version`.
     pub fn find(&self, name: &str) -> Option<ColumnId> {
-        self.by_name.get(name).copied()
+        self.by_name.get(name.as_bytes()).copied()
+    }
+
+    /// Returns the column for the name of a member of `row`.
+    #[inline]
+    pub fn column_of_member(&self, row: Json<'_>, name: Json<'_>) -> Result<ColumnId, Error> {
+        let name = name.string_bytes().unwrap_or_default();
+        self.by_name.get(&*name).copied().ok_or_else(|| {
+            let name = String::from_utf8_lossy(&name);
+            let details = format!("No column {name} in table {}.", self.name);
+            Error::about(row, Tag::UnknownColumn, details)
+        })
     }
 
     /// Returns a column.

@@ -127,7 +127,7 @@ fn parse_table(json: Json<'_>, name: &str) -> Result<TableSchema, Error> {
     }
     table.by_name = table
         .all_columns()
-        .map(|(id, column)| (column.name.clone(), id))
+        .map(|(id, column)| (column.name.as_bytes().into(), id))
         .collect();
     for index in indexes.into_iter().flat_map(Json::elements) {
         let columns = parse_column_names(index, &table)?;

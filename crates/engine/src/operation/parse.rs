@@ -174,11 +174,7 @@ fn parse_row<F: FnMut() -> Uuid>(
     }
     let mut values = Values::with_capacity(json.len());
     for (name, value) in json.members() {
-        let name = name.string().unwrap_or_default();
-        let id = table.find(&name).ok_or_else(|| {
-            let details = format!("No column {name} in table {}.", table.name);
-            Error::about(json, Tag::UnknownColumn, details)
-        })?;
+        let id = table.column_of_member(json, name)?;
         let column_type = &table.column(id).column_type;
         values.push((id, Datum::parse(value, column_type, names)?));
     }

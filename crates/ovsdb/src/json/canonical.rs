@@ -4,7 +4,6 @@
 use std::borrow::Cow;
 
 use super::number::Number;
-use super::string::lossy;
 use super::token::JsonKind;
 use super::value::Json;
 use super::write;
@@ -13,7 +12,7 @@ impl<'a> Json<'a> {
     /// Returns the members sorted by name. Of duplicates, only the last one is returned.
     pub fn sorted_members(self) -> impl Iterator<Item = (Cow<'a, str>, Json<'a>)> {
         let members = self.members_by_bytes().into_iter();
-        members.map(|(name, value)| (lossy(name), value))
+        members.map(|(name, value)| (String::from_utf8_lossy(&name).into_owned().into(), value))
     }
 
     /// Like [`Json::sorted_members`], with names that may be invalid UTF-8.
@@ -30,7 +29,7 @@ impl<'a> Json<'a> {
 
     /// Returns the canonical text for display. U+FFFD replaces invalid UTF-8.
     pub fn canonical(self) -> String {
-        lossy(Cow::Owned(self.canonical_bytes())).into_owned()
+        String::from_utf8_lossy(&self.canonical_bytes()).into_owned()
     }
 
     /// Returns the canonical text. Two values are equal if and only if their canonical texts are.

@@ -1,7 +1,7 @@
 //! The incremental scanner, which checks and indexes one JSON text in a stream of bytes.
 
-use super::number;
 use super::token::{JsonKind, Token};
+use super::{number, string};
 
 /// Maximum nesting depth of arrays and objects, as in `ovsdb-server`. Deeper texts are syntax errors.
 pub const MAX_DEPTH: usize = 1000;
@@ -19,79 +19,54 @@ pub struct SyntaxError {
 }
 
 /// The position in the grammar, which determines the tokens that may follow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum State {
     /// Before the first value.
+    #[default]
     Start,
     /// After `[`: expects a value or `]`.
     FirstElement,
-    /// After `,` in an array: expects a value.
-    Element,
+    /// After `:`, or `,` in an array: expects a value.
+    Value,
     /// After `{`: expects a name or `}`.
     FirstName,
     /// After `,` in an object: expects a name.
     Name,
     /// After a name: expects `:`.
     Colon,
-    /// After `:`: expects a value.
-    MemberValue,
     /// After a value in a container: expects `,` or the container's end.
     Next,
     /// The text is complete.
     Done,
 }
 
-/// The token that the scanner is in, if any.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Lexeme {
-    None,
-    String(OpenString),
-    Number { start: usize },
-    Keyword { start: usize },
-}
-
-/// A quoted string whose end has not been scanned yet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct OpenString {
-    /// Offset after the opening quote.
-    start: usize,
-    escaped: bool,
-    /// Whether the text so far ends in a backslash. The next byte then belongs to the escape.
-    after_backslash: bool,
-    /// Whether the string is a member's name.
-    is_name: bool,
-}
-
 /// Finds the end of one JSON text that arrives in pieces, checks the text and indexes it.
 ///
 /// The caller limits the length of the text, and thereby memory: there is at most one token per byte, and there
 /// are at most [`MAX_DEPTH`] open containers.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Scanner {
+    /// Offset of the next token.
     position: usize,
+    /// Offset up to which the end of an incomplete token was searched, so that a long one is scanned only once.
+    searched: usize,
+    /// Whether the current string has escapes.
+    escaped: bool,
     state: State,
-    lexeme: Lexeme,
-    /// Token indexes of the containers around `position`, outermost first.
-    open: Vec<u32>,
+    /// Number of open containers.
+    depth: usize,
+    /// Index of the innermost open container. Until it is closed, its `next` is the index of the one around it.
+    container: usize,
     tokens: Vec<Token>,
 }
 
-impl Default for Scanner {
-    fn default() -> Self {
-        Self::new()
-    }
-}
+/// The offset after a token or text, or `None` if it is incomplete.
+type End = Result<Option<usize>, SyntaxError>;
 
 impl Scanner {
     /// Creates a scanner at the beginning of a text.
     pub fn new() -> Self {
-        Scanner {
-            position: 0,
-            state: State::Start,
-            lexeme: Lexeme::None,
-            open: Vec::new(),
-            tokens: Vec::new(),
-        }
+        Self::default()
     }
 
     /// Returns the size of the index so far in bytes.
@@ -109,250 +84,156 @@ impl Scanner {
     /// Returns the text's length, or `None` if the text is still incomplete.
     pub fn scan(&mut self, text: &[u8]) -> Result<Option<usize>, SyntaxError> {
         if text.len() > u32::MAX as usize {
-            return self.fail(u32::MAX as usize, "text longer than 4 GiB");
+            return fail(u32::MAX as usize, "text longer than 4 GiB");
         }
-        while self.position < text.len() && self.state != State::Done {
-            match self.lexeme {
-                Lexeme::None => self.structural(text)?,
-                Lexeme::String(string) => self.string(text, string)?,
-                Lexeme::Number { start } => self.number(text, start)?,
-                Lexeme::Keyword { start } => self.keyword(text, start)?,
+        while self.state != State::Done {
+            match self.token(text, self.position)? {
+                Some(end) => self.position = end,
+                None => return Ok(None),
             }
         }
-        Ok((self.state == State::Done).then_some(self.position))
+        Ok(Some(self.position))
     }
 
     /// Returns the index of the complete text, and resets the scanner for the next one.
     pub(super) fn take_tokens(&mut self) -> Vec<Token> {
-        let tokens = std::mem::take(&mut self.tokens);
-        *self = Scanner {
-            open: std::mem::take(&mut self.open),
-            ..Scanner::new()
+        std::mem::take(self).tokens
+    }
+
+    fn token(&mut self, text: &[u8], at: usize) -> End {
+        use State::{Colon, FirstElement, FirstName, Name, Next, Start, Value};
+        let Some(&byte) = text.get(at) else {
+            return Ok(None);
         };
-        self.open.clear();
-        tokens
-    }
-
-    fn fail<T>(&self, offset: usize, reason: &'static str) -> Result<T, SyntaxError> {
-        Err(SyntaxError { offset, reason })
-    }
-
-    fn structural(&mut self, text: &[u8]) -> Result<(), SyntaxError> {
-        let at = self.position;
-        let byte = text[at];
-        self.position += 1;
-        match (byte, self.state) {
-            (b' ' | b'\t' | b'\n' | b'\r', _) => Ok(()),
-            (b'"', State::FirstName | State::Name) => self.begin_string(text, true),
-            (b'}', State::FirstName) => self.close(at, JsonKind::Object),
-            (_, State::FirstName | State::Name) => {
-                self.fail(at, "syntax error parsing object expecting string")
+        self.state = match (byte, self.state) {
+            (b'"', FirstName | Name | FirstElement | Value) => return self.string(text, at + 1),
+            (b':', Colon) => Value,
+            (b',', Next) if self.tokens[self.container].kind == JsonKind::Object => Name,
+            (b',', Next) => Value,
+            (b'{' | b'[', Start | FirstElement | Value) => self.open(at, byte == b'{')?,
+            (b'}', Next | FirstName) | (b']', Next | FirstElement) => {
+                self.close(at, byte == b'}')?
             }
-            (b':', State::Colon) => {
-                self.state = State::MemberValue;
-                Ok(())
+            (b' ' | b'\t' | b'\n' | b'\r', state) => state,
+            (_, FirstName | Name) => {
+                return fail(at, "syntax error parsing object expecting string");
             }
-            (_, State::Colon) => self.fail(at, "syntax error parsing object expecting ':'"),
-            (b',', State::Next) => {
-                self.state = match self.innermost() {
-                    Some(JsonKind::Object) => State::Name,
-                    _ => State::Element,
-                };
-                Ok(())
-            }
-            (b'}', State::Next) => self.close(at, JsonKind::Object),
-            (b']', State::Next | State::FirstElement) => self.close(at, JsonKind::Array),
-            (_, State::Next) => self.fail(at, "syntax error expecting ',' or the container's end"),
-            (b'{', _) => self.open(at, JsonKind::Object),
-            (b'[', _) => self.open(at, JsonKind::Array),
-            (_, State::Start) => self.fail(at, "syntax error at beginning of input"),
-            (b'"', _) => self.begin_string(text, false),
-            (b'-' | b'0'..=b'9', _) => {
-                self.lexeme = Lexeme::Number { start: at };
-                Ok(())
-            }
-            (b'a'..=b'z', _) => {
-                self.lexeme = Lexeme::Keyword { start: at };
-                Ok(())
-            }
-            _ => self.fail(at, "syntax error expecting value"),
-        }
-    }
-
-    fn begin_string(&mut self, text: &[u8], is_name: bool) -> Result<(), SyntaxError> {
-        let string = OpenString {
-            start: self.position,
-            escaped: false,
-            after_backslash: false,
-            is_name,
+            (_, Colon) => return fail(at, "syntax error parsing object expecting ':'"),
+            (_, Next) => return fail(at, "syntax error expecting ',' or the container's end"),
+            (_, Start) => return fail(at, "syntax error at beginning of input"),
+            (b'-' | b'0'..=b'9', _) => return self.number(text, at),
+            (b'a'..=b'z', _) => return self.keyword(text, at),
+            _ => return fail(at, "syntax error expecting value"),
         };
-        self.string(text, string)
+        Ok(Some(at + 1))
     }
 
-    fn innermost(&self) -> Option<JsonKind> {
-        let index = *self.open.last()?;
-        Some(self.tokens[index as usize].kind)
-    }
-
-    fn open(&mut self, at: usize, kind: JsonKind) -> Result<(), SyntaxError> {
-        if self.open.len() == MAX_DEPTH {
-            return self.fail(at, "input exceeds maximum nesting depth 1000");
+    fn open(&mut self, at: usize, is_object: bool) -> Result<State, SyntaxError> {
+        match self.depth {
+            0 => self.tokens = Vec::with_capacity(INITIAL_TOKENS),
+            MAX_DEPTH => return fail(at, "input exceeds maximum nesting depth 1000"),
+            _ => {}
         }
-        let index = self.tokens.len() as u32;
-        if index == 0 {
-            self.tokens.reserve(INITIAL_TOKENS);
-        }
-        self.value(kind, at, at, false);
-        self.open.push(index);
-        self.state = match kind {
-            JsonKind::Object => State::FirstName,
-            _ => State::FirstElement,
+        let (kind, state) = match is_object {
+            true => (JsonKind::Object, State::FirstName),
+            false => (JsonKind::Array, State::FirstElement),
         };
-        Ok(())
+        let index = self.tokens.len();
+        self.push(kind, at, at);
+        self.tokens[index].next = std::mem::replace(&mut self.container, index) as u32;
+        self.depth += 1;
+        Ok(state)
     }
 
-    fn close(&mut self, at: usize, kind: JsonKind) -> Result<(), SyntaxError> {
-        match self.open.pop() {
-            Some(index) if self.tokens[index as usize].kind == kind => {
-                let next = self.tokens.len() as u32;
-                let token = &mut self.tokens[index as usize];
-                token.end = at as u32 + 1;
-                token.next = next;
-            }
-            _ => return self.fail(at, "syntax error: the wrong kind of bracket closes here"),
+    fn close(&mut self, at: usize, is_object: bool) -> Result<State, SyntaxError> {
+        let next = self.tokens.len() as u32;
+        let token = &mut self.tokens[self.container];
+        if is_object != (token.kind == JsonKind::Object) {
+            return fail(at, "syntax error: the wrong kind of bracket closes here");
         }
-        self.state = if self.open.is_empty() {
+        token.end = at as u32 + 1;
+        self.container = std::mem::replace(&mut token.next, next) as usize;
+        self.depth -= 1;
+        Ok(if self.depth == 0 {
             State::Done
         } else {
             State::Next
-        };
-        Ok(())
+        })
     }
 
-    /// Adds a value to the index and counts it in its container.
-    fn value(&mut self, kind: JsonKind, start: usize, end: usize, escaped: bool) {
-        if let Some(&container) = self.open.last() {
-            self.tokens[container as usize].count += 1;
+    /// Adds a name or a value to the index, and counts a value in its container.
+    #[inline(always)]
+    fn push(&mut self, kind: JsonKind, start: usize, end: usize) {
+        let is_name = matches!(self.state, State::FirstName | State::Name);
+        self.state = if is_name { State::Colon } else { State::Next };
+        if let Some(container) = self.tokens.get_mut(self.container) {
+            container.count += u32::from(!is_name);
         }
-        self.push(kind, start, end, escaped);
-        self.state = State::Next;
-    }
-
-    fn push(&mut self, kind: JsonKind, start: usize, end: usize, escaped: bool) {
-        let next = self.tokens.len() as u32 + 1;
         self.tokens.push(Token {
             start: start as u32,
             end: end as u32,
-            next,
+            next: self.tokens.len() as u32 + 1,
             count: 0,
             kind,
-            escaped,
+            escaped: std::mem::take(&mut self.escaped),
         });
     }
 
-    #[inline(always)]
-    fn string(&mut self, text: &[u8], mut string: OpenString) -> Result<(), SyntaxError> {
-        if std::mem::take(&mut string.after_backslash) {
-            self.position += 1;
-        }
+    fn string(&mut self, text: &[u8], start: usize) -> End {
+        let mut at = start.max(self.searched);
         loop {
-            let rest = &text[self.position..];
-            let Some(found) = rest
-                .iter()
-                .position(|&b| b == b'"' || b == b'\\' || b < 0x20)
-            else {
-                self.position = text.len();
-                self.lexeme = Lexeme::String(string);
-                return Ok(());
-            };
-            let at = self.position + found;
-            match text[at] {
-                b'"' => {
-                    self.position = at + 1;
-                    return self.end_string(text, string, at);
+            at += string::plain_length(text.get(at..).unwrap_or_default());
+            match text.get(at) {
+                Some(b'"') => break,
+                Some(b'\\') => (at, self.escaped) = (at + 2, true),
+                Some(_) => return fail(at, "control character in quoted string"),
+                None => {
+                    self.searched = at;
+                    return Ok(None);
                 }
-                b'\\' => {
-                    string.escaped = true;
-                    if at + 1 == text.len() {
-                        string.after_backslash = true;
-                        self.position = at + 1;
-                        self.lexeme = Lexeme::String(string);
-                        return Ok(());
-                    }
-                    self.position = at + 2;
-                }
-                _ => return self.fail(at, "control character in quoted string"),
             }
         }
-    }
-
-    #[inline(always)]
-    fn end_string(
-        &mut self,
-        text: &[u8],
-        string: OpenString,
-        end: usize,
-    ) -> Result<(), SyntaxError> {
-        let OpenString {
-            start,
-            escaped,
-            is_name,
-            ..
-        } = string;
         // UTF-8 is checked where a string is used, as invalid bytes are an error only in the value of a column.
-        if escaped && let Err(reason) = super::string::check_escapes(&text[start..end]) {
-            return self.fail(start, reason);
+        if self.escaped {
+            string::check_escapes(&text[start..at]).or_else(|reason| fail(start, reason))?;
         }
-        self.lexeme = Lexeme::None;
-        if is_name {
-            self.push(JsonKind::String, start, end, escaped);
-            self.state = State::Colon;
-        } else {
-            self.value(JsonKind::String, start, end, escaped);
-        }
-        Ok(())
+        self.push(JsonKind::String, start, at);
+        Ok(Some(at + 1))
     }
 
-    fn number(&mut self, text: &[u8], start: usize) -> Result<(), SyntaxError> {
-        let rest = &text[self.position..];
-        let is_number = |b: &u8| matches!(b, b'0'..=b'9' | b'.' | b'e' | b'E' | b'-' | b'+');
-        let Some(length) = rest.iter().position(|b| !is_number(b)) else {
-            self.position = text.len();
-            return Ok(());
+    fn number(&mut self, text: &[u8], start: usize) -> End {
+        let is_end =
+            |at: &usize| !matches!(text[*at], b'0'..=b'9' | b'.' | b'e' | b'E' | b'-' | b'+');
+        let Some(end) = (start.max(self.searched)..text.len()).find(is_end) else {
+            self.searched = text.len();
+            return Ok(None);
         };
-        let end = self.position + length;
-        self.position = end;
-        self.lexeme = Lexeme::None;
-        match number::parse(&text[start..end]) {
-            Ok(number::Number::Integer(_)) => self.value(JsonKind::Integer, start, end, false),
-            Ok(number::Number::Real(_)) => self.value(JsonKind::Real, start, end, false),
-            Err(reason) => return self.fail(start, reason),
-        }
-        Ok(())
+        let kind = match number::parse(&text[start..end]) {
+            Ok(number::Number::Integer(_)) => JsonKind::Integer,
+            Ok(number::Number::Real(_)) => JsonKind::Real,
+            Err(reason) => return fail(start, reason),
+        };
+        self.push(kind, start, end);
+        Ok(Some(end))
     }
 
-    fn keyword(&mut self, text: &[u8], start: usize) -> Result<(), SyntaxError> {
-        let rest = &text[self.position..];
-        let Some(length) = rest.iter().position(|b| !b.is_ascii_alphabetic()) else {
-            self.position = text.len();
-            // The longest keyword has five letters, so a longer word is invalid whatever follows.
-            if self.position - start > 5 {
-                return self.fail(start, "invalid keyword");
-            }
-            return Ok(());
-        };
-        let end = self.position + length;
-        self.position = end;
-        self.lexeme = Lexeme::None;
+    fn keyword(&mut self, text: &[u8], start: usize) -> End {
+        let letters = text[start..].iter().take_while(|b| b.is_ascii_alphabetic());
+        let end = start + letters.count();
         let kind = match &text[start..end] {
+            word if end == text.len() && word.len() <= "false".len() => return Ok(None),
             b"null" => JsonKind::Null,
             b"false" => JsonKind::False,
             b"true" => JsonKind::True,
-            _ => return self.fail(start, "invalid keyword"),
+            _ => return fail(start, "invalid keyword"),
         };
-        self.value(kind, start, end, false);
-        Ok(())
+        self.push(kind, start, end);
+        Ok(Some(end))
     }
+}
+
+fn fail<T>(offset: usize, reason: &'static str) -> Result<T, SyntaxError> {
+    Err(SyntaxError { offset, reason })
 }
 
 #[cfg(test)]

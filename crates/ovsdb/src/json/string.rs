@@ -1,6 +1,21 @@
 //! Quoted strings: escapes and UTF-8.
 
-use std::borrow::Cow;
+/// Returns the number of bytes before the first quote, backslash or control character. Tests eight bytes at once.
+#[inline]
+pub(super) fn plain_length(bytes: &[u8]) -> usize {
+    let each = |byte: u8| u64::from_le_bytes([byte; 8]);
+    // The lowest bit of the result is in the first byte that is below the limit.
+    let below = |word: u64, limit| word.wrapping_sub(each(limit)) & !word & each(0x80);
+    let (words, rest) = bytes.as_chunks();
+    for (index, word) in words.iter().copied().map(u64::from_le_bytes).enumerate() {
+        let found = below(word ^ each(b'"'), 1) | below(word ^ each(b'\\'), 1) | below(word, b' ');
+        if found != 0 {
+            return index * 8 + found.trailing_zeros() as usize / 8;
+        }
+    }
+    let is_plain = |byte: &&u8| !matches!(byte, b'"' | b'\\' | ..b' ');
+    words.len() * 8 + rest.iter().take_while(is_plain).count()
+}
 
 /// Checks the escapes in a string's raw text, without the quotes.
 pub(super) fn check_escapes(raw: &[u8]) -> Result<(), &'static str> {
@@ -8,25 +23,11 @@ pub(super) fn check_escapes(raw: &[u8]) -> Result<(), &'static str> {
 }
 
 /// Decodes a raw text whose escapes are correct.
-pub(super) fn unescape(raw: &[u8], escaped: bool) -> Cow<'_, [u8]> {
-    if !escaped {
-        return Cow::Borrowed(raw);
-    }
+pub(super) fn unescape(raw: &[u8]) -> Vec<u8> {
     let mut out = Vec::with_capacity(raw.len());
     // This cannot fail, as the scanner has checked the escapes.
     let _ = decode(raw, |bytes| out.extend_from_slice(bytes));
-    Cow::Owned(out)
-}
-
-/// Converts bytes to text. U+FFFD replaces invalid UTF-8.
-pub(super) fn lossy(bytes: Cow<'_, [u8]>) -> Cow<'_, str> {
-    match bytes {
-        Cow::Borrowed(bytes) => String::from_utf8_lossy(bytes),
-        Cow::Owned(bytes) => match String::from_utf8(bytes) {
-            Ok(text) => Cow::Owned(text),
-            Err(error) => Cow::Owned(String::from_utf8_lossy(error.as_bytes()).into_owned()),
-        },
-    }
+    out
 }
 
 /// Describes invalid UTF-8 in the words of `ovsdb-server`.
@@ -117,11 +118,28 @@ mod tests {
     use super::*;
 
     #[test]
+    fn plain_length_ends_at_each_special_byte_in_each_position() {
+        for filler in [b' ', b'!', b'#', b']', 0x7f, 0x80, 0xa2, 0xff] {
+            for (byte, position) in (0..=u8::MAX).flat_map(|byte| (0..19).map(move |at| (byte, at)))
+            {
+                let mut bytes = [filler; 19];
+                bytes[position] = byte;
+                let is_special = byte == b'"' || byte == b'\\' || byte < 0x20;
+                assert_eq!(
+                    plain_length(&bytes),
+                    if is_special { position } else { 19 },
+                    "{bytes:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn escapes_are_decoded() {
         let raw = br#"a\"\\\/\b\f\n\r\t\u00e9\ud83d\ude00z"#;
         assert_eq!(check_escapes(raw), Ok(()));
         let decoded = "a\"\\/\u{8}\u{c}\n\r\t\u{e9}\u{1f600}z";
-        assert_eq!(*unescape(raw, true), *decoded.as_bytes());
+        assert_eq!(*unescape(raw), *decoded.as_bytes());
     }
 
     #[test]

@@ -83,16 +83,19 @@ impl std::fmt::Debug for Json<'_> {
 }
 
 impl<'a> Json<'a> {
+    #[inline]
     fn token(self) -> Token {
         self.tokens[self.index as usize]
     }
 
+    #[inline]
     fn raw(self) -> &'a [u8] {
         let token = self.token();
         &self.text[token.start as usize..token.end as usize]
     }
 
     /// Returns the kind of the value.
+    #[inline]
     pub fn kind(self) -> JsonKind {
         self.token().kind
     }
@@ -107,43 +110,45 @@ impl<'a> Json<'a> {
     /// Returns the text of a string, or `None` for other kinds.
     ///
     /// U+FFFD replaces invalid UTF-8, so that such a string never equals a name in a schema.
+    #[inline]
     pub fn string(self) -> Option<Cow<'a, str>> {
-        match self.utf8()? {
-            Ok(text) => Some(text),
-            Err(_) => self.string_bytes().map(string::lossy),
-        }
+        self.plain_string().map(Cow::Borrowed).or_else(|| {
+            let bytes = self.string_bytes()?;
+            Some(String::from_utf8_lossy(&bytes).into_owned().into())
+        })
+    }
+
+    /// Returns the text of a string that is UTF-8 and has no escapes.
+    #[inline]
+    fn plain_string(self) -> Option<&'a str> {
+        let is_plain = self.kind() == JsonKind::String && !self.token().escaped;
+        is_plain.then(|| str::from_utf8(self.raw()).ok())?
     }
 
     /// Returns the text of a string, or `None` for other kinds. Fails if the string is not UTF-8, which is an error
     /// in the value of a column.
+    #[inline]
     pub fn utf8(self) -> Option<Result<Cow<'a, str>, String>> {
-        let checked = match self.string_bytes()? {
-            Cow::Borrowed(bytes) => std::str::from_utf8(bytes)
-                .map(Cow::Borrowed)
-                .map_err(|error| string::not_utf8(bytes, error)),
-            Cow::Owned(bytes) => String::from_utf8(bytes)
-                .map(Cow::Owned)
-                .map_err(|error| string::not_utf8(error.as_bytes(), error.utf8_error())),
-        };
-        Some(checked)
+        if let Some(text) = self.plain_string() {
+            return Some(Ok(text.into()));
+        }
+        let text = String::from_utf8(self.string_bytes()?.into_owned()).map(Cow::Owned);
+        Some(text.map_err(|error| string::not_utf8(error.as_bytes(), error.utf8_error())))
     }
 
     /// Returns the unescaped bytes of a string, or `None` for other kinds.
-    pub(super) fn string_bytes(self) -> Option<Cow<'a, [u8]>> {
-        let token = self.token();
-        (token.kind == JsonKind::String).then(|| string::unescape(self.raw(), token.escaped))
+    #[inline]
+    pub fn string_bytes(self) -> Option<Cow<'a, [u8]>> {
+        (self.kind() == JsonKind::String).then(|| match self.token().escaped {
+            true => Cow::Owned(string::unescape(self.raw())),
+            false => Cow::Borrowed(self.raw()),
+        })
     }
 
     /// Returns whether the value is the string `expected`.
+    #[inline]
     pub fn is_string(self, expected: &str) -> bool {
-        let token = self.token();
-        if token.kind != JsonKind::String {
-            return false;
-        }
-        if !token.escaped {
-            return self.raw() == expected.as_bytes();
-        }
-        self.string().is_some_and(|s| s == expected)
+        self.string_bytes().as_deref() == Some(expected.as_bytes())
     }
 
     /// Returns the number, or `None` for other kinds.
@@ -172,6 +177,7 @@ impl<'a> Json<'a> {
     }
 
     /// Returns the number of elements or members, including duplicate members.
+    #[inline]
     pub fn len(self) -> usize {
         self.token().count as usize
     }
@@ -182,6 +188,7 @@ impl<'a> Json<'a> {
     }
 
     /// Returns the elements of an array; none for other kinds.
+    #[inline]
     pub fn elements(self) -> ArrayElements<'a> {
         let remaining = match self.kind() {
             JsonKind::Array => self.len(),
@@ -194,11 +201,13 @@ impl<'a> Json<'a> {
     }
 
     /// Returns an array's element at `position`.
+    #[inline]
     pub fn element(self, position: usize) -> Option<Json<'a>> {
         self.elements().nth(position)
     }
 
     /// Returns the members of an object in the order of the text, including duplicates; none for other kinds.
+    #[inline]
     pub fn members(self) -> ObjectMembers<'a> {
         let remaining = match self.kind() {
             JsonKind::Object => self.len(),
@@ -236,6 +245,7 @@ pub struct ArrayElements<'a> {
 impl<'a> Iterator for ArrayElements<'a> {
     type Item = Json<'a>;
 
+    #[inline]
     fn next(&mut self) -> Option<Json<'a>> {
         self.remaining = self.remaining.checked_sub(1)?;
         let element = self.next;
@@ -260,6 +270,7 @@ pub struct ObjectMembers<'a> {
 impl<'a> Iterator for ObjectMembers<'a> {
     type Item = (Json<'a>, Json<'a>);
 
+    #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         self.remaining = self.remaining.checked_sub(1)?;
         let name = self.next;

@@ -3,6 +3,7 @@
 use uuid::Uuid;
 
 use super::number;
+use super::string::plain_length;
 
 /// Appends an integer.
 pub fn integer(out: &mut Vec<u8>, value: i64) {
@@ -30,15 +31,11 @@ pub fn string(out: &mut Vec<u8>, value: &str) {
 }
 
 /// Appends a quoted string of bytes that need not be UTF-8.
-pub(super) fn string_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
+pub(super) fn string_bytes(out: &mut Vec<u8>, mut bytes: &[u8]) {
     out.push(b'"');
-    let mut copied = 0;
-    for (position, &byte) in bytes.iter().enumerate() {
-        if byte >= b' ' && byte != b'"' && byte != b'\\' {
-            continue;
-        }
-        out.extend_from_slice(&bytes[copied..position]);
-        copied = position + 1;
+    while let (plain, [byte, rest @ ..]) = bytes.split_at(plain_length(bytes)) {
+        out.extend_from_slice(plain);
+        bytes = rest;
         match byte {
             b'"' => out.extend_from_slice(b"\\\""),
             b'\\' => out.extend_from_slice(b"\\\\"),
@@ -50,7 +47,7 @@ pub(super) fn string_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
             _ => out.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
         }
     }
-    out.extend_from_slice(&bytes[copied..]);
+    out.extend_from_slice(bytes);
     out.push(b'"');
 }
 
