@@ -13,13 +13,19 @@ pub struct Threads {
 }
 
 impl Threads {
-    /// Creates one runtime with a thread for each processor.
+    /// Creates one runtime with a thread for each processor but one, which is left to the threads that write files.
+    /// Otherwise these would interrupt a thread while other sessions wait for it.
     ///
     /// # Errors
     /// If the system cannot create the threads.
     pub fn of_server() -> io::Result<Threads> {
+        let mut main = Builder::new_multi_thread();
+        if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+            let processors = std::thread::available_parallelism().map_or(1, usize::from);
+            main.worker_threads(1.max(processors - 1));
+        }
         Ok(Threads {
-            main: Builder::new_multi_thread().enable_all().build()?,
+            main: main.enable_all().build()?,
             overflow: None,
         })
     }
@@ -76,6 +82,6 @@ mod tests {
         let server = Threads::of_server().expect("runtime");
         assert!(server.overflow_runtime().is_none());
         let all = server.run(async { workers(&Handle::current()) });
-        assert_eq!(workers(&overflow), all);
+        assert_eq!(1.max(workers(&overflow) - 1), all);
     }
 }

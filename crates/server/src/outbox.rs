@@ -13,6 +13,8 @@ const COPY_BELOW: usize = 16 << 10;
 const EMPTY_CAPACITY: usize = 4 << 10;
 /// Maximum number of buffers in one write.
 const MAX_SLICES: usize = 16;
+/// Number of bytes after which other sessions get a turn to send.
+const TURN_BYTES: usize = 256 << 10;
 
 /// Bytes to be sent to a client, in order.
 #[derive(Debug, Default)]
@@ -98,10 +100,10 @@ impl Outbox {
         self.segments.push_back(bytes);
     }
 
-    /// Sends as much as the socket accepts. Returns whether that was anything.
+    /// Sends what the socket accepts, for one turn. Returns whether that was anything.
     pub fn send(&mut self, stream: &Stream) -> io::Result<bool> {
-        let mut progress = false;
-        while self.len > 0 {
+        let before = self.len;
+        while self.len > before.saturating_sub(TURN_BYTES) {
             let result = if self.segments.is_empty() {
                 stream.try_write(&self.tail[self.sent..])
             } else {
@@ -109,27 +111,25 @@ impl Outbox {
             };
             match result {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(count) => {
-                    self.advance(count);
-                    progress = true;
-                }
+                Ok(count) => self.advance(count),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => break,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok(progress)
+        Ok(self.len < before)
     }
 
     fn slices(&self) -> Vec<IoSlice<'_>> {
-        let mut skip = self.sent;
-        self.segments
-            .iter()
-            .map(|segment| &segment[..])
-            .chain([&self.tail[..]])
-            .take(MAX_SLICES)
-            .map(|bytes| IoSlice::new(&bytes[std::mem::take(&mut skip)..]))
-            .collect()
+        let (mut skip, mut left) = (self.sent, TURN_BYTES);
+        let buffers = self.segments.iter().map(|segment| &segment[..]);
+        let slices = buffers.chain([&self.tail[..]]).map(|bytes| {
+            let bytes = &bytes[std::mem::take(&mut skip)..];
+            let length = bytes.len().min(left);
+            left -= length;
+            IoSlice::new(&bytes[..length])
+        });
+        slices.take(MAX_SLICES).collect()
     }
 
     fn advance(&mut self, count: usize) {

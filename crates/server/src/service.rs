@@ -73,6 +73,7 @@ pub struct Service {
     pub(crate) locks: Mutex<LockTable>,
     sessions: Mutex<FxHashMap<SessionId, SessionHandle>>,
     next_session: AtomicU64,
+    last_to_reply: AtomicU64,
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
@@ -117,6 +118,7 @@ impl Service {
             locks: Mutex::default(),
             sessions: Mutex::default(),
             next_session: AtomicU64::new(0),
+            last_to_reply: AtomicU64::new(0),
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
             large_input: AtomicUsize::new(0),

@@ -205,8 +205,8 @@ impl Session {
                 Ok(more) => more,
                 Err(exit) => return exit,
             };
-            // A client with a constant supply of requests would never let this task wait below.
-            if more || time_slice.is_over() {
+            // A client that constantly sends or reads would never let this task wait below.
+            if more || self.backlog || readable && time_slice.is_over() {
                 tokio::task::yield_now().await;
                 time_slice = TimeSlice::begin();
             }
@@ -265,10 +265,15 @@ impl Session {
             let was_held = !self.can_handle_request();
             let handled = self.handle_input(time_slice).await?;
             self.handle_mailbox(events)?;
+            // Busy sessions all execute before they all send, which suits the processor's caches, and takes turns.
+            if handled > 0 && !self.outbox.is_empty() && self.service.follows_another(self.id) {
+                tokio::task::yield_now().await;
+            }
             self.send()?;
             self.send_answers()?;
             // The requests may be able to continue by now.
-            if !self.can_handle_request() || handled == 0 && !was_held {
+            let is_exhausted = self.input.unhandled() == 0 || handled == 0 && !was_held;
+            if is_exhausted || !self.can_handle_request() {
                 break false;
             }
             if time_slice.is_over() {
@@ -334,6 +339,8 @@ impl Session {
             if events.is_empty() {
                 break;
             }
+            // Replies of the session's own task need not wake it.
+            std::pin::pin!(self.mailbox.woken()).enable();
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }

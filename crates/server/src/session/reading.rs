@@ -76,7 +76,7 @@ impl Session {
         &mut self,
         time_slice: TimeSlice,
     ) -> Result<usize, SessionExit> {
-        if !self.can_handle_request() {
+        if self.input.unhandled() == 0 || !self.can_handle_request() {
             return Ok(0);
         }
         self.stalled = false;
