@@ -124,7 +124,7 @@ pub struct RecordBuffer {
 
 /// The memory that a cleared buffer keeps per vector, in bytes. Without a limit, one huge record
 /// would occupy its memory indefinitely.
-pub(crate) const MAX_RETAINED_CAPACITY: usize = 256 << 10;
+pub(crate) const MAX_RETAINED_CAPACITY: usize = 32 << 10;
 
 impl RecordBuffer {
     /// Creates an empty buffer for a file of that kind.
