@@ -8,18 +8,27 @@ use nix::unistd::Pid;
 
 /// Returns the resident memory of a process in bytes (`Rss` in `/proc/PID/smaps_rollup`).
 pub fn resident(pid: u32) -> Result<u64> {
+    memory(pid, "Rss:")
+}
+
+/// Returns the resident memory without pages of files, such as the program, which the kernel can drop at any time.
+pub fn anonymous(pid: u32) -> Result<u64> {
+    memory(pid, "Anonymous:")
+}
+
+fn memory(pid: u32, field: &str) -> Result<u64> {
     let path = format!("/proc/{pid}/smaps_rollup");
     let text = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
     let line = text
         .lines()
-        .find_map(|line| line.strip_prefix("Rss:"))
-        .context("no Rss line")?;
+        .find_map(|line| line.strip_prefix(field))
+        .with_context(|| format!("{path} has no {field}"))?;
     let kib: u64 = line
         .trim()
         .trim_end_matches("kB")
         .trim()
         .parse()
-        .context("Rss is not a number")?;
+        .with_context(|| format!("{field} is not a number"))?;
     Ok(kib * 1024)
 }
 

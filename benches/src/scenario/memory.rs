@@ -7,7 +7,7 @@ use anyhow::Result;
 use super::{MONITOR_EVERYTHING, Run};
 use crate::dataset;
 use crate::figure::Measurement;
-use crate::process_stat::settled_resident;
+use crate::process_stat::{anonymous, settled_resident};
 use crate::reply::Expect;
 
 /// Number of rows in each idle monitor.
@@ -42,6 +42,7 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
     server.compact()?;
     std::thread::sleep(RELEASE_TIME);
     let emptied = settled_resident(server.pid())?;
+    let emptied_anonymous = anonymous(server.pid())?;
     drop((swarm, server));
 
     let (server, _) = run.start(rows)?;
@@ -69,11 +70,10 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         "bytes",
         each(inserted, empty, rows),
     );
-    run.cost(
-        format!("memory after {rows} rows are deleted and compacted"),
-        "MiB",
-        each(emptied, 0, 1 << 20),
-    );
+    for (kind, bytes) in [("", emptied), ("anonymous ", emptied_anonymous)] {
+        let name = format!("{kind}memory after {rows} rows are deleted and compacted");
+        run.cost(name, "MiB", each(bytes, 0, 1 << 20));
+    }
     let sessions = run.sizes.idle;
     run.cost(
         format!("memory per idle monitor, with {sessions}"),

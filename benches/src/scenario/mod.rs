@@ -1,6 +1,7 @@
 //! The scenarios. Each one is a function that measures one server, or a group of servers, once.
 
 mod cluster;
+mod compaction;
 mod fan_out;
 mod fetch;
 mod idle;
@@ -110,6 +111,11 @@ pub const ALL: &[Scenario] = &[
         name: "cluster",
         groups: BOTH_AT_ONCE,
         run: cluster::run,
+    },
+    Scenario {
+        name: "compaction",
+        groups: BOTH,
+        run: compaction::run,
     },
     Scenario {
         name: "start-up",
