@@ -22,6 +22,8 @@ pub struct Position {
 pub struct Entries {
     preceding: Position,
     entries: VecDeque<Arc<Entry>>,
+    /// The few of them that set the members or the election timer.
+    settings: VecDeque<Arc<Entry>>,
 }
 
 impl Entries {
@@ -29,7 +31,7 @@ impl Entries {
     pub fn starting_after(preceding: Position) -> Entries {
         Entries {
             preceding,
-            entries: VecDeque::new(),
+            ..Entries::default()
         }
     }
 
@@ -100,6 +102,12 @@ impl Entries {
     /// Appends an entry if it follows the last one.
     pub fn push(&mut self, entry: Arc<Entry>) -> Result<(), EntryOrderError> {
         self.check_next(&entry, self.last())?;
+        if matches!(
+            entry.payload,
+            Payload::Servers(_) | Payload::ElectionTimer(_)
+        ) {
+            self.settings.push_back(entry.clone());
+        }
         self.entries.push_back(entry);
         Ok(())
     }
@@ -114,8 +122,7 @@ impl Entries {
         };
         self.check_next(&entry, previous)?;
         self.truncate_after(index);
-        self.entries.push_back(entry);
-        Ok(())
+        self.push(entry)
     }
 
     /// Checks that `entries` can be appended in this order.
@@ -147,13 +154,14 @@ impl Entries {
 
     /// Removes all entries after `index`.
     pub fn truncate_after(&mut self, index: Index) {
-        let keep = index.saturating_sub(self.preceding.index);
-        self.entries
-            .truncate(usize::try_from(keep).unwrap_or(usize::MAX));
+        for entries in [&mut self.entries, &mut self.settings] {
+            while entries.pop_back_if(|entry| entry.index > index).is_some() {}
+        }
     }
 
     /// Removes all entries up to and including `index`.
     pub fn drop_through(&mut self, index: Index) {
+        self.settings.retain(|entry| entry.index > index);
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= index) {
             self.preceding = position(&entry);
         }
@@ -161,7 +169,7 @@ impl Entries {
 
     /// Returns the members as of `index`, or `None` if no entry in memory up to `index` lists them.
     pub fn servers_at(&self, index: Index) -> Option<&Servers> {
-        self.last_up_to(index, |payload| match payload {
+        newest_first(&self.settings, index).find_map(|payload| match payload {
             Payload::Servers(servers) => Some(servers),
             _ => None,
         })
@@ -169,7 +177,7 @@ impl Entries {
 
     /// Returns the election timer as of `index` in milliseconds, or `None` if no entry in memory up to `index` sets it.
     pub fn election_timer_at(&self, index: Index) -> Option<u64> {
-        self.last_up_to(index, |payload| match payload {
+        newest_first(&self.settings, index).find_map(|payload| match payload {
             Payload::ElectionTimer(timer) => Some(*timer),
             _ => None,
         })
@@ -177,20 +185,7 @@ impl Entries {
 
     /// Returns the ID of the last transaction up to `index`, or `None` if it is not in memory.
     pub fn eid_at(&self, index: Index) -> Option<Uuid> {
-        self.last_up_to(index, Payload::eid)
-    }
-
-    fn last_up_to<'a, T>(
-        &'a self,
-        index: Index,
-        find: impl Fn(&'a Payload) -> Option<T>,
-    ) -> Option<T> {
-        let count = index.saturating_sub(self.preceding.index);
-        let count = usize::try_from(count).map_or(self.len(), |count| count.min(self.len()));
-        self.entries
-            .range(..count)
-            .rev()
-            .find_map(|entry| find(&entry.payload))
+        newest_first(&self.entries, index).find_map(Payload::eid)
     }
 
     fn offset(&self, index: Index) -> Option<usize> {
@@ -222,6 +217,12 @@ pub enum EntryOrderError {
         /// Term of the preceding entry.
         previous: Term,
     },
+}
+
+/// Returns the payloads of the entries up to `index`, from the last one.
+fn newest_first(entries: &VecDeque<Arc<Entry>>, index: Index) -> impl Iterator<Item = &Payload> {
+    let count = entries.partition_point(|entry| entry.index <= index);
+    entries.range(..count).rev().map(|entry| &entry.payload)
 }
 
 fn position(entry: &Entry) -> Position {
@@ -317,6 +318,8 @@ mod tests {
             prop_assert_eq!(entries.range(from..to, 0).len(), expected.len().min(1));
             for i in 0..35 {
                 prop_assert_eq!(entries.get(i).map(|e| e.index), plain.contains(&i).then_some(i));
+                let timer = plain.iter().rfind(|index| **index <= i).map(|index| index * 100);
+                prop_assert_eq!(entries.election_timer_at(i), timer);
             }
             prop_assert_eq!(entries.last(), last_before_purge);
             prop_assert_eq!(entries.term_at(entries.preceding().index), Some(entries.preceding().term));
