@@ -316,9 +316,10 @@ fn apply_row(
         }
     };
     for (name, value) in json.members() {
-        let id = match table_schema.column_of_member(json, name) {
-            Err(_) if strictness == Strictness::Converting => continue,
-            found => found?,
+        let id = match table_schema.find_json(name) {
+            Some(id) => id,
+            None if strictness == Strictness::Converting => continue,
+            None => return Err(table_schema.unknown_column(json, name)),
         };
         let value = parse_column(row.get(id), value, table_schema, id, is_diff)?;
         row.set(id, value);

@@ -46,15 +46,17 @@ impl TableSchema {
         self.by_name.get(name.as_bytes()).copied()
     }
 
-    /// Returns the column for the name of a member of `row`.
+    /// Like [`find`](Self::find), for a name in JSON.
     #[inline]
-    pub fn column_of_member(&self, row: Json<'_>, name: Json<'_>) -> Result<ColumnId, Error> {
-        let name = name.string_bytes().unwrap_or_default();
-        self.by_name.get(&*name).copied().ok_or_else(|| {
-            let name = String::from_utf8_lossy(&name);
-            let details = format!("No column {name} in table {}.", self.name);
-            Error::about(row, Tag::UnknownColumn, details)
-        })
+    pub fn find_json(&self, name: Json<'_>) -> Option<ColumnId> {
+        self.by_name.get(&*name.string_bytes()?).copied()
+    }
+
+    /// Returns the error for a member of `row` that is not a column.
+    pub fn unknown_column(&self, row: Json<'_>, name: Json<'_>) -> Error {
+        let name = name.string().unwrap_or_default();
+        let details = format!("No column {name} in table {}.", self.name);
+        Error::about(row, Tag::UnknownColumn, details)
     }
 
     /// Returns a column.

@@ -525,3 +525,52 @@ async fn many_sessions_use_overflow_runtime() {
     drop(clients);
     server.service.close().await;
 }
+
+/// A session sends a limited number of bytes in a turn. Wherever a reply ends, the next request must be handled.
+#[tokio::test]
+async fn request_behind_large_reply_is_answered() {
+    let server = start();
+    let listener = Listener::open(&Remote::Tcp(([127, 0, 0, 1], 0).into())).expect("listen");
+    let port = listener.port().expect("port");
+    let options = SessionOptions {
+        probe_interval: None,
+        ..SessionOptions::default()
+    };
+    tokio::spawn(
+        server
+            .service
+            .clone()
+            .accept(Arc::new(listener), RemoteContext::new("", options)),
+    );
+    let mut stream = TcpStream::connect(("127.0.0.1", port))
+        .await
+        .expect("connect");
+    let (reader, mut writer) = UnixStream::connect(&server.socket)
+        .await
+        .expect("connect")
+        .into_split();
+    let mut inserted = Messages::new(reader);
+    let reply = |text: &str| {
+        format!(r#"{{"id":1,"result":[{{"rows":[{{"text":"{text}"}}]}}],"error":null}}"#)
+    };
+    // The longest replies come first, so that the socket's buffer has grown for the others.
+    for n in (1..=16).rev() {
+        let text = "x".repeat((n << 17) - reply("").len());
+        writer
+            .write_all(insert(n, &text).as_bytes())
+            .await
+            .expect("write");
+        inserted.next().await;
+        let select =
+            format!(r#"{{"op":"select","table":"T","where":[["n","==",{n}]],"columns":["text"]}}"#);
+        let requests = format!(
+            r#"{{"method":"transact","params":["D",{select}],"id":1}}{{"method":"echo","params":[],"id":2}}"#
+        );
+        stream.write_all(requests.as_bytes()).await.expect("write");
+        let expected = reply(&text) + r#"{"id":2,"result":[],"error":null}"#;
+        let mut received = vec![0; expected.len()];
+        let read = tokio::time::timeout(TIMEOUT, stream.read_exact(&mut received));
+        read.await.expect("in time").expect("read");
+        assert!(received == expected.as_bytes(), "reply {n}");
+    }
+}

@@ -174,7 +174,8 @@ fn parse_row<F: FnMut() -> Uuid>(
     }
     let mut values = Values::with_capacity(json.len());
     for (name, value) in json.members() {
-        let id = table.column_of_member(json, name)?;
+        let unknown = || table.unknown_column(json, name);
+        let id = table.find_json(name).ok_or_else(unknown)?;
         let column_type = &table.column(id).column_type;
         values.push((id, Datum::parse(value, column_type, names)?));
     }

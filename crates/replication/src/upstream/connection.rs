@@ -121,6 +121,8 @@ impl<'a, T: UpstreamProtocol> UpstreamConnection<'a, T> {
             if let Err(reason) = self.process() {
                 break reason;
             }
+            // A busy server would never let this task wait below.
+            tokio::task::yield_now().await;
             let deadline = self.probe.next_deadline();
             let timer = async {
                 match deadline {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ovsdb::{Schema, Uuid};
-use ovsdb_engine::{Monitor, PastCommit};
-use ovsdb_runtime::blocking::block_if_many_rows;
+use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
+use ovsdb_runtime::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
 
 use crate::database::{Committed, Database};
@@ -88,7 +88,7 @@ impl SharedMonitor {
 
     /// Encodes the updates up to `now`. Returns whether subscribers must be notified of any.
     pub(crate) fn advance(&self, database: &Database, now: &Arc<Committed>) -> bool {
-        let mut state = self.state.lock();
+        let mut state = blocking::lock(&self.state);
         self.advance_to(&mut state, database, now);
         std::mem::take(&mut state.has_new_updates)
     }
@@ -121,13 +121,23 @@ impl SharedMonitor {
                 let merged = PastCommit {
                     sequence: new.sequence(),
                     id: new.id(),
-                    changes: old.changes_in(self.monitor.tables(), new).into(),
+                    changes: self.changes(old, new).into(),
                     session: None,
                 };
                 self.push(state, from, &merged);
             }
         }
         state.last = now.clone();
+    }
+
+    fn row_count(&self, version: &Version) -> usize {
+        let tables = self.monitor.tables();
+        tables.map(|table| version.table(table).len()).sum()
+    }
+
+    fn changes(&self, old: &Version, new: &Version) -> Changes {
+        let rows = self.row_count(old).max(self.row_count(new));
+        block_if_many_rows(rows, || old.changes_in(self.monitor.tables(), new))
     }
 
     fn push(&self, state: &mut State, from: u64, commit: &PastCommit) {
@@ -165,7 +175,7 @@ impl SharedMonitor {
         mut deliver: impl FnMut(&Update),
     ) -> Arc<Committed> {
         let now = database.committed();
-        let mut state = self.state.lock();
+        let mut state = blocking::lock(&self.state);
         self.advance_to(&mut state, database, &now);
         let sequence = seen.version.sequence();
         let last = state.last.clone();
@@ -185,10 +195,10 @@ impl SharedMonitor {
             return last;
         }
         drop(state);
-        let changes = seen
-            .version
-            .changes_in(self.monitor.tables(), &last.version);
-        if let Some(updates) = self.monitor.update(&changes) {
+        let changes = self.changes(&seen.version, &last.version);
+        if let Some(updates) =
+            block_if_many_rows(changes.row_count(), || self.monitor.update(&changes))
+        {
             deliver(&Update {
                 from: sequence,
                 sequence: last.version.sequence(),
@@ -213,11 +223,7 @@ impl SharedMonitor {
         if !self.fits(now.version.schema()) {
             return None;
         }
-        let rows: usize = self
-            .monitor
-            .tables()
-            .map(|table| now.version.table(table).len())
-            .sum();
+        let rows = self.row_count(&now.version);
         let contents: Bytes =
             block_if_many_rows(rows, || self.monitor.initial(&now.version)).into();
         *initial = Some((now, contents));
@@ -230,7 +236,7 @@ impl SharedMonitor {
             .initial
             .try_lock()
             .is_ok_and(|initial| initial.is_some());
-        self.state.lock().recent.len() + usize::from(initial)
+        blocking::lock(&self.state).recent.len() + usize::from(initial)
     }
 
     /// Drops cached initial data, unless it is being encoded.

@@ -75,7 +75,7 @@ struct Session {
     /// Whether the next request waits for the replies to preceding transactions.
     stalled: bool,
     outbox: Outbox,
-    /// Whether the last write to the socket was incomplete.
+    /// Whether the last turn to send has left bytes in the outbox.
     backlog: bool,
     /// Part of the outbox that is included in the service's backlog, in bytes.
     counted_backlog: u64,
@@ -206,7 +206,7 @@ impl Session {
                 Err(exit) => return exit,
             };
             // A client that constantly sends or reads would never let this task wait below.
-            if more || self.backlog || readable && time_slice.is_over() {
+            if more || self.backlog || time_slice.is_over() {
                 tokio::task::yield_now().await;
                 time_slice = TimeSlice::begin();
             }
@@ -249,8 +249,8 @@ impl Session {
         }
     }
 
-    /// Does all that is possible without waiting. Returns true if the time slice ended before all input was
-    /// handled.
+    /// Does all that is possible without waiting. Returns true if work may be left, because the time slice ended
+    /// or the outbox was full.
     async fn step(
         &mut self,
         readable: bool,
@@ -283,16 +283,17 @@ impl Session {
         if self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER {
             self.flush_monitors()?;
         }
+        let was_full = self.outbox.len() >= HIGH_WATER;
         self.send()?;
         self.input.tidy();
-        Ok(more)
+        Ok(more || was_full && self.outbox.len() < HIGH_WATER)
     }
 
     fn send(&mut self) -> Result<(), SessionExit> {
         message_log::sent(&self.service.span, &self.peer, &mut self.outbox);
         let progress = self.outbox.send(&self.stream)?;
-        // Data that the socket accepts at once does not prove that the client reads. Data from a previous
-        // incomplete write does.
+        // Data that the socket accepts at once does not prove that the client reads. Data from an earlier turn
+        // does, as the socket's buffer is soon full otherwise.
         if progress && self.backlog {
             self.probe.drained(Instant::now());
         }
