@@ -6,18 +6,18 @@ use ovsdb::json::Json;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::updates::{self, UpdateEncoding};
+use ovsdb_server::commit_log::CommitCallback;
+use ovsdb_server::database::Database;
+use ovsdb_server::server_database::{Model, Status};
+use ovsdb_server::service::Service;
 use tokio::time::Instant;
 
 use super::Relay;
 use super::commit_log::ForwardingLog;
 use super::server_row::SourceState;
 use super::source_requests::SourceRequest;
-use crate::upstream::database_sync::{InitialData, SyncHandler};
+use crate::upstream::sync_handler::{InitialData, SyncHandler};
 use crate::upstream::{Outgoing, Requests};
-use ovsdb_server::commit_log::CommitCallback;
-use ovsdb_server::database::Database;
-use ovsdb_server::server_database::{Model, Status};
-use ovsdb_server::service::Service;
 
 /// Error for transactions that were in flight when the source was lost. Open vSwitch clients understand this text.
 const CANCELED: &[u8] = b"\"canceled\"";

@@ -5,6 +5,10 @@ use std::time::Instant;
 
 use ovsdb::message::Message;
 use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_server::input::Input;
+use ovsdb_server::message_log;
+use ovsdb_server::probe::{Action, Probe};
+use ovsdb_server::stream::Stream;
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -12,10 +16,6 @@ use tracing::Span;
 
 use super::protocol::{DisconnectAction, Outgoing, UpstreamProtocol};
 use super::settings::UpstreamConfig;
-use ovsdb_server::input::Input;
-use ovsdb_server::message_log;
-use ovsdb_server::probe::{Action, Probe};
-use ovsdb_server::stream::Stream;
 
 /// Maximum number of bytes per read.
 const READ_SIZE: usize = 64 << 10;

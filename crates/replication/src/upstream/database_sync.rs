@@ -9,93 +9,18 @@
 
 use std::sync::Arc;
 
-use ovsdb::json::{Json, JsonKind, write};
+use ovsdb::json::{Json, write};
 use ovsdb::message::Message;
-use ovsdb::{Error, Schema, Uuid, atom};
-use ovsdb_engine::updates::UpdateEncoding;
+use ovsdb::{Error, Schema, Uuid};
 
+use super::monitor_messages::{
+    MonitorMethod, is_monitor, monitor_params, parse_since_reply, parse_transaction_id,
+    write_monitor_id,
+};
 use super::requests::{parse_request_id, string_params};
 use super::server_rows::{self, ServerRows};
+use super::sync_handler::{InitialData, SyncHandler};
 use super::{DisconnectAction, Outgoing, Requests, SourceRemotes, UpstreamProtocol};
-
-/// The receiver of a replicated database.
-pub(crate) trait SyncHandler: Send {
-    /// Applies the first reply of the monitor.
-    fn on_initial_data(
-        &mut self,
-        schema: &Arc<Schema>,
-        initial: InitialData<'_>,
-    ) -> Result<(), Error>;
-
-    /// Applies an update. `transaction_id` is nil if the server does not send IDs.
-    fn on_update(
-        &mut self,
-        updates: Json<'_>,
-        encoding: UpdateEncoding,
-        transaction_id: Uuid,
-    ) -> Result<(), Error>;
-
-    /// Handles the result, or the error, of a request from [`send_requests`](SyncHandler::send_requests).
-    fn on_reply(&mut self, request_id: u64, reply: Result<Json<'_>, Json<'_>>);
-
-    /// Sends queued requests. Called only while the database is being replicated.
-    fn send_requests(&mut self, requests: &mut Requests, out: &mut Outgoing);
-
-    /// Notes that the schema has changed and that the data is being requested again. Replies to earlier requests still
-    /// arrive.
-    fn on_schema_change(&mut self);
-
-    /// Handles the loss of the connection. Requests without a reply will not get one.
-    fn on_disconnect(&mut self);
-
-    /// Notes that a connection attempt has failed, or that the server is not usable yet.
-    fn on_unavailable(&mut self);
-}
-
-/// The first reply of a monitor.
-pub(crate) struct InitialData<'a> {
-    /// All rows, or the changes since the last known transaction.
-    pub(crate) updates: Json<'a>,
-    pub(crate) encoding: UpdateEncoding,
-    /// Whether `updates` has only the changes since the last known transaction.
-    pub(crate) is_incremental: bool,
-    /// ID of the newest transaction. Nil if the server does not send IDs.
-    pub(crate) transaction_id: Uuid,
-}
-
-/// The monitor methods, from the oldest to the newest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum MonitorMethod {
-    Monitor,
-    MonitorCond,
-    MonitorCondSince,
-}
-
-impl MonitorMethod {
-    fn name(self) -> &'static str {
-        match self {
-            MonitorMethod::Monitor => "monitor",
-            MonitorMethod::MonitorCond => "monitor_cond",
-            MonitorMethod::MonitorCondSince => "monitor_cond_since",
-        }
-    }
-
-    /// Returns the method to try if the server does not support this one.
-    fn older(self) -> Option<MonitorMethod> {
-        match self {
-            MonitorMethod::Monitor => None,
-            MonitorMethod::MonitorCond => Some(MonitorMethod::Monitor),
-            MonitorMethod::MonitorCondSince => Some(MonitorMethod::MonitorCond),
-        }
-    }
-
-    fn encoding(self) -> UpdateEncoding {
-        match self {
-            MonitorMethod::Monitor => UpdateEncoding::Values,
-            _ => UpdateEncoding::Differences,
-        }
-    }
-}
 
 /// The reply or update that is expected next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -444,44 +369,6 @@ fn reconnect_later(error: Error) -> DisconnectAction {
 fn request_failed(method: &str, error: Json<'_>) -> DisconnectAction {
     let error = String::from_utf8_lossy(error.source()).into_owned();
     DisconnectAction::ReconnectLater(format!("{method} request failed: {error}"))
-}
-
-fn write_monitor_id(out: &mut Vec<u8>, database: &str) {
-    out.extend_from_slice(b"[\"monid\",");
-    write::string(out, database);
-    out.push(b']');
-}
-
-/// Returns the start of a monitor request's parameters.
-fn monitor_params(database: &str) -> Vec<u8> {
-    let mut params = vec![b'['];
-    write::string(&mut params, database);
-    params.push(b',');
-    write_monitor_id(&mut params, database);
-    params.push(b',');
-    params
-}
-
-fn is_monitor(id: Json<'_>, database: &str) -> bool {
-    let (Some(kind), Some(name)) = (id.element(0), id.element(1)) else {
-        return false;
-    };
-    id.len() == 2 && kind.is_string("monid") && name.is_string(database)
-}
-
-fn parse_transaction_id(json: Json<'_>) -> Option<Uuid> {
-    atom::parse_uuid(&json.string()?)
-}
-
-fn parse_since_reply(reply: Json<'_>) -> Option<InitialData<'_>> {
-    let updates = reply.element(2)?;
-    (reply.len() == 3 && updates.kind() == JsonKind::Object).then_some(())?;
-    Some(InitialData {
-        is_incremental: reply.element(0)?.boolean()?,
-        transaction_id: reply.element(1).and_then(parse_transaction_id)?,
-        encoding: UpdateEncoding::Differences,
-        updates,
-    })
 }
 
 #[cfg(test)]

@@ -8,12 +8,14 @@ mod connection;
 mod connection_loop;
 pub(crate) mod database_sync;
 mod dial;
+mod monitor_messages;
 mod protocol;
 mod reconnect;
 mod remotes;
 mod requests;
 mod server_rows;
 mod settings;
+pub(crate) mod sync_handler;
 #[cfg(feature = "testing")]
 pub mod testing;
 

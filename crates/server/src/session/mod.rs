@@ -2,7 +2,9 @@
 
 mod blocked;
 mod connection_log;
+mod deadlines;
 mod envelope;
+mod events;
 mod exit;
 mod methods;
 mod monitors;
@@ -25,10 +27,10 @@ use crate::counters::{ErrorKind, SessionEnd};
 use crate::host_check::{self, HostCheck};
 use crate::input::Input;
 use crate::locks::SessionId;
-use crate::mailbox::{CONVERSION, DISCONNECT, Mailbox, OPTIONS, SHUTDOWN, SessionEvent};
+use crate::mailbox::{Mailbox, SessionEvent};
 use crate::message_log;
 use crate::outbox::Outbox;
-use crate::probe::{Action, Probe};
+use crate::probe::Probe;
 use crate::remote_context::RemoteContext;
 use crate::report::SessionRegistration;
 use crate::service::Service;
@@ -39,8 +41,6 @@ use pending::PendingTransactions;
 
 /// High-water mark of the outbox, in bytes. Above it, no more input is read and monitor updates are delayed.
 const HIGH_WATER: usize = 256 << 10;
-/// Maximum size of the outbox when a lock notification is due, in bytes. Above it, the client is disconnected.
-const MAX_OUTBOX_FOR_LOCKS: usize = 64 << 20;
 
 /// Whether a request was handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -334,72 +334,6 @@ impl Session {
         }
     }
 
-    fn handle_mailbox(&mut self, events: &mut Vec<SessionEvent>) -> Result<(), SessionExit> {
-        loop {
-            self.mailbox.take(events);
-            if events.is_empty() {
-                break;
-            }
-            // Replies of the session's own task need not wake it.
-            std::pin::pin!(self.mailbox.woken()).enable();
-            for event in events.drain(..) {
-                self.handle_event(event)?;
-            }
-        }
-        let flags = self.mailbox.flags();
-        if flags & CONVERSION != 0 && self.has_other_schemas() {
-            self.after_conversion()?;
-        }
-        if flags & OPTIONS != 0 {
-            let interval = self.remote.options().probe_interval;
-            self.probe.set_interval(interval.unwrap_or_default());
-        }
-        if flags & SHUTDOWN != 0 {
-            self.is_closing = true;
-        }
-        if flags & DISCONNECT != 0 {
-            return Err(SessionExit::Closed(SessionEnd::Server));
-        }
-        Ok(())
-    }
-
-    fn handle_event(&mut self, event: SessionEvent) -> Result<(), SessionExit> {
-        match event {
-            SessionEvent::Done {
-                number,
-                results,
-                executed,
-            } => self.transaction_done(number, results, executed),
-            SessionEvent::Refused { number, error } => self.transaction_refused(number, error),
-            SessionEvent::Blocked { number, timeout } => self.transaction_blocked(number, timeout),
-            SessionEvent::Canceled { number } => self.transaction_canceled(number),
-            SessionEvent::Converted { number, result } => self.conversion_done(number, result),
-            SessionEvent::Answered { number, result } => self.program_answered(number, result),
-            SessionEvent::Lock { method, name } => {
-                if self.outbox.len() > MAX_OUTBOX_FOR_LOCKS {
-                    let why = format!(
-                        "limit of {MAX_OUTBOX_FOR_LOCKS} bytes for unread notifications reached"
-                    );
-                    return Err(SessionExit::Because(SessionEnd::TooSlow, why));
-                }
-                let mut param = Vec::new();
-                ovsdb::json::write::string(&mut param, &name);
-                self.flush_monitors()?;
-                envelope::notification(&mut self.outbox, method, &param);
-                Ok(())
-            }
-        }
-    }
-
-    /// Returns whether a database was added, removed or converted since the client connected. The flag
-    /// `CONVERSION` does not prove that: it is raised shortly after a new schema is in use, and the client may
-    /// have connected in between.
-    fn has_other_schemas(&self) -> bool {
-        let now = self.service.schemas();
-        let same = |(old, new): (&Arc<Schema>, &Arc<Schema>)| Arc::ptr_eq(old, new);
-        now.len() != self.schemas.len() || !self.schemas.iter().zip(&now).all(same)
-    }
-
     /// Returns whether the client's remote is read-only at the moment.
     fn is_read_only(&self) -> bool {
         self.remote.options().read_only
@@ -408,52 +342,5 @@ impl Session {
     /// Counts an error reply.
     fn count_error(&self, kind: ErrorKind) {
         self.service.counters.errors.count(kind);
-    }
-
-    fn next_deadline(&self) -> Option<Instant> {
-        let probe = self.probe.next_deadline();
-        let waits = self.transactions.next_deadline();
-        let host = self.host.as_ref().map(HostCheck::next_deadline);
-        [probe, waits, host].into_iter().flatten().min()
-    }
-
-    fn check_host(&mut self, now: Instant) -> Result<(), SessionExit> {
-        let (Some(host), Some(stream)) = (&mut self.host, self.stream.tcp()) else {
-            return Ok(());
-        };
-        if now >= host.next_deadline() && host.is_gone(now, host_check::unanswered(stream)) {
-            return Err(SessionExit::host_gone());
-        }
-        Ok(())
-    }
-
-    fn on_deadline(&mut self) -> Result<(), SessionExit> {
-        let now = Instant::now();
-        self.transactions.retry_expired(now, self.id);
-        self.check_host(now)?;
-        let due = self.probe.next_deadline().is_some_and(|at| now >= at);
-        if due && self.wants_input() && !self.end_of_input {
-            // Unread data in the socket proves that the client is alive, even if this task was too busy to read
-            // it.
-            self.read()?;
-        } else if self.outbox.is_empty() && !self.wants_input() {
-            // The client cannot prove that it is alive while this server does not read.
-            self.probe.received(now);
-        }
-        match self.probe.on_deadline(now) {
-            Action::Nothing => {}
-            Action::SendEcho => {
-                self.outbox
-                    .copy(b"{\"id\":\"echo\",\"method\":\"echo\",\"params\":[]}");
-            }
-            Action::Disconnect => {
-                let why = "no response to inactivity probe";
-                return Err(SessionExit::Because(
-                    SessionEnd::ProbeTimeout,
-                    why.to_owned(),
-                ));
-            }
-        }
-        Ok(())
     }
 }

@@ -9,9 +9,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
 
-use super::connection_table::Shared;
 use super::connection_task::ConnectionTask;
 use super::listen::{IncomingStream, Listener};
+use super::shared::Shared;
 
 /// Name of peers that connect through a Unix socket, which have no address.
 const UNIX_PEER: &str = "unix";

@@ -5,20 +5,20 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Buf;
+use ovsdb_runtime::blocking::block_if_large;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::Instant;
 
 use super::budget::MessageMemory;
-use super::connection_table::{SenderInfo, Shared};
 use super::event::{CloseReason, ConnectionEvent, ConnectionId};
 use super::identity::PeerRejection;
 use super::message_reader::{MessageReader, ReadLimits, ReceivedMessage};
 use super::send_queue::{OverflowPolicy, SendQueue};
+use super::shared::{SenderInfo, Shared};
 use super::traffic;
 use crate::entry::ServerId;
 use crate::wire::Message;
 use crate::wire::frame::{Frame, FrameWriter, SendBuffer};
-use ovsdb_runtime::blocking::block_if_large;
 
 /// Number of unsent bytes above which each successful write counts as activity of the peer. While the peer receives a
 /// large message, it cannot answer a probe that follows the message, but the progress shows that it is reading.

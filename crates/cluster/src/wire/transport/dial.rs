@@ -4,14 +4,15 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_sockets::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
 
 use super::backoff::Backoff;
-use super::connection_table::{DialTarget, Shared};
+use super::connection_table::DialTarget;
 use super::connection_task::ConnectionTask;
 use super::event::{CloseReason, ConnectionEvent};
-use ovsdb_sockets::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
+use super::shared::Shared;
 
 /// Duration after which a connection counts as a success, so that the retry delay is reset.
 const STABLE_CONNECTION_TIME: Duration = Duration::from_secs(2);

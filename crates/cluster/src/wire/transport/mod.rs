@@ -22,6 +22,7 @@ mod message_reader;
 mod network;
 mod peer_connections;
 mod send_queue;
+mod shared;
 mod traffic;
 
 pub use budget::MessageMemory;

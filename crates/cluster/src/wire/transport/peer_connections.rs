@@ -5,24 +5,25 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_sockets::address::Transport;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::DropGuard;
 
 use super::accept;
 use super::config::TransportConfig;
-use super::connection_table::{DialTarget, PeerConnection, Shared, State};
+use super::connection_table::{ConnectionTable, DialTarget, PeerConnection};
 use super::dial;
 use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::LocalMember;
 use super::listen::Listener;
 use super::network::ListenAddress;
 use super::send_queue::{OverflowPolicy, SendQueue};
+use super::shared::Shared;
 use super::traffic;
 use crate::entry::{ServerId, Servers};
 use crate::wire::message::frame;
 use crate::wire::{Address, Announcement, Body, ClusterId, Head};
-use ovsdb_sockets::address::Transport;
 
 /// Reason why a message was not sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -346,7 +347,7 @@ fn is_tls(address: &str) -> bool {
 
 /// Returns the addresses to connect to, with the IDs of their servers if they are known.
 fn dial_targets(
-    state: &State,
+    state: &ConnectionTable,
     members: &Servers,
     unknown: &[String],
 ) -> std::collections::BTreeMap<Address, Option<ServerId>> {
@@ -379,7 +380,7 @@ struct SendRoute {
 
 /// Returns the send queue and the head for a message.
 fn route(
-    state: &State,
+    state: &ConnectionTable,
     connection: &PeerConnection,
     body: &Body,
     comment: Option<&str>,

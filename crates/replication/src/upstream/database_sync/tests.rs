@@ -1,5 +1,8 @@
-use super::*;
+use ovsdb_engine::updates::UpdateEncoding;
+
 use ovsdb::json::Document;
+
+use super::*;
 
 const NAME: &str = "D";
 const SCHEMA: &str =

@@ -1,0 +1,126 @@
+use uuid::Uuid;
+
+use super::*;
+
+fn node(last: u8) -> IpAddr {
+    IpAddr::from([10, 0, 0, last])
+}
+
+fn nodes(last: &[u8]) -> BTreeSet<IpAddr> {
+    last.iter().copied().map(node).collect()
+}
+
+fn own(connected: &[u8], data: ClusterData) -> ClusterSummary {
+    ClusterSummary {
+        id: Uuid::from_u128(1),
+        members: nodes(&[1, 2, 3]),
+        connected: nodes(connected),
+        data,
+    }
+}
+
+const OTHER: Uuid = Uuid::from_u128(2);
+
+/// Returns the detector of node 1 of three, and a function that converts seconds to times.
+fn new_detector() -> (ConflictDetector, impl Fn(u64) -> Instant) {
+    let start = Instant::now();
+    let detector = ConflictDetector::new(node(1), Some(nodes(&[1, 2, 3])));
+    (detector, move |second| start + Duration::from_secs(second))
+}
+
+#[test]
+fn cluster_with_the_majority_stays() {
+    let (mut detector, at) = new_detector();
+    let own = own(&[1, 2], ClusterData::GeneratedSwitches);
+    for second in 0..100 {
+        detector.reported(node(3), OTHER, Some(nodes(&[2, 3])), at(second));
+        assert_eq!(detector.decide(&own, at(second)), ConflictAction::Keep);
+    }
+    assert!(detector.nodes_to_ask(&own, at(100)).is_empty());
+}
+
+#[test]
+fn minority_is_discarded_after_confirmation() {
+    let (mut detector, at) = new_detector();
+    let own = own(&[], ClusterData::GeneratedSwitches);
+    detector.reported(node(2), OTHER, Some(nodes(&[2, 3])), at(0));
+    assert_eq!(detector.decide(&own, at(0)), ConflictAction::Suspend(OTHER));
+    // A second statement has to confirm it.
+    assert_eq!(detector.decide(&own, at(6)), ConflictAction::Suspend(OTHER));
+    detector.reported(node(2), OTHER, Some(nodes(&[2, 3])), at(7));
+    assert_eq!(detector.decide(&own, at(7)), ConflictAction::Discard(OTHER));
+    // Without new statements, clients are rejected for a while, and the file stays.
+    for second in [13, 20, 66] {
+        assert_eq!(
+            detector.decide(&own, at(second)),
+            ConflictAction::Suspend(OTHER)
+        );
+    }
+    assert_eq!(detector.decide(&own, at(67)), ConflictAction::Keep);
+}
+
+#[test]
+fn minority_with_data_waits_for_an_administrator() {
+    let (mut detector, at) = new_detector();
+    let own = own(&[1], ClusterData::Other);
+    for second in 0..20 {
+        detector.reported(node(2), OTHER, Some(nodes(&[2, 3])), at(second));
+        let expected = match second {
+            0..5 => ConflictAction::Suspend(OTHER),
+            _ => ConflictAction::AskAdministrator(OTHER),
+        };
+        assert_eq!(detector.decide(&own, at(second)), expected);
+    }
+}
+
+#[test]
+fn majority_is_counted_among_the_listed_nodes() {
+    let (mut detector, at) = new_detector();
+    let own = own(&[], ClusterData::GeneratedSwitches);
+    // A large cluster of other nodes has at most one of the listed nodes.
+    detector.reported(node(2), OTHER, Some(nodes(&[2, 7, 8, 9])), at(0));
+    assert_eq!(
+        detector.decide(&own, at(0)),
+        ConflictAction::NoMajority(OTHER)
+    );
+    // Statements of nodes that are not listed do not count.
+    let (mut detector, at) = new_detector();
+    detector.reported(node(9), OTHER, Some(nodes(&[2, 3])), at(0));
+    assert_eq!(detector.decide(&own, at(0)), ConflictAction::Keep);
+}
+
+#[test]
+fn nodes_without_reports_are_asked() {
+    let (mut detector, at) = new_detector();
+    let own = own(&[], ClusterData::GeneratedSwitches);
+    detector.reported(node(2), OTHER, None, at(0));
+    assert_eq!(
+        detector.decide(&own, at(0)),
+        ConflictAction::NoMajority(OTHER)
+    );
+    assert_eq!(detector.nodes_to_ask(&own, at(0)), [node(2), node(3)]);
+    detector.replied(node(2), OTHER, true, at(1));
+    detector.replied(node(3), OTHER, false, at(1));
+    assert_eq!(
+        detector.decide(&own, at(1)),
+        ConflictAction::NoMajority(OTHER)
+    );
+    detector.replied(node(3), OTHER, true, at(2));
+    // Its next message does not replace its reply.
+    detector.reported(node(2), OTHER, None, at(2));
+    assert_eq!(detector.decide(&own, at(2)), ConflictAction::Suspend(OTHER));
+}
+
+#[test]
+fn file_is_never_discarded_without_node_ips() {
+    let start = Instant::now();
+    let mut detector = ConflictDetector::new(node(1), None);
+    let own = own(&[], ClusterData::GeneratedSwitches);
+    let mut action = ConflictAction::Keep;
+    for second in 0..10 {
+        let now = start + Duration::from_secs(second);
+        detector.reported(node(2), OTHER, Some(nodes(&[2, 3])), now);
+        action = detector.decide(&own, now);
+    }
+    assert_eq!(action, ConflictAction::AskAdministrator(OTHER));
+}

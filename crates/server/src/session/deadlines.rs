@@ -1,0 +1,58 @@
+//! The timers of a session: the inactivity probe, the check of the client's host, and timeouts of `wait`.
+
+use std::time::Instant;
+
+use super::Session;
+use super::exit::SessionExit;
+use crate::counters::SessionEnd;
+use crate::host_check::{self, HostCheck};
+use crate::probe::Action;
+
+impl Session {
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        let probe = self.probe.next_deadline();
+        let waits = self.transactions.next_deadline();
+        let host = self.host.as_ref().map(HostCheck::next_deadline);
+        [probe, waits, host].into_iter().flatten().min()
+    }
+
+    fn check_host(&mut self, now: Instant) -> Result<(), SessionExit> {
+        let (Some(host), Some(stream)) = (&mut self.host, self.stream.tcp()) else {
+            return Ok(());
+        };
+        if now >= host.next_deadline() && host.is_gone(now, host_check::unanswered(stream)) {
+            return Err(SessionExit::host_gone());
+        }
+        Ok(())
+    }
+
+    pub(super) fn on_deadline(&mut self) -> Result<(), SessionExit> {
+        let now = Instant::now();
+        self.transactions.retry_expired(now, self.id);
+        self.check_host(now)?;
+        let due = self.probe.next_deadline().is_some_and(|at| now >= at);
+        if due && self.wants_input() && !self.end_of_input {
+            // Unread data in the socket proves that the client is alive, even if this task was too busy to read
+            // it.
+            self.read()?;
+        } else if self.outbox.is_empty() && !self.wants_input() {
+            // The client cannot prove that it is alive while this server does not read.
+            self.probe.received(now);
+        }
+        match self.probe.on_deadline(now) {
+            Action::Nothing => {}
+            Action::SendEcho => {
+                self.outbox
+                    .copy(b"{\"id\":\"echo\",\"method\":\"echo\",\"params\":[]}");
+            }
+            Action::Disconnect => {
+                let why = "no response to inactivity probe";
+                return Err(SessionExit::Because(
+                    SessionEnd::ProbeTimeout,
+                    why.to_owned(),
+                ));
+            }
+        }
+        Ok(())
+    }
+}
