@@ -1,6 +1,6 @@
 //! The next hops of routes, and those that no port has.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::IpAddr;
 
 use super::claims::count;
@@ -13,7 +13,7 @@ pub type SwitchAddress = (String, Address);
 /// Routes and ports by their address on a transit switch.
 #[derive(Debug, Default)]
 pub struct NextHops {
-    uses: BTreeMap<SwitchAddress, AddressUse>,
+    uses: HashMap<SwitchAddress, AddressUse>,
     /// The addresses that routes lead to and no port has.
     unknown: BTreeSet<SwitchAddress>,
 }

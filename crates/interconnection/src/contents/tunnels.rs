@@ -1,6 +1,6 @@
 //! The addresses of the gateways' tunnels.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 use super::claims::Claims;
 use super::network::Address;
@@ -9,7 +9,7 @@ use crate::input::RowId;
 /// Tunnels with the gateways that have them. Both can be added first.
 #[derive(Debug, Default)]
 pub struct Tunnels {
-    tunnels: BTreeMap<RowId, Tunnel>,
+    tunnels: HashMap<RowId, Tunnel>,
     addresses: Claims<Address>,
 }
 

@@ -1,6 +1,6 @@
 //! The rows of a zone, and its summary.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use super::Contents;
@@ -46,11 +46,10 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
     sorting::sort_by(&mut gateways, |a, b| {
         compare_names(&a.host, &b.host).then_with(|| a.cmp(b))
     });
-    let hosts: BTreeMap<&str, &str> = sorting::collect(
-        gateways
-            .iter()
-            .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str())),
-    );
+    let hosts: HashMap<&str, &str> = gateways
+        .iter()
+        .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str()))
+        .collect();
     let ports = rows.ports.iter();
     let mut ports: Vec<Port> = ports.filter_map(|id| contents.port(*id)).collect();
     for chassis in ports.iter_mut().filter_map(|port| port.gateway.as_mut()) {

@@ -26,7 +26,7 @@ mod zone_changes;
 mod zone_issues;
 mod zone_list;
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::contents::Contents;
 use crate::finding::Issue;
@@ -65,7 +65,7 @@ pub struct Observer {
     rejections: Rejections,
     changes: ZoneChanges,
     /// The last change of each zone's rows, as far as known.
-    last_changes: BTreeMap<String, Timestamp>,
+    last_changes: HashMap<String, Timestamp>,
     /// Former names of the zones that have changed since the last tick. They are forgotten unless a zone still has them.
     former_names: BTreeSet<String>,
     zones: ZoneList,
@@ -92,7 +92,7 @@ impl Observer {
             contests: Contests::default(),
             rejections: Rejections::default(),
             changes: ZoneChanges::default(),
-            last_changes: BTreeMap::new(),
+            last_changes: HashMap::new(),
             former_names: BTreeSet::new(),
             zones: ZoneList::default(),
             tracker: Tracker::default(),

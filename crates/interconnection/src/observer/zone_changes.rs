@@ -1,6 +1,6 @@
 //! What has changed in the zones' rows, as events: each one has the changes of a moment, not of a row.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::wording;
 use crate::contents::Contents;
@@ -130,11 +130,10 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
 }
 
 fn moved_gateways(before: &[Port], after: &[Port]) -> Vec<Text> {
-    let former: BTreeMap<(&str, &str), &str> = sorting::collect(
-        before
-            .iter()
-            .filter_map(|port| Some(((&*port.switch, &*port.name), port.gateway.as_deref()?))),
-    );
+    let former: HashMap<(&str, &str), &str> = before
+        .iter()
+        .filter_map(|port| Some(((&*port.switch, &*port.name), port.gateway.as_deref()?)))
+        .collect();
     let moved = after.iter().filter_map(|port| {
         let to = port.gateway.as_deref()?;
         let from = *former.get(&(&*port.switch, &*port.name))?;
@@ -177,11 +176,10 @@ fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
 
 /// Returns what the second list has and the first one lacks: subnets by the switches that they are added to.
 fn added<'a>(before: &'a [Subnet], after: &'a [Subnet]) -> BTreeMap<Vec<&'a str>, Vec<&'a str>> {
-    let before: BTreeMap<&str, &Vec<String>> = sorting::collect(
-        before
-            .iter()
-            .map(|subnet| (&*subnet.network, &subnet.switches)),
-    );
+    let before: HashMap<&str, &Vec<String>> = before
+        .iter()
+        .map(|subnet| (&*subnet.network, &subnet.switches))
+        .collect();
     let mut added: BTreeMap<Vec<&str>, Vec<&str>> = BTreeMap::new();
     for subnet in after {
         let former = before.get(&*subnet.network);

@@ -1,12 +1,11 @@
 //! The zones as they are shown: their rows, with what is known of their `ovn-ic`.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::contests::Contests;
 use super::presence::Presence;
 use crate::input::RowId;
-use crate::sorting;
 use crate::view::{Connection, Timestamp, Writer, Zone};
 
 /// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.
@@ -34,11 +33,13 @@ impl ZoneList {
         zones: &[Arc<Zone>],
         presence: &Presence,
         contests: &Contests,
-        last_changes: &BTreeMap<String, Timestamp>,
+        last_changes: &HashMap<String, Timestamp>,
     ) {
         let former = std::mem::take(&mut self.zones);
-        let mut former: BTreeMap<String, ShownZone> =
-            sorting::collect(former.into_iter().map(|zone| (zone.rows.id.clone(), zone)));
+        let mut former: HashMap<String, ShownZone> = former
+            .into_iter()
+            .map(|zone| (zone.rows.id.clone(), zone))
+            .collect();
         for rows in zones {
             let subnets = match zones.len() <= MAX_FULL_ZONES {
                 true => rows.subnets.len(),

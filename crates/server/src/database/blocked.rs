@@ -19,7 +19,7 @@ type ValueIndex = HashMap<Datum, BTreeSet<u64>>;
 pub(super) struct Blocked {
     jobs: BTreeMap<u64, Job>,
     /// The jobs by the rows that they wait for.
-    awaited: BTreeMap<(TableId, Option<ColumnId>), ValueIndex>,
+    awaited: HashMap<(TableId, Option<ColumnId>), ValueIndex>,
     released: BTreeSet<u64>,
     /// Order of the last job that was executed in the current round.
     last: Option<u64>,

@@ -17,7 +17,7 @@
 //!
 //! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -71,7 +71,7 @@ pub struct ForwardQueue {
     /// Number of the next transaction that is sent.
     next_number: u64,
     entries: BTreeMap<JobOrder, QueuedForward>,
-    ids: BTreeMap<Uuid, JobOrder>,
+    ids: HashMap<Uuid, JobOrder>,
     /// Sent transactions by number.
     numbers: BTreeMap<u64, JobOrder>,
     /// Transactions to send under a new number.
@@ -97,7 +97,7 @@ impl ForwardQueue {
             incarnation,
             next_number: 1,
             entries: BTreeMap::new(),
-            ids: BTreeMap::new(),
+            ids: HashMap::new(),
             numbers: BTreeMap::new(),
             unsent: BTreeSet::new(),
             resend: BTreeSet::new(),
