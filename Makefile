@@ -42,11 +42,12 @@ packages:
 	tests/unpack-newer-ovsdb.sh
 
 # Naming examples, of which there are none, gives the documentation the features of the line before it, so that no dependency is
-# compiled twice.
+# compiled twice. The program's binary is left out, as its library has the same name.
 lint:
 	$(CARGO) fmt --all --check
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --examples \
+		--bin ovn-ic-db-bench --bin ovsdb-instructions --bin simulate --bin "*-figures"
 
 # Fails if a step of a commit takes more instructions than recorded. REWRITE=1 records them.
 instructions:

@@ -18,8 +18,8 @@ fn levels() -> BTreeMap<&'static str, &'static str> {
         .collect()
 }
 
-/// At level "s" the compiler reuses the generic functions of dependencies. If these are not optimized, the crate becomes
-/// several times as slow, and no other test notices.
+/// At level "s" the compiler reuses the generic functions of dependencies. If these are not optimized, the crate
+/// becomes several times as slow, and no other test notices.
 #[test]
 fn crates_optimized_for_size_have_no_unoptimized_dependency() -> Result<()> {
     let levels = levels();

@@ -367,16 +367,19 @@ impl Execution<'_, '_> {
     ) -> bool {
         let schema = self.draft.version.schema();
         let table_schema = schema.table(table);
-        let expected = rows.iter().map(|values| {
-            let value = |column: &ColumnId| match values.iter().rfind(|(id, _)| id == column) {
-                Some((_, value)) => value.clone(),
-                None => table_schema.column(*column).column_type.default_datum(),
-            };
-            columns.iter().map(value).collect::<Vec<_>>()
-        });
+        let expected: Vec<Row> = rows
+            .iter()
+            .map(|values| {
+                let mut row = Row::with_defaults(table_schema, Uuid::nil());
+                for (column, value) in values {
+                    row.set(*column, value.clone());
+                }
+                row
+            })
+            .collect();
         let actual = query::find_rows(&self.draft, table, condition);
-        let actual = actual.iter().map(|row| project(row, columns));
-        expected.clone().eq(actual.clone()) || expected.collect::<HashSet<_>>() == actual.collect()
+        let expected: HashSet<_> = expected.iter().map(|row| project(row, columns)).collect();
+        expected == actual.iter().map(|row| project(row, columns)).collect()
     }
 
     /// Returns the consequence of a `wait` whose condition is not true.

@@ -165,11 +165,8 @@ fn apply_row(
         }
     };
     for (name, value) in values.members() {
-        let name = name.string().unwrap_or_default();
-        let id = table_schema.find(&name).ok_or_else(|| {
-            let details = format!("No column {name} in table {}.", table_schema.name);
-            Error::about(values, Tag::UnknownColumn, details)
-        })?;
+        let unknown = || table_schema.unknown_column(values, name);
+        let id = table_schema.find_json(name).ok_or_else(unknown)?;
         let value = match differences {
             true => parse_column(row.get(id), value, table_schema, id, true)?,
             false => Datum::parse(value, &table_schema.column(id).column_type, &mut NoNames)?,

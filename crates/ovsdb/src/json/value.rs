@@ -138,7 +138,7 @@ impl<'a> Json<'a> {
 
     /// Returns the unescaped bytes of a string, or `None` for other kinds.
     #[inline]
-    pub fn string_bytes(self) -> Option<Cow<'a, [u8]>> {
+    pub(crate) fn string_bytes(self) -> Option<Cow<'a, [u8]>> {
         (self.kind() == JsonKind::String).then(|| match self.token().escaped {
             true => Cow::Owned(string::unescape(self.raw())),
             false => Cow::Borrowed(self.raw()),
