@@ -13,8 +13,6 @@ use crate::queue::{Committing, Queue};
 use crate::queue_item::{CompactedFile, QueueItem, WriteCallback};
 use crate::{Appender, Batch, LogError, RecordBuffer, SyncPolicy};
 
-/// The time without new batches after which earlier writes are synced.
-const IDLE_SYNC_DELAY: Duration = Duration::from_millis(2);
 /// The maximum time between a write and its sync.
 const MAX_SYNC_DELAY: Duration = Duration::from_millis(10);
 /// The interval of attempts to repair the file after a failure.
@@ -60,7 +58,7 @@ impl Committing for Committer {
     fn idle_timeout(&self) -> Option<Duration> {
         match self.unsynced_since {
             _ if self.appender.needs_repair() => Some(REPAIR_INTERVAL),
-            Some(_) => Some(IDLE_SYNC_DELAY),
+            Some(since) => Some(MAX_SYNC_DELAY.saturating_sub(since.elapsed())),
             None => None,
         }
     }

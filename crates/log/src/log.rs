@@ -24,8 +24,7 @@ pub enum SyncPolicy {
     /// Every batch waits for the sync.
     Always,
     /// Durable batches, and those after them in the same round, wait for the sync. Other batches
-    /// only wait for the write. They are synced when the log has been idle for 2 ms, and at most 10
-    /// ms after the write.
+    /// only wait for the write. They are synced at most 10 ms after the write.
     OnRequest,
 }
 

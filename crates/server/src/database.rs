@@ -139,11 +139,6 @@ impl Database {
         self.committed.load_full()
     }
 
-    /// Returns the sequence number of the newest committed version.
-    pub fn committed_sequence(&self) -> u64 {
-        self.committed.load().version.sequence()
-    }
-
     /// Returns the counters of finished transactions.
     pub fn counters(&self) -> &TransactionCounters {
         &self.counters

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
+use futures_util::task::AtomicWaker;
 use ovsdb::Error;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
-use tokio::sync::futures::Notified;
 
 use crate::counters::Executed;
 use crate::job::JobCallbacks;
@@ -47,6 +46,8 @@ pub(crate) const SHUTDOWN: u8 = 2;
 pub(crate) const CONVERSION: u8 = 4;
 /// Flag: the options of the session's remote have changed.
 pub(crate) const OPTIONS: u8 = 8;
+/// Flag: there are new events.
+const EVENTS: u8 = 16;
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
 #[derive(Debug, Default)]
@@ -59,31 +60,26 @@ pub(crate) struct Mailbox {
     is_disconnected: AtomicBool,
     /// Whether monitors may have updates that the session has not fetched.
     updates: AtomicBool,
-    wake: Notify,
+    /// The session's task, while it waits.
+    pub(crate) waiter: AtomicWaker,
 }
 
 impl Mailbox {
     pub(crate) fn push(&self, event: SessionEvent) {
-        let mut events = self.events.lock();
-        events.push(event);
-        // The push of the first event has already woken the session.
-        let first = events.len() == 1;
-        drop(events);
-        if first {
-            self.wake.notify_one();
-        }
+        self.events.lock().push(event);
+        self.raise(EVENTS);
     }
 
     pub(crate) fn raise(&self, flag: u8) {
         if self.flags.fetch_or(flag, Ordering::AcqRel) & flag == 0 {
-            self.wake.notify_one();
+            self.waiter.wake();
         }
     }
 
     /// Notifies the session that monitors may have updates.
     pub(crate) fn notify_updates(&self) {
         if !self.updates.swap(true, Ordering::AcqRel) {
-            self.wake.notify_one();
+            self.waiter.wake();
         }
     }
 
@@ -112,22 +108,17 @@ impl Mailbox {
         self.is_disconnected.store(true, Ordering::Release);
     }
 
-    /// Moves all events into `into`, which must be empty. The events of one job keep their order.
-    pub(crate) fn take(&self, into: &mut Vec<SessionEvent>) {
+    /// Returns and resets the flags, and moves all events into `into`, which must be empty. The events of one job keep
+    /// their order.
+    pub(crate) fn take(&self, into: &mut Vec<SessionEvent>) -> u8 {
+        let flags = self.flags.swap(0, Ordering::AcqRel);
         std::mem::swap(&mut *self.events.lock(), into);
+        flags
     }
 
-    /// Returns and resets the flags.
-    pub(crate) fn flags(&self) -> u8 {
-        match self.flags.load(Ordering::Acquire) {
-            0 => 0,
-            _ => self.flags.swap(0, Ordering::AcqRel),
-        }
-    }
-
-    /// Waits for a notification since the last wait.
-    pub(crate) fn woken(&self) -> Notified<'_> {
-        self.wake.notified()
+    /// Returns whether a flag is raised.
+    pub(crate) fn has_flags(&self) -> bool {
+        self.flags.load(Ordering::Acquire) != 0
     }
 }
 

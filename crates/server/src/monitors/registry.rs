@@ -1,6 +1,6 @@
 //! All shared monitors of a database, and the task that notifies their sessions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 struct MonitorEntry {
     shared: Arc<SharedMonitor>,
-    subscribers: FxHashMap<(SessionId, u64), Arc<Mailbox>>,
+    subscribers: BTreeMap<(SessionId, u64), Arc<Mailbox>>,
 }
 
 /// The shared monitors of one database.
@@ -60,7 +60,7 @@ impl MonitorRegistry {
                 schema.clone(),
                 database.committed(),
             )),
-            subscribers: FxHashMap::default(),
+            subscribers: BTreeMap::default(),
         };
         let entry = entries.entry(monitor.clone()).or_insert_with(new_entry);
         // An equal monitor for the previous schema is replaced. Its sessions are notified of the conversion

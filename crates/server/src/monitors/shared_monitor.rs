@@ -167,24 +167,23 @@ impl SharedMonitor {
     }
 
     /// Passes all updates since `seen` to `deliver`. Returns the commit up to which the session is then up to
-    /// date.
+    /// date: `now` or a later one.
     pub(crate) fn catch_up(
         &self,
         database: &Database,
         seen: &Arc<Committed>,
+        now: &Arc<Committed>,
         mut deliver: impl FnMut(&Update),
     ) -> Arc<Committed> {
-        let now = database.committed();
         let mut state = blocking::lock(&self.state);
-        self.advance_to(&mut state, database, &now);
+        self.advance_to(&mut state, database, now);
         let sequence = seen.version.sequence();
         let last = state.last.clone();
         if !self.fits(last.version.schema()) || sequence >= last.version.sequence() {
             return seen.clone();
         }
-        let first = state
-            .recent
-            .partition_point(|update| update.sequence <= sequence);
+        let last_seen = state.recent.iter().rposition(|it| it.sequence <= sequence);
+        let first = last_seen.map_or(0, |position| position + 1);
         // A merged update may start before `seen`.
         let fits = state.recent.get(first).is_none_or(|u| u.from >= sequence);
         if sequence >= state.since && fits {

@@ -17,18 +17,13 @@ impl Session {
         &mut self,
         events: &mut Vec<SessionEvent>,
     ) -> Result<(), SessionExit> {
-        loop {
-            self.mailbox.take(events);
-            if events.is_empty() {
-                break;
-            }
-            // Replies of the session's own task need not wake it.
-            std::pin::pin!(self.mailbox.woken()).enable();
+        let mut flags = 0;
+        while self.mailbox.has_flags() {
+            flags |= self.mailbox.take(events);
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }
         }
-        let flags = self.mailbox.flags();
         if flags & CONVERSION != 0 && self.has_other_schemas() {
             self.after_conversion()?;
         }

@@ -14,7 +14,10 @@ mod reading;
 mod report;
 mod transactions;
 
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use ovsdb::Schema;
@@ -22,6 +25,7 @@ use ovsdb::json::Json;
 use ovsdb_engine::RbacRole;
 use ovsdb_runtime::blocking::TimeSlice;
 use tokio::io::Interest;
+use tokio::time::Sleep;
 
 use crate::counters::{ErrorKind, SessionEnd};
 use crate::host_check::{self, HostCheck};
@@ -67,7 +71,7 @@ struct Session {
     remote: Arc<RemoteContext>,
     id: SessionId,
     mailbox: Arc<Mailbox>,
-    stream: Stream,
+    stream: Arc<Stream>,
     peer: String,
     input: Input,
     /// Part of the input that is included in the service's `large_input`, in bytes.
@@ -137,7 +141,7 @@ pub(crate) async fn run(
         remote,
         mailbox,
         registration: service.session_registry.enter(id, &peer),
-        stream,
+        stream: Arc::new(stream),
         peer,
         input: Input::default(),
         counted_input: 0,
@@ -169,7 +173,7 @@ pub(crate) async fn run(
         id,
     };
     session.outbox.record_appended(message_log::is_on());
-    let exit = session.serve().await;
+    let Err(exit) = session.serve().await;
     session.service.counters.session_ends.count(exit.kind());
     match exit {
         SessionExit::Because(_, why) => session.log_dropped(&why),
@@ -194,17 +198,13 @@ impl Drop for SessionGuard {
 }
 
 impl Session {
-    async fn serve(&mut self) -> SessionExit {
-        let timer = tokio::time::sleep(Duration::ZERO);
-        tokio::pin!(timer);
+    async fn serve(&mut self) -> Result<Infallible, SessionExit> {
+        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
         let mut readable = false;
         let mut events = Vec::new();
         let mut time_slice = TimeSlice::begin();
         loop {
-            let more = match self.step(readable, &mut events).await {
-                Ok(more) => more,
-                Err(exit) => return exit,
-            };
+            let more = self.step(readable, &mut events).await?;
             // A client that constantly sends or reads would never let this task wait below.
             if more || self.backlog || time_slice.is_over() {
                 tokio::task::yield_now().await;
@@ -217,36 +217,50 @@ impl Session {
             // Blocked transactions do not delay the end of the session.
             let is_finished = self.is_closing || self.end_of_input;
             if is_finished && self.outbox.is_empty() && self.transactions.all_answered() {
-                return match self.failure.take() {
+                return Err(match self.failure.take() {
                     Some(failure) => SessionExit::Because(SessionEnd::ProtocolError, failure),
                     None if self.end_of_input => SessionExit::Closed(SessionEnd::Client),
                     None => SessionExit::Closed(SessionEnd::Server),
-                };
+                });
             }
-            // The timer may fire early, which only costs a check, but never late.
-            let deadline = self.next_deadline().map(tokio::time::Instant::from_std);
-            if let Some(deadline) = deadline
-                && (timer.is_elapsed() || timer.deadline() > deadline)
-            {
-                timer.as_mut().reset(deadline);
-            }
-            readable = false;
-            let interest = self.interest();
-            tokio::select! {
-                ready = self.stream.ready(interest.unwrap_or(Interest::ERROR)), if interest.is_some() => {
-                    match ready {
-                        Ok(ready) => readable = ready.is_readable() || ready.is_read_closed(),
-                        Err(error) => return error.into(),
-                    }
-                }
-                () = self.mailbox.woken() => {}
-                () = &mut timer, if deadline.is_some() => {
-                    if let Err(exit) = self.on_deadline() {
-                        return exit;
-                    }
-                }
-            }
+            readable = self.wait(timer.as_mut()).await?;
         }
+    }
+
+    /// Waits until there is work for [`step`](Self::step), and returns whether the stream is readable. Meanwhile it
+    /// sends monitor updates as long as the socket accepts them at once, which is all that most sessions ever do.
+    async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> Result<bool, SessionExit> {
+        // The timer may fire early, which only costs a check, but never late.
+        let deadline = self.next_deadline().map(tokio::time::Instant::from_std);
+        if let Some(deadline) = deadline
+            && (timer.is_elapsed() || timer.deadline() > deadline)
+        {
+            timer.as_mut().reset(deadline);
+        }
+        let (stream, interest) = (self.stream.clone(), self.interest());
+        let mut ready = pin!(stream.ready(interest.unwrap_or(Interest::ERROR)));
+        let readable = std::future::poll_fn(|context| {
+            self.mailbox.waiter.register(context.waker());
+            let mut has_work = self.mailbox.has_flags();
+            if !has_work && !self.backlog && self.mailbox.has_updates() {
+                self.flush_monitors()?;
+                self.send()?;
+                has_work = self.backlog || self.is_closing;
+            }
+            if deadline.is_some() && timer.as_mut().poll(context).is_ready() {
+                self.on_deadline()?;
+                has_work = true;
+            }
+            match interest.map_or(Poll::Pending, |_| ready.as_mut().poll(context))? {
+                Poll::Ready(ready) => Poll::Ready(Ok(ready.is_readable())),
+                Poll::Pending if has_work || self.are_updates_due() => Poll::Ready(Ok(false)),
+                Poll::Pending => Poll::Pending,
+            }
+        });
+        let readable = readable.await;
+        // Replies of the session's own task need not wake it.
+        self.mailbox.waiter.take();
+        readable
     }
 
     /// Does all that is possible without waiting. Returns true if work may be left, because the time slice ended
@@ -280,7 +294,7 @@ impl Session {
                 break true;
             }
         };
-        if self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER {
+        if self.are_updates_due() {
             self.flush_monitors()?;
         }
         let was_full = self.outbox.len() >= HIGH_WATER;
@@ -312,6 +326,10 @@ impl Session {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let before = std::mem::replace(&mut self.counted_backlog, bytes);
         self.service.counters.backlog.change(before, bytes);
+    }
+
+    fn are_updates_due(&self) -> bool {
+        self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER
     }
 
     fn wants_input(&self) -> bool {

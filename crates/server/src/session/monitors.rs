@@ -54,12 +54,9 @@ impl SessionMonitor {
     }
 
     /// Returns whether the database was converted or removed since the last update.
-    fn is_stale(&self) -> bool {
-        if self.served.removed.load(Ordering::Acquire) {
-            return true;
-        }
-        let now = self.served.database.committed();
-        !Arc::ptr_eq(self.seen.version.schema(), now.version.schema())
+    fn is_stale(&self, now: &Committed) -> bool {
+        self.served.removed.load(Ordering::Acquire)
+            || !Arc::ptr_eq(self.seen.version.schema(), now.version.schema())
     }
 }
 
@@ -87,24 +84,25 @@ fn notify(
 impl Session {
     /// Sends the updates of all commits since the last call.
     pub(super) fn flush_monitors(&mut self) -> Result<(), SessionExit> {
+        self.mailbox.clear_updates();
         if self.is_sent_to_reconnect {
             return Ok(());
         }
-        self.mailbox.clear_updates();
         let mut stale = false;
         for monitor in &mut self.monitors.all {
-            let now = monitor.served.database.committed_sequence();
-            if now == monitor.seen.version.sequence() {
+            let database = &monitor.served.database;
+            let now = database.committed();
+            if now.version.sequence() == monitor.seen.version.sequence() {
                 continue;
             }
-            if monitor.is_stale() {
+            if monitor.is_stale(&now) {
                 stale = true;
                 continue;
             }
             let (outbox, id, format) = (&mut self.outbox, &monitor.id, monitor.format());
             let deliver = |update: &Update| notify(outbox, format, id, update.id, &update.updates);
             let shared = monitor.subscription.shared();
-            monitor.seen = shared.catch_up(&monitor.served.database, &monitor.seen, deliver);
+            monitor.seen = shared.catch_up(database, &monitor.seen, &now, deliver);
         }
         if stale {
             self.after_conversion()?;
@@ -123,7 +121,7 @@ impl Session {
         }
         let outbox = &mut self.outbox;
         self.monitors.all.retain(|monitor| {
-            let stale = monitor.is_stale();
+            let stale = monitor.is_stale(&monitor.served.database.committed());
             if stale {
                 envelope::notification(outbox, "monitor_canceled", &monitor.id);
             }

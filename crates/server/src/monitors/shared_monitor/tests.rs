@@ -35,7 +35,7 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     assert!(shared.advance(&database, &database.committed()));
     for (seen, expected) in [(first, 0), (between, 1)] {
         let mut updates = 0;
-        shared.catch_up(&database, &seen, |_| updates += 1);
+        shared.catch_up(&database, &seen, &database.committed(), |_| updates += 1);
         assert_eq!(updates, expected);
     }
 }
