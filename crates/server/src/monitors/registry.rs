@@ -25,10 +25,17 @@ struct MonitorEntry {
     subscribers: BTreeMap<(SessionId, u64), Arc<Mailbox>>,
 }
 
+type Entries = FxHashMap<Arc<Monitor>, MonitorEntry>;
+
+fn tables_of(monitor: &Monitor) -> Vec<TableId> {
+    monitor.tables().collect()
+}
+
 /// The shared monitors of one database.
 #[derive(Debug, Default)]
 pub(crate) struct MonitorRegistry {
-    entries: Mutex<FxHashMap<Arc<Monitor>, MonitorEntry>>,
+    /// Grouped by their tables, so that a commit skips the monitors of other tables together. No group is empty.
+    groups: Mutex<FxHashMap<Vec<TableId>, Entries>>,
     commit_notify: Notify,
 }
 
@@ -36,8 +43,7 @@ impl MonitorRegistry {
     /// Notifies the registry of a new committed version.
     pub(crate) fn notify(&self) {
         // A session that subscribes after this check starts with the new version.
-        let entries = self.entries.try_lock();
-        if entries.is_none_or(|entries| !entries.is_empty()) {
+        if self.groups.try_lock().is_none_or(|all| !all.is_empty()) {
             self.commit_notify.notify_one();
         }
     }
@@ -52,7 +58,8 @@ impl MonitorRegistry {
         number: u64,
         mailbox: &Arc<Mailbox>,
     ) -> Subscription {
-        let mut entries = self.entries.lock();
+        let mut groups = self.groups.lock();
+        let entries = groups.entry(tables_of(&monitor)).or_default();
         let monitor = Arc::new(monitor);
         let new_entry = || MonitorEntry {
             shared: Arc::new(SharedMonitor::new(
@@ -79,22 +86,22 @@ impl MonitorRegistry {
 
     /// Returns the number of subscriptions.
     pub(crate) fn subscription_count(&self) -> usize {
-        let entries = self.entries.lock();
-        entries.values().map(|m| m.subscribers.len()).sum()
+        let groups = self.groups.lock();
+        let entries = groups.values().flat_map(Entries::values);
+        entries.map(|m| m.subscribers.len()).sum()
     }
 
     /// Returns the number of different monitors, and the number of their cached updates.
     pub(crate) fn cached(&self) -> (usize, usize) {
-        let monitors = self.select(|_| true);
+        let monitors = self.select(|_| true, |_| true);
         let cached_updates = monitors.iter().map(|shared| shared.cached_updates()).sum();
         (monitors.len(), cached_updates)
     }
 
     /// Returns the number of monitors of each session, and the tables that they cover.
     pub(crate) fn watched(&self) -> FxHashMap<SessionId, (usize, BTreeSet<TableId>)> {
-        let entries = self.entries.lock();
         let mut watched = FxHashMap::default();
-        for (monitor, entry) in entries.iter() {
+        for (monitor, entry) in self.groups.lock().values().flatten() {
             for (session, _) in entry.subscribers.keys() {
                 let (count, tables): &mut (usize, BTreeSet<TableId>) =
                     watched.entry(*session).or_default();
@@ -120,7 +127,7 @@ impl MonitorRegistry {
             let now = database.committed();
             let sequence = now.version.sequence();
             if is_tick {
-                for shared in self.select(|_| true) {
+                for shared in self.select(|_| true, |_| true) {
                     shared.forget_initial();
                     if sequence != refreshed {
                         self.wake(&shared);
@@ -136,14 +143,13 @@ impl MonitorRegistry {
                 Some(tables.map(|changes| changes.table).collect())
             });
             handled = sequence;
-            let is_changed = |table| changed.as_ref().is_none_or(|all| all.contains(&table));
+            let is_changed = |table: &_| changed.as_ref().is_none_or(|all| all.contains(table));
             // If no session is ready for updates, they are encoded later, all at once.
             let is_due = |entry: &MonitorEntry| {
                 let mut mailboxes = entry.subscribers.values();
-                entry.shared.monitor().tables().any(is_changed)
-                    && mailboxes.any(|mailbox| !mailbox.is_notified_of_updates())
+                mailboxes.any(|mailbox| !mailbox.is_notified_of_updates())
             };
-            for shared in self.select(is_due) {
+            for shared in self.select(|tables| tables.iter().any(is_changed), is_due) {
                 if shared.advance(&database, &now) {
                     self.wake(&shared);
                     // Sessions can run in between.
@@ -153,17 +159,24 @@ impl MonitorRegistry {
         }
     }
 
-    fn select(&self, which: impl Fn(&MonitorEntry) -> bool) -> Vec<Arc<SharedMonitor>> {
-        let entries = self.entries.lock();
-        entries
-            .values()
+    fn select(
+        &self,
+        tables: impl Fn(&[TableId]) -> bool,
+        which: impl Fn(&MonitorEntry) -> bool,
+    ) -> Vec<Arc<SharedMonitor>> {
+        let groups = self.groups.lock();
+        let groups = groups.iter().filter(|(key, _)| tables(key));
+        groups
+            .flat_map(|(_, entries)| entries.values())
             .filter(|entry| which(entry))
             .map(|entry| entry.shared.clone())
             .collect()
     }
 
     fn wake(&self, shared: &SharedMonitor) {
-        if let Some(entry) = self.entries.lock().get(shared.monitor()) {
+        if let Some(entries) = self.groups.lock().get(&tables_of(shared.monitor()))
+            && let Some(entry) = entries.get(shared.monitor())
+        {
             for mailbox in entry.subscribers.values() {
                 mailbox.notify_updates();
             }
@@ -187,16 +200,18 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let mut entries = self.registry.entries.lock();
-        let Some(entry) = entries.get_mut(self.shared.monitor()) else {
-            return;
-        };
-        if !Arc::ptr_eq(&entry.shared, &self.shared) {
-            return;
-        }
-        entry.subscribers.remove(&self.key);
-        if entry.subscribers.is_empty() {
-            entries.remove(self.shared.monitor());
+        let (monitor, mut groups) = (self.shared.monitor(), self.registry.groups.lock());
+        if let Some(entries) = groups.get_mut(&tables_of(monitor))
+            && let Some(entry) = entries.get_mut(monitor)
+            && Arc::ptr_eq(&entry.shared, &self.shared)
+        {
+            entry.subscribers.remove(&self.key);
+            if entry.subscribers.is_empty() {
+                entries.remove(monitor);
+            }
+            if entries.is_empty() {
+                groups.remove(&tables_of(monitor));
+            }
         }
     }
 }
