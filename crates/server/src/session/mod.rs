@@ -241,20 +241,26 @@ impl Session {
         let mut ready = pin!(stream.ready(interest.unwrap_or(Interest::ERROR)));
         let readable = std::future::poll_fn(|context| {
             self.mailbox.waiter.register(context.waker());
-            let mut has_work = self.mailbox.has_flags();
-            if !has_work && !self.backlog && self.mailbox.has_updates() {
+            let is_due = deadline.is_some() && timer.as_mut().poll(context).is_ready();
+            if is_due {
+                self.on_deadline()?;
+            }
+            // Input goes first: updates could fill the outbox, and then none is read.
+            if interest.is_some()
+                && let Poll::Ready(ready) = ready.as_mut().poll(context)?
+            {
+                return Poll::Ready(Ok(ready.is_readable()));
+            }
+            let mut has_work = is_due || self.mailbox.has_flags();
+            if !has_work && self.are_updates_due() {
+                let had_backlog = self.backlog;
                 self.flush_monitors()?;
                 self.send()?;
-                has_work = self.backlog || self.is_closing;
+                has_work = had_backlog || self.backlog || self.is_closing;
             }
-            if deadline.is_some() && timer.as_mut().poll(context).is_ready() {
-                self.on_deadline()?;
-                has_work = true;
-            }
-            match interest.map_or(Poll::Pending, |_| ready.as_mut().poll(context))? {
-                Poll::Ready(ready) => Poll::Ready(Ok(ready.is_readable())),
-                Poll::Pending if has_work || self.are_updates_due() => Poll::Ready(Ok(false)),
-                Poll::Pending => Poll::Pending,
+            match has_work {
+                true => Poll::Ready(Ok(false)),
+                false => Poll::Pending,
             }
         });
         let readable = readable.await;
