@@ -27,9 +27,4 @@ impl ColumnId {
     pub fn index(self) -> usize {
         self.0 as usize
     }
-
-    /// Returns whether this is `_uuid` or `_version`.
-    pub fn is_standard(self) -> bool {
-        self.index() < ColumnId::STANDARD_COUNT
-    }
 }

@@ -1,11 +1,13 @@
 //! The mailbox of a session: results of its jobs, lock notifications, and flags.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::Poll;
 
 use futures_util::task::AtomicWaker;
 use ovsdb::Error;
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 
 use crate::counters::Executed;
 use crate::job::JobCallbacks;
@@ -36,6 +38,8 @@ pub(crate) enum SessionEvent {
     Answered { number: u64, result: MethodResult },
     /// The session has acquired a lock, or another one has stolen it. `method` is that of the notification.
     Lock { method: &'static str, name: String },
+    /// Another task could not send the session's updates.
+    SendFailed(std::io::Error),
 }
 
 /// Flag: close the session at once.
@@ -46,8 +50,21 @@ pub(crate) const SHUTDOWN: u8 = 2;
 pub(crate) const CONVERSION: u8 = 4;
 /// Flag: the options of the session's remote have changed.
 pub(crate) const OPTIONS: u8 = 8;
-/// Flag: there are new events.
-const EVENTS: u8 = 16;
+/// Flag: there are new events, or updates that the session has to send itself.
+pub(crate) const WORK: u8 = 16;
+
+/// Monitor updates are first put into a session's outbox, and then sent.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum DeliveryStep {
+    Queue,
+    Send,
+}
+
+/// A session whose updates another task can send.
+pub(crate) trait Subscriber: Send + Sync {
+    /// Returns false if the session's own task has to take over: it is busy, or the step would take long.
+    fn deliver(&self, step: DeliveryStep) -> bool;
+}
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
 #[derive(Debug, Default)]
@@ -62,12 +79,14 @@ pub(crate) struct Mailbox {
     updates: AtomicBool,
     /// The session's task, while it waits.
     pub(crate) waiter: AtomicWaker,
+    /// The session and its runtime, from its start on.
+    pub(crate) subscriber: OnceLock<(Weak<dyn Subscriber>, Handle)>,
 }
 
 impl Mailbox {
     pub(crate) fn push(&self, event: SessionEvent) {
         self.events.lock().push(event);
-        self.raise(EVENTS);
+        self.raise(WORK);
     }
 
     pub(crate) fn raise(&self, flag: u8) {
@@ -76,11 +95,9 @@ impl Mailbox {
         }
     }
 
-    /// Notifies the session that monitors may have updates.
-    pub(crate) fn notify_updates(&self) {
-        if !self.updates.swap(true, Ordering::AcqRel) {
-            self.waiter.wake();
-        }
+    /// Notes that monitors may have updates. Returns false if that was known. Otherwise the caller must deliver them.
+    pub(crate) fn notify_updates(&self) -> bool {
+        !self.updates.swap(true, Ordering::AcqRel)
     }
 
     /// Returns whether the session is notified of updates and has yet to fetch them. It will then find all that
@@ -114,6 +131,17 @@ impl Mailbox {
         let flags = self.flags.swap(0, Ordering::AcqRel);
         std::mem::swap(&mut *self.events.lock(), into);
         flags
+    }
+
+    /// Waits until a flag is raised.
+    pub(crate) fn woken(&self) -> impl Future<Output = ()> {
+        std::future::poll_fn(|context| {
+            self.waiter.register(context.waker());
+            match self.has_flags() {
+                true => Poll::Ready(()),
+                false => Poll::Pending,
+            }
+        })
     }
 
     /// Returns whether a flag is raised.

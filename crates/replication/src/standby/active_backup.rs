@@ -98,11 +98,6 @@ impl ActiveBackup {
         })
     }
 
-    /// Sets how to connect to the active server that a command names. The remotes are ignored.
-    pub fn set_template(&self, settings: UpstreamConfig) {
-        self.state.lock().template = settings;
-    }
-
     /// Sets the role of a standalone database of the service, or removes it from the list if `new_role` is `None`. A
     /// replication with the same remotes and excluded tables is not restarted. Fails if the service has no such
     /// database, or if a backup has no active server.

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 
-use super::SharedMonitor;
+use super::{SharedMonitor, delivery};
 use crate::database::Database;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
@@ -177,9 +177,7 @@ impl MonitorRegistry {
         if let Some(entries) = self.groups.lock().get(&tables_of(shared.monitor()))
             && let Some(entry) = entries.get(shared.monitor())
         {
-            for mailbox in entry.subscribers.values() {
-                mailbox.notify_updates();
-            }
+            delivery::start(entry.subscribers.values());
         }
     }
 }

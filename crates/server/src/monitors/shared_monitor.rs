@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ovsdb::{Schema, Uuid};
@@ -40,6 +41,23 @@ struct State {
     bytes: usize,
     /// Whether there are updates of which subscribers were not notified.
     has_new_updates: bool,
+}
+
+impl State {
+    /// Passes the updates after a version to `deliver`. Returns false, and passes none, unless all are cached.
+    fn deliver_after(&self, sequence: u64, deliver: impl FnMut(&Update)) -> bool {
+        let last_seen = self.recent.iter().rposition(|it| it.sequence <= sequence);
+        let first = last_seen.map_or(0, |position| position + 1);
+        // A merged update may start before that version.
+        if sequence < self.since || self.recent.get(first).is_some_and(|it| it.from < sequence) {
+            return false;
+        }
+        let updates = self.recent.range(first..);
+        updates
+            .filter(|it| !it.updates.is_empty())
+            .for_each(deliver);
+        true
+    }
 }
 
 /// The initial data of a monitor at a commit.
@@ -182,15 +200,7 @@ impl SharedMonitor {
         if !self.fits(last.version.schema()) || sequence >= last.version.sequence() {
             return seen.clone();
         }
-        let last_seen = state.recent.iter().rposition(|it| it.sequence <= sequence);
-        let first = last_seen.map_or(0, |position| position + 1);
-        // A merged update may start before `seen`.
-        let fits = state.recent.get(first).is_none_or(|u| u.from >= sequence);
-        if sequence >= state.since && fits {
-            let updates = state.recent.range(first..);
-            updates
-                .filter(|it| !it.updates.is_empty())
-                .for_each(deliver);
+        if state.deliver_after(sequence, &mut deliver) {
             return last;
         }
         drop(state);
@@ -206,6 +216,19 @@ impl SharedMonitor {
             });
         }
         last
+    }
+
+    /// Like [`catch_up`](Self::catch_up), but returns `None` rather than encode updates or wait for that.
+    pub(crate) fn catch_up_from_cache(
+        &self,
+        seen: &Committed,
+        now: &Committed,
+        deliver: impl FnMut(&Update),
+    ) -> Option<Arc<Committed>> {
+        let state = self.state.try_lock_for(Duration::from_micros(50))?;
+        let (seen, last) = (seen.version.sequence(), &state.last.version);
+        let is_current = last.sequence() >= now.version.sequence() && self.fits(last.schema());
+        (is_current && state.deliver_after(seen, deliver)).then(|| state.last.clone())
     }
 
     /// Returns the initial data at a commit that is at least as new as this call, or `None` if the schema has

@@ -25,7 +25,7 @@ impl Session {
             }
         }
         if flags & CONVERSION != 0 && self.has_other_schemas() {
-            self.after_conversion()?;
+            self.after_conversion();
         }
         if flags & OPTIONS != 0 {
             let interval = self.remote.options().probe_interval;
@@ -61,11 +61,12 @@ impl Session {
                 }
                 let mut param = Vec::new();
                 ovsdb::json::write::string(&mut param, &name);
-                self.flush_monitors()?;
+                self.flush_monitors();
                 envelope::notification(&mut self.outbox, method, &param);
-                Ok(())
             }
+            SessionEvent::SendFailed(error) => return Err(error.into()),
         }
+        Ok(())
     }
 
     /// Returns whether a database was added, removed or converted since the client connected. The flag

@@ -7,7 +7,7 @@ use ovsdb::members::is_id;
 use ovsdb::{Error, Tag};
 use ovsdb_engine::monitor::UpdateFormat;
 
-use super::{Handled, Request, Session, SessionExit, envelope};
+use super::{Handled, Request, Session, envelope};
 use crate::counters::ErrorKind;
 use crate::locks::{LockError, Locking};
 use crate::report;
@@ -25,46 +25,39 @@ fn reads_server_database(request: &Request<'_>) -> bool {
 }
 
 impl Session {
-    pub(super) async fn request(&mut self, request: Request<'_>) -> Result<Handled, SessionExit> {
+    pub(super) async fn request(&mut self, request: Request<'_>) -> Handled {
         if !self.has_read_server && reads_server_database(&request) {
             self.has_read_server = true;
             self.service.prepare_server().await;
         }
+        let id = request.id.source();
         match request.method {
             "transact" => return self.transact(request),
             // Earlier transactions may still depend on the lock or the schema.
             "unlock" | "convert" if !self.transactions.all_answered() => {
-                return Ok(Handled::Later);
+                return Handled::Later;
             }
-            _ if self.transactions.is_blocking_requests() => return Ok(Handled::Later),
-            "echo" => {
-                // `result` first sends the updates of all earlier commits.
-                self.result(request.id.source(), request.params.source())?;
-                return Ok(Handled::Yes);
+            _ if self.transactions.is_blocking_requests() => return Handled::Later,
+            // `result` first sends the updates of all earlier commits.
+            "echo" => self.result(id, request.params.source()),
+            "convert" => self.convert(request),
+            method if let Some(handler) = self.service.program_methods.handler(method) => {
+                self.call_program(&request, handler)
             }
-            "convert" => return self.convert(request),
-            method => {
-                if let Some(handler) = self.service.program_methods.handler(method) {
-                    return self.call_program(&request, handler);
-                }
-            }
-        }
-        let id = request.id.source();
-        match request.method {
-            "monitor" => self.monitor(request, UpdateFormat::Update).await?,
+            "monitor" => self.monitor(request, UpdateFormat::Update).await,
             // After `ovsdb-server/disable-monitor-cond` these methods are unknown, as in versions without
             // conditional monitoring.
             "monitor_cond" | "monitor_cond_since" if !self.service.has_conditions() => {
-                self.unknown_method(id)?;
+                self.unknown_method(id);
             }
-            "monitor_cond" => self.monitor(request, UpdateFormat::Update2).await?,
-            "monitor_cond_since" => self.monitor(request, UpdateFormat::Update3).await?,
-            "monitor_cond_change" => self.monitor_cond_change(request)?,
-            "monitor_cancel" => self.monitor_cancel(request)?,
+            "monitor_cond" => self.monitor(request, UpdateFormat::Update2).await,
+            "monitor_cond_since" => self.monitor(request, UpdateFormat::Update3).await,
+            "monitor_cond_change" => self.monitor_cond_change(request),
+            "monitor_cancel" => self.monitor_cancel(request),
             "get_schema" => {
-                if let Some(served) = self.lookup(&request)? {
+                if let Some(served) = self.lookup(&request) {
                     let schema = served.database.committed().version.schema().to_json();
-                    self.result(id, schema.as_bytes())?;
+                    self.result(id, schema.as_bytes());
                 }
             }
             "list_dbs" => {
@@ -76,32 +69,32 @@ impl Session {
                     write::string(&mut names, &name);
                 }
                 names.push(b']');
-                self.result(id, &names)?;
+                self.result(id, &names);
             }
             "get_server_id" => {
                 let mut text = Vec::new();
                 write::uuid(&mut text, &self.service.id);
-                self.result(id, &text)?;
+                self.result(id, &text);
             }
-            "lock" | "steal" => self.lock(&request)?,
-            "unlock" => self.unlock(&request)?,
+            "lock" | "steal" => self.lock(&request),
+            "unlock" => self.unlock(&request),
             "set_db_change_aware" => {
                 let aware = request.params.element(0).and_then(Json::boolean);
                 match (request.params.len(), aware) {
                     (1, Some(aware)) => {
                         self.change_aware = aware;
-                        self.result(id, b"{}")?;
+                        self.result(id, b"{}");
                     }
-                    _ => self.syntax_error(&request, "true or false parameter expected")?,
+                    _ => self.syntax_error(&request, "true or false parameter expected"),
                 }
             }
-            report::METHOD => self.report(&request)?,
-            _ => self.unknown_method(id)?,
+            report::METHOD => self.report(&request),
+            _ => self.unknown_method(id),
         }
-        Ok(Handled::Yes)
+        Handled::Yes
     }
 
-    pub(super) fn unknown_method(&mut self, id: &[u8]) -> Result<(), SessionExit> {
+    pub(super) fn unknown_method(&mut self, id: &[u8]) {
         self.error_text(id, "unknown method")
     }
 
@@ -129,25 +122,19 @@ impl Session {
     }
 
     /// Returns the same database, or sends the error and returns `None`.
-    pub(super) fn lookup(
-        &mut self,
-        request: &Request<'_>,
-    ) -> Result<Option<Arc<ServedDatabase>>, SessionExit> {
-        match self.find_database(request) {
-            Ok(served) => Ok(Some(served)),
-            Err(error) => {
-                self.error(request.id.source(), &error)?;
-                Ok(None)
-            }
-        }
+    pub(super) fn lookup(&mut self, request: &Request<'_>) -> Option<Arc<ServedDatabase>> {
+        let found = self.find_database(request);
+        found
+            .map_err(|error| self.error(request.id.source(), &error))
+            .ok()
     }
 
-    fn lock(&mut self, request: &Request<'_>) -> Result<(), SessionExit> {
+    fn lock(&mut self, request: &Request<'_>) {
         if self.is_read_only() {
             return self.error_text(request.id.source(), READ_ONLY);
         }
-        let Some(name) = self.lock_name(request)? else {
-            return Ok(());
+        let Some(name) = self.lock_name(request) else {
+            return;
         };
         let mut locks = self.service.locks.lock();
         let (locked, victim) = if request.method == "lock" {
@@ -170,12 +157,12 @@ impl Session {
         }
     }
 
-    fn unlock(&mut self, request: &Request<'_>) -> Result<(), SessionExit> {
+    fn unlock(&mut self, request: &Request<'_>) {
         if self.is_read_only() {
             return self.error_text(request.id.source(), READ_ONLY);
         }
-        let Some(name) = self.lock_name(request)? else {
-            return Ok(());
+        let Some(name) = self.lock_name(request) else {
+            return;
         };
         let unlocked = self.service.locks.lock().unlock(self.id, &name);
         match unlocked {
@@ -189,20 +176,20 @@ impl Session {
         }
     }
 
-    fn lock_name(&mut self, request: &Request<'_>) -> Result<Option<String>, SessionExit> {
+    fn lock_name(&mut self, request: &Request<'_>) -> Option<String> {
         let name = request.params.element(0).and_then(Json::string);
         match name {
-            Some(name) if request.params.len() == 1 && is_id(&name) => Ok(Some(name.into_owned())),
+            Some(name) if request.params.len() == 1 && is_id(&name) => Some(name.into_owned()),
             _ => {
                 let details = format!("{} request params must be <id>", request.method);
                 let error = Error::syntax(request.params, details);
-                self.error(request.id.source(), &error)?;
-                Ok(None)
+                self.error(request.id.source(), &error);
+                None
             }
         }
     }
 
-    fn lock_error(&mut self, request: &Request<'_>, error: &LockError) -> Result<(), SessionExit> {
+    fn lock_error(&mut self, request: &Request<'_>, error: &LockError) {
         let tag = match error {
             LockError::TooMany => Tag::ResourcesExhausted,
             _ => Tag::SyntaxError,
@@ -215,32 +202,25 @@ impl Session {
         Error::syntax(request.params, format!("{}: {details}", request.method))
     }
 
-    pub(super) fn syntax_error(
-        &mut self,
-        request: &Request<'_>,
-        details: &str,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn syntax_error(&mut self, request: &Request<'_>, details: &str) {
         let error = self.syntax_error_of(request, details);
         self.error(request.id.source(), &error)
     }
 
-    pub(super) fn error(&mut self, id: &[u8], error: &Error) -> Result<(), SessionExit> {
-        self.flush_monitors()?;
+    pub(super) fn error(&mut self, id: &[u8], error: &Error) {
+        self.flush_monitors();
         self.count_error(ErrorKind::Ovsdb(error.tag));
         envelope::error(&mut self.outbox, id, error);
-        Ok(())
     }
 
-    pub(super) fn error_text(&mut self, id: &[u8], text: &str) -> Result<(), SessionExit> {
-        self.flush_monitors()?;
+    pub(super) fn error_text(&mut self, id: &[u8], text: &str) {
+        self.flush_monitors();
         self.count_error(ErrorKind::Other);
         envelope::error_text(&mut self.outbox, id, text);
-        Ok(())
     }
 
-    pub(super) fn result(&mut self, id: &[u8], json: &[u8]) -> Result<(), SessionExit> {
-        self.flush_monitors()?;
+    pub(super) fn result(&mut self, id: &[u8], json: &[u8]) {
+        self.flush_monitors();
         envelope::result(&mut self.outbox, id, json);
-        Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! A client session: requests, replies and monitors, all handled by one task.
+//! A client session: requests, replies and monitors.
 
 mod blocked;
 mod connection_log;
@@ -12,22 +12,21 @@ mod pending;
 mod program_call;
 mod reading;
 mod report;
+mod task;
 mod transactions;
 
-use std::convert::Infallible;
-use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use ovsdb::Schema;
 use ovsdb::json::Json;
 use ovsdb_engine::RbacRole;
 use ovsdb_runtime::blocking::TimeSlice;
 use tokio::io::Interest;
-use tokio::time::Sleep;
+use tokio::runtime::Handle;
+use tokio::sync::Mutex;
 
-use crate::counters::{ErrorKind, SessionEnd};
+use crate::counters::ErrorKind;
 use crate::host_check::{self, HostCheck};
 use crate::input::Input;
 use crate::locks::SessionId;
@@ -139,7 +138,7 @@ pub(crate) async fn run(
     let mut session = Session {
         id,
         remote,
-        mailbox,
+        mailbox: mailbox.clone(),
         registration: service.session_registry.enter(id, &peer),
         stream: Arc::new(stream),
         peer,
@@ -165,15 +164,16 @@ pub(crate) async fn run(
         is_connect_logged: false,
         owns_lock: Arc::new(move |name| owner.locks.lock().owns(id, name)),
         role,
-        service,
-    };
-    // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
-    let _guard = SessionGuard {
-        service: session.service.clone(),
-        id,
+        service: service.clone(),
     };
     session.outbox.record_appended(message_log::is_on());
-    let Err(exit) = session.serve().await;
+    let shared = Arc::new(Mutex::new(session));
+    // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
+    let _guard = SessionGuard { service, id };
+    let subscriber = (Arc::downgrade(&shared) as _, Handle::current());
+    let _ = mailbox.subscriber.set(subscriber);
+    let Err(exit) = task::serve(&shared).await;
+    let session = &mut *shared.lock().await;
     session.service.counters.session_ends.count(exit.kind());
     match exit {
         SessionExit::Because(_, why) => session.log_dropped(&why),
@@ -198,77 +198,6 @@ impl Drop for SessionGuard {
 }
 
 impl Session {
-    async fn serve(&mut self) -> Result<Infallible, SessionExit> {
-        let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
-        let mut readable = false;
-        let mut events = Vec::new();
-        let mut time_slice = TimeSlice::begin();
-        loop {
-            let more = self.step(readable, &mut events).await?;
-            // A client that constantly sends or reads would never let this task wait below.
-            if more || self.backlog || time_slice.is_over() {
-                tokio::task::yield_now().await;
-                time_slice = TimeSlice::begin();
-            }
-            if more {
-                readable = false;
-                continue;
-            }
-            // Blocked transactions do not delay the end of the session.
-            let is_finished = self.is_closing || self.end_of_input;
-            if is_finished && self.outbox.is_empty() && self.transactions.all_answered() {
-                return Err(match self.failure.take() {
-                    Some(failure) => SessionExit::Because(SessionEnd::ProtocolError, failure),
-                    None if self.end_of_input => SessionExit::Closed(SessionEnd::Client),
-                    None => SessionExit::Closed(SessionEnd::Server),
-                });
-            }
-            readable = self.wait(timer.as_mut()).await?;
-        }
-    }
-
-    /// Waits until there is work for [`step`](Self::step), and returns whether the stream is readable. Meanwhile it
-    /// sends monitor updates as long as the socket accepts them at once, which is all that most sessions ever do.
-    async fn wait(&mut self, mut timer: Pin<&mut Sleep>) -> Result<bool, SessionExit> {
-        // The timer may fire early, which only costs a check, but never late.
-        let deadline = self.next_deadline().map(tokio::time::Instant::from_std);
-        if let Some(deadline) = deadline
-            && (timer.is_elapsed() || timer.deadline() > deadline)
-        {
-            timer.as_mut().reset(deadline);
-        }
-        let (stream, interest) = (self.stream.clone(), self.interest());
-        let mut ready = pin!(stream.ready(interest.unwrap_or(Interest::ERROR)));
-        let readable = std::future::poll_fn(|context| {
-            self.mailbox.waiter.register(context.waker());
-            let is_due = deadline.is_some() && timer.as_mut().poll(context).is_ready();
-            if is_due {
-                self.on_deadline()?;
-            }
-            // Input goes first: updates could fill the outbox, and then none is read.
-            if interest.is_some()
-                && let Poll::Ready(ready) = ready.as_mut().poll(context)?
-            {
-                return Poll::Ready(Ok(ready.is_readable()));
-            }
-            let mut has_work = is_due || self.mailbox.has_flags();
-            if !has_work && self.are_updates_due() {
-                let had_backlog = self.backlog;
-                self.flush_monitors()?;
-                self.send()?;
-                has_work = had_backlog || self.backlog || self.is_closing;
-            }
-            match has_work {
-                true => Poll::Ready(Ok(false)),
-                false => Poll::Pending,
-            }
-        });
-        let readable = readable.await;
-        // Replies of the session's own task need not wake it.
-        self.mailbox.waiter.take();
-        readable
-    }
-
     /// Does all that is possible without waiting. Returns true if work may be left, because the time slice ended
     /// or the outbox was full.
     async fn step(
@@ -283,14 +212,14 @@ impl Session {
         let more = loop {
             self.handle_mailbox(events)?;
             let was_held = !self.can_handle_request();
-            let handled = self.handle_input(time_slice).await?;
+            let handled = self.handle_input(time_slice).await;
             self.handle_mailbox(events)?;
             // Busy sessions all execute before they all send, which suits the processor's caches, and takes turns.
             if handled > 0 && !self.outbox.is_empty() && self.service.follows_another(self.id) {
                 tokio::task::yield_now().await;
             }
             self.send()?;
-            self.send_answers()?;
+            self.send_answers();
             // The requests may be able to continue by now.
             let is_exhausted = self.input.unhandled() == 0 || handled == 0 && !was_held;
             if is_exhausted || !self.can_handle_request() {
@@ -300,8 +229,8 @@ impl Session {
                 break true;
             }
         };
-        if self.are_updates_due() {
-            self.flush_monitors()?;
+        if self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER {
+            self.flush_monitors();
         }
         let was_full = self.outbox.len() >= HIGH_WATER;
         self.send()?;
@@ -332,10 +261,6 @@ impl Session {
         let bytes = u64::try_from(bytes).unwrap_or(u64::MAX);
         let before = std::mem::replace(&mut self.counted_backlog, bytes);
         self.service.counters.backlog.change(before, bytes);
-    }
-
-    fn are_updates_due(&self) -> bool {
-        self.mailbox.has_updates() && self.outbox.len() < HIGH_WATER
     }
 
     fn wants_input(&self) -> bool {

@@ -10,7 +10,7 @@ use ovsdb_engine::monitor::UpdateFormat;
 use ovsdb_engine::{Changes, Monitor};
 use ovsdb_runtime::blocking::block_if_many_rows;
 
-use super::{Request, Session, SessionExit, envelope};
+use super::{Request, Session, envelope};
 use crate::database::Committed;
 use crate::job::JobKey;
 use crate::monitors::{SharedMonitor, Subscription, Update};
@@ -83,41 +83,45 @@ fn notify(
 
 impl Session {
     /// Sends the updates of all commits since the last call.
-    pub(super) fn flush_monitors(&mut self) -> Result<(), SessionExit> {
+    pub(super) fn flush_monitors(&mut self) {
         self.mailbox.clear_updates();
-        if self.is_sent_to_reconnect {
-            return Ok(());
+        if !self.is_sent_to_reconnect && !self.queue_updates(true) {
+            self.after_conversion();
         }
-        let mut stale = false;
+    }
+
+    /// Puts updates into the outbox. Returns false if a monitor is stale, or has updates that are not encoded yet.
+    pub(super) fn queue_updates(&mut self, may_encode: bool) -> bool {
+        let mut is_complete = true;
         for monitor in &mut self.monitors.all {
-            let database = &monitor.served.database;
+            let (database, seen) = (&monitor.served.database, &monitor.seen);
             let now = database.committed();
-            if now.version.sequence() == monitor.seen.version.sequence() {
-                continue;
-            }
-            if monitor.is_stale(&now) {
-                stale = true;
+            if now.version.sequence() == seen.version.sequence() {
                 continue;
             }
             let (outbox, id, format) = (&mut self.outbox, &monitor.id, monitor.format());
             let deliver = |update: &Update| notify(outbox, format, id, update.id, &update.updates);
-            let shared = monitor.subscription.shared();
-            monitor.seen = shared.catch_up(database, &monitor.seen, &now, deliver);
+            let reached = match monitor.subscription.shared() {
+                _ if monitor.is_stale(&now) => None,
+                shared if may_encode => Some(shared.catch_up(database, seen, &now, deliver)),
+                shared => shared.catch_up_from_cache(seen, &now, deliver),
+            };
+            match reached {
+                Some(commit) => monitor.seen = commit,
+                None => is_complete = false,
+            }
         }
-        if stale {
-            self.after_conversion()?;
-        }
-        Ok(())
+        is_complete
     }
 
     /// Handles databases that were added, removed or converted. A change-aware client loses its monitors and
     /// blocked transactions of removed or converted databases. Any other client is disconnected so that it
     /// reconnects.
-    pub(super) fn after_conversion(&mut self) -> Result<(), SessionExit> {
+    pub(super) fn after_conversion(&mut self) {
         if !self.change_aware {
             self.is_closing = true;
             self.is_sent_to_reconnect = true;
-            return Ok(());
+            return;
         }
         let outbox = &mut self.outbox;
         self.monitors.all.retain(|monitor| {
@@ -132,19 +136,14 @@ impl Session {
             let key = JobKey { session, number };
             // If the transaction has just ended, it gets its normal reply.
             if served.database.forget(|other| other == key) {
-                self.transaction_canceled(number)?;
+                self.transaction_canceled(number);
             }
         }
-        Ok(())
     }
 
-    pub(super) async fn monitor(
-        &mut self,
-        request: Request<'_>,
-        format: UpdateFormat,
-    ) -> Result<(), SessionExit> {
-        let Some(served) = self.lookup(&request)? else {
-            return Ok(());
+    pub(super) async fn monitor(&mut self, request: Request<'_>, format: UpdateFormat) {
+        let Some(served) = self.lookup(&request) else {
+            return;
         };
         loop {
             let schema = served.database.committed().version.schema().clone();
@@ -174,8 +173,8 @@ impl Session {
         served: Arc<ServedDatabase>,
         subscription: Subscription,
         first: InitialReply,
-    ) -> Result<(), SessionExit> {
-        self.flush_monitors()?;
+    ) {
+        self.flush_monitors();
         let outbox = &mut self.outbox;
         let (seen, updates) = (first.seen, &first.updates);
         if subscription.shared().monitor().format() == UpdateFormat::Update3 {
@@ -194,7 +193,6 @@ impl Session {
         });
         // Other sessions may have committed since `seen`.
         self.mailbox.notify_updates();
-        Ok(())
     }
 
     fn parse_monitor(
@@ -234,8 +232,8 @@ impl Session {
         Ok((canonical, monitor, since))
     }
 
-    pub(super) fn monitor_cond_change(&mut self, request: Request<'_>) -> Result<(), SessionExit> {
-        self.flush_monitors()?;
+    pub(super) fn monitor_cond_change(&mut self, request: Request<'_>) {
+        self.flush_monitors();
         match self.change_conditions(request.params) {
             Ok(()) => self.result(request.id.source(), b"{}"),
             Err(error) => self.error(request.id.source(), &error),
@@ -285,9 +283,9 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn monitor_cancel(&mut self, request: Request<'_>) -> Result<(), SessionExit> {
+    pub(super) fn monitor_cancel(&mut self, request: Request<'_>) {
         let id = request.id.source();
-        self.flush_monitors()?;
+        self.flush_monitors();
         let (1, Some(monitor)) = (request.params.len(), request.params.element(0)) else {
             return self.error_text(id, "invalid parameters");
         };

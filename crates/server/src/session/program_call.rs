@@ -5,7 +5,7 @@ use std::time::Instant;
 use ovsdb::json::write;
 
 use super::pending::ReplyBody;
-use super::{Handled, Request, Session, SessionExit};
+use super::{Request, Session};
 use crate::counters::ErrorKind;
 use crate::mailbox::SessionEvent;
 use crate::program_methods::{MethodCall, MethodHandler, MethodResult};
@@ -14,14 +14,9 @@ use crate::service::client_host;
 
 impl Session {
     /// Starts a call. Its reply keeps its place among those to other requests.
-    pub(super) fn call_program(
-        &mut self,
-        request: &Request<'_>,
-        handler: MethodHandler,
-    ) -> Result<Handled, SessionExit> {
+    pub(super) fn call_program(&mut self, request: &Request<'_>, handler: MethodHandler) {
         let Some(served) = self.service.served(server_database::NAME) else {
-            self.unknown_method(request.id.source())?;
-            return Ok(Handled::Yes);
+            return self.unknown_method(request.id.source());
         };
         let now = Instant::now();
         let number = self.transactions.begin(request, &served, now, false);
@@ -34,14 +29,9 @@ impl Session {
         let mailbox = self.mailbox.clone();
         let done = move |result| mailbox.push(SessionEvent::Answered { number, result });
         self.service.program_methods.run(handler, call, done);
-        Ok(Handled::Yes)
     }
 
-    pub(super) fn program_answered(
-        &mut self,
-        number: u64,
-        result: MethodResult,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn program_answered(&mut self, number: u64, result: MethodResult) {
         let methods = &self.service.program_methods;
         let result = result.and_then(|json| {
             self.unread_answers += methods.count_unread(json.len())?;

@@ -12,7 +12,6 @@ use ovsdb_runtime::blocking::TimeSlice;
 use super::exit::SessionExit;
 use super::{Handled, Request, Session};
 use crate::counters::SessionEnd;
-use crate::input::Input;
 use crate::message_log;
 
 /// Maximum memory for an incomplete message, in bytes. It covers the text and an index of its values, which is
@@ -72,28 +71,12 @@ impl Session {
     }
 
     /// Handles the messages that are complete until the time slice ends. Returns their number.
-    pub(super) async fn handle_input(
-        &mut self,
-        time_slice: TimeSlice,
-    ) -> Result<usize, SessionExit> {
+    pub(super) async fn handle_input(&mut self, time_slice: TimeSlice) -> usize {
         if self.input.unhandled() == 0 || !self.can_handle_request() {
-            return Ok(0);
+            return 0;
         }
         self.stalled = false;
         let mut input = std::mem::take(&mut self.input);
-        let result = self.handle_messages(&mut input, time_slice).await;
-        self.input = input;
-        if result.is_ok() {
-            self.count_input(self.input.memory());
-        }
-        result
-    }
-
-    async fn handle_messages(
-        &mut self,
-        input: &mut Input,
-        time_slice: TimeSlice,
-    ) -> Result<usize, SessionExit> {
         let mut handled = 0;
         while self.wants_input() && (handled == 0 || !time_slice.is_over()) {
             let (available, new) = (input.unhandled(), input.is_new());
@@ -111,7 +94,7 @@ impl Session {
             if new {
                 message_log::received(&self.service.span, &self.peer, document.root());
             }
-            let outcome = self.handle(document.root(), length, last).await?;
+            let outcome = self.handle(document.root(), length, last).await;
             drop(document);
             if outcome == Handled::Later {
                 input.put_back();
@@ -121,15 +104,12 @@ impl Session {
             input.consume(length);
             handled += 1;
         }
-        Ok(handled)
+        self.input = input;
+        self.count_input(self.input.memory());
+        handled
     }
 
-    async fn handle(
-        &mut self,
-        message: Json<'_>,
-        length: usize,
-        last: bool,
-    ) -> Result<Handled, SessionExit> {
+    async fn handle(&mut self, message: Json<'_>, length: usize, last: bool) -> Handled {
         if !self.has_received {
             self.log_connected();
         }
@@ -142,30 +122,24 @@ impl Session {
                     length,
                     last,
                 };
-                self.request(request).await
+                return self.request(request).await;
             }
-            Ok(Message::Notification { method, params }) => {
-                if method == "cancel" {
-                    return self.cancel(params);
-                }
-                Ok(Handled::Yes)
+            Ok(Message::Notification { method, params }) if method == "cancel" => {
+                return self.cancel(params);
             }
-            Ok(Message::Reply { id, error, .. }) => {
-                if error.is_none() && id.is_string("echo") {
-                    // Without this, a client whose monitored tables never change would keep the last version
-                    // that it has seen in memory.
-                    self.flush_monitors()?;
-                    return Ok(Handled::Yes);
-                }
+            Ok(Message::Notification { .. }) => {}
+            // Without this, a client whose monitored tables never change would keep the last version that it has seen
+            // in memory.
+            Ok(Message::Reply { id, error, .. }) if error.is_none() && id.is_string("echo") => {
+                self.flush_monitors()
+            }
+            Ok(Message::Reply { error, .. }) => {
                 let kind = if error.is_some() { "error" } else { "reply" };
                 self.fail(format!("received unexpected {kind} message"));
-                Ok(Handled::Yes)
             }
-            Err(why) => {
-                self.fail(format!("received bad JSON-RPC message: {why}"));
-                Ok(Handled::Yes)
-            }
+            Err(why) => self.fail(format!("received bad JSON-RPC message: {why}")),
         }
+        Handled::Yes
     }
 
     /// Ends the session because of a protocol error, after the replies to earlier requests.

@@ -2,10 +2,10 @@
 
 use ovsdb::json::Json;
 
-use super::{Request, Session, SessionExit, envelope};
+use super::{Request, Session};
 
 impl Session {
-    pub(super) fn report(&mut self, request: &Request<'_>) -> Result<(), SessionExit> {
+    pub(super) fn report(&mut self, request: &Request<'_>) {
         let id = request.id.source();
         let found = self.find_database(request);
         let name = request.params.element(0).and_then(Json::string);
@@ -18,11 +18,7 @@ impl Session {
         };
         match serde_json::to_vec(&report) {
             Ok(json) => self.result(id, &json),
-            Err(error) => {
-                self.flush_monitors()?;
-                envelope::error_text(&mut self.outbox, id, &error.to_string());
-                Ok(())
-            }
+            Err(error) => self.error_text(id, &error.to_string()),
         }
     }
 }

@@ -10,38 +10,34 @@ use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
 use ovsdb_runtime::blocking::{block_if_large, block_if_many_rows, run_blocking};
 
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
-use super::{HIGH_WATER, Handled, Request, Session, SessionExit, envelope};
+use super::{HIGH_WATER, Handled, Request, Session, envelope};
 use crate::counters::{ErrorKind, Executed, TransactionEnd, error_of};
 use crate::job::{Job, JobKey};
 use crate::mailbox::MailboxCallbacks;
 use crate::service::ServedDatabase;
 
 impl Session {
-    pub(super) fn transact(&mut self, request: Request<'_>) -> Result<Handled, SessionExit> {
+    pub(super) fn transact(&mut self, request: Request<'_>) -> Handled {
         let served = match self.find_database(&request) {
             Ok(_) if self.transactions.find_blocked(request.id).is_some() => {
                 Err(self.syntax_error_of(&request, "duplicate request ID"))
             }
             // If the earlier transaction blocks, the ID is a duplicate.
-            Ok(_) if self.transactions.is_pending(request.id) => return Ok(Handled::Later),
+            Ok(_) if self.transactions.is_pending(request.id) => return Handled::Later,
             found => found,
         };
         let served = match served {
             Ok(served) => served,
-            Err(_) if self.transactions.is_blocking_requests() => return Ok(Handled::Later),
+            Err(_) if self.transactions.is_blocking_requests() => return Handled::Later,
             Err(error) => {
-                self.error(request.id.source(), &error)?;
-                return Ok(Handled::Yes);
+                self.error(request.id.source(), &error);
+                return Handled::Yes;
             }
         };
         block_if_large(request.length, || self.transact_in(&request, served))
     }
 
-    fn transact_in(
-        &mut self,
-        request: &Request<'_>,
-        served: Arc<ServedDatabase>,
-    ) -> Result<Handled, SessionExit> {
+    fn transact_in(&mut self, request: &Request<'_>, served: Arc<ServedDatabase>) -> Handled {
         let arrived = Instant::now();
         let commit = served.database.committed();
         let schema = commit.version.schema();
@@ -49,13 +45,13 @@ impl Session {
         if transaction.is_read_only() {
             // A read must see the changes of earlier transactions.
             if self.transactions.is_blocking_reads_of(&served) {
-                return Ok(Handled::Later);
+                return Handled::Later;
             }
             served.transactions.count();
             let rows = transaction.rows_scanned(&commit.version);
             let read = || self.read_only(transaction, &commit.version);
             let (results, failure) = block_if_many_rows(rows, read);
-            self.flush_monitors()?;
+            self.flush_monitors();
             envelope::own_result(&mut self.outbox, request.id.source(), results);
             let end = match failure.map(ErrorKind::Ovsdb) {
                 None => TransactionEnd::Read,
@@ -64,15 +60,15 @@ impl Session {
             count(&served, Some((end, Executed::Here)));
             let counters = served.database.counters();
             counters.latency.observe(arrived.elapsed());
-            return Ok(Handled::Yes);
+            return Handled::Yes;
         }
         served.transactions.count();
         let number = self.transactions.begin(request, &served, arrived, true);
         if self.transactions.has_max_blocked() {
             let details = format!("a session may have at most {MAX_BLOCKED} waiting transactions");
             let error = Error::new(Tag::ResourcesExhausted, details);
-            self.finish_with_error(number, error, true)?;
-            return Ok(Handled::Yes);
+            self.finish_with_error(number, error, true);
+            return Handled::Yes;
         }
         let text = match served.database.is_replicated() {
             true => text_to_forward(request.params.source(), &transaction),
@@ -103,7 +99,7 @@ impl Session {
         } else if let Some(deferred_io) = served.database.submit_inline(job) {
             run_blocking(deferred_io);
         }
-        Ok(Handled::Yes)
+        Handled::Yes
     }
 
     fn read_only(
@@ -126,9 +122,9 @@ impl Session {
     }
 
     /// Converts a database (ovsdb-server(7), "Database Schema Conversion").
-    pub(super) fn convert(&mut self, request: Request<'_>) -> Result<Handled, SessionExit> {
-        let Some(served) = self.lookup(&request)? else {
-            return Ok(Handled::Yes);
+    pub(super) fn convert(&mut self, request: Request<'_>) {
+        let Some(served) = self.lookup(&request) else {
+            return;
         };
         let schema = self.schema_to_convert_to(&request, &served);
         match schema {
@@ -140,9 +136,8 @@ impl Session {
                     service.convert(&served, Arc::new(schema), mailbox, number);
                 });
             }
-            Err(error) => self.error(request.id.source(), &error)?,
+            Err(error) => self.error(request.id.source(), &error),
         }
-        Ok(Handled::Yes)
     }
 
     /// Returns the schema that a `convert` request contains, if the client is allowed to convert the database.
@@ -183,52 +178,39 @@ impl Session {
     }
 
     /// Cancels a blocked transaction (RFC 7047 section 4.1.4).
-    pub(super) fn cancel(&mut self, params: Json<'_>) -> Result<Handled, SessionExit> {
+    pub(super) fn cancel(&mut self, params: Json<'_>) -> Handled {
         // A preceding transaction may still turn out to block.
         if !self.transactions.all_answered() {
-            return Ok(Handled::Later);
+            return Handled::Later;
         }
         let (1, Some(id)) = (params.len(), params.element(0)) else {
-            return Ok(Handled::Yes);
+            return Handled::Yes;
         };
         let Some((served, number)) = self.transactions.find_blocked(id) else {
-            return Ok(Handled::Yes);
+            return Handled::Yes;
         };
         let session = self.id;
         let key = JobKey { session, number };
         // If the transaction has just ended, it gets its normal reply.
         if served.database.forget(|other| other == key) {
-            self.transaction_canceled(number)?;
+            self.transaction_canceled(number);
         }
-        Ok(Handled::Yes)
+        Handled::Yes
     }
 
     /// Handles a transaction that blocks in a `wait`.
-    pub(super) fn transaction_blocked(
-        &mut self,
-        number: u64,
-        timeout: Option<u64>,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn transaction_blocked(&mut self, number: u64, timeout: Option<u64>) {
         self.transactions.block(number, timeout);
         self.send_answers()
     }
 
-    pub(super) fn transaction_done(
-        &mut self,
-        number: u64,
-        results: Vec<u8>,
-        executed: Executed,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn transaction_done(&mut self, number: u64, results: Vec<u8>, executed: Executed) {
         let end = self.end_of(error_of(&results));
         self.finish(number, ReplyBody::Results(results), Some((end, executed)))
     }
 
     /// Handles a transaction that another server has rejected.
-    pub(super) fn transaction_refused(
-        &mut self,
-        number: u64,
-        error: Vec<u8>,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn transaction_refused(&mut self, number: u64, error: Vec<u8>) {
         self.count_error(ErrorKind::Other);
         let end = match &*error {
             b"\"canceled\"" => TransactionEnd::Canceled,
@@ -247,7 +229,7 @@ impl Session {
     }
 
     /// Handles a canceled transaction. As in `ovsdb-server`, only change-aware clients get a reply.
-    pub(super) fn transaction_canceled(&mut self, number: u64) -> Result<(), SessionExit> {
+    pub(super) fn transaction_canceled(&mut self, number: u64) {
         let answer = if self.change_aware {
             ReplyBody::Canceled
         } else {
@@ -257,53 +239,38 @@ impl Session {
         self.finish(number, answer, Some((end, Executed::Here)))
     }
 
-    pub(super) fn conversion_done(
-        &mut self,
-        number: u64,
-        result: Result<(), Error>,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn conversion_done(&mut self, number: u64, result: Result<(), Error>) {
         match result {
             Ok(()) => self.finish(number, ReplyBody::Results(b"{}".to_vec()), None),
             Err(error) => self.finish_with_error(number, error, false),
         }
     }
 
-    fn finish_with_error(
-        &mut self,
-        number: u64,
-        error: Error,
-        is_transaction: bool,
-    ) -> Result<(), SessionExit> {
+    fn finish_with_error(&mut self, number: u64, error: Error, is_transaction: bool) {
         let end = self.end_of(Some(ErrorKind::Ovsdb(error.tag)));
         let counted = is_transaction.then_some((end, Executed::Here));
         self.finish(number, ReplyBody::Error(error), counted)
     }
 
-    pub(super) fn finish(
-        &mut self,
-        number: u64,
-        answer: ReplyBody,
-        counted: Option<Counted>,
-    ) -> Result<(), SessionExit> {
+    pub(super) fn finish(&mut self, number: u64, answer: ReplyBody, counted: Option<Counted>) {
         self.transactions.finish(number, answer, counted);
         self.send_answers()
     }
 
     /// Sends the replies that are due until the outbox reaches `HIGH_WATER`. Each reply is preceded by pending
     /// monitor updates, which can be large.
-    pub(super) fn send_answers(&mut self) -> Result<(), SessionExit> {
+    pub(super) fn send_answers(&mut self) {
         let mut now = None;
         while self.outbox.len() < HIGH_WATER
             && let Some((id, answer)) = self.transactions.next_answer(&mut now)
         {
-            self.send_answer(&id, answer)?;
+            self.send_answer(&id, answer);
         }
-        Ok(())
     }
 
-    fn send_answer(&mut self, id: &[u8], answer: ReplyBody) -> Result<(), SessionExit> {
+    fn send_answer(&mut self, id: &[u8], answer: ReplyBody) {
         // A client must see the updates that its transaction caused before the reply.
-        self.flush_monitors()?;
+        self.flush_monitors();
         match answer {
             ReplyBody::Results(results) => envelope::own_result(&mut self.outbox, id, results),
             ReplyBody::SharedResult(json) => {
@@ -314,7 +281,6 @@ impl Session {
             ReplyBody::Canceled => envelope::error_text(&mut self.outbox, id, "canceled"),
             ReplyBody::None => {}
         }
-        Ok(())
     }
 }
 

@@ -32,10 +32,14 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     (0..200).for_each(|n| commit(&format!(r#"{{"n":{n}}}"#)));
     let between = database.committed();
     commit("null");
-    assert!(shared.advance(&database, &database.committed()));
+    let now = database.committed();
+    let is_cached = |seen| shared.catch_up_from_cache(seen, &now, |_| {}).is_some();
+    assert!(!is_cached(&first));
+    assert!(shared.advance(&database, &now));
+    assert!(is_cached(&first) && !is_cached(&between));
     for (seen, expected) in [(first, 0), (between, 1)] {
         let mut updates = 0;
-        shared.catch_up(&database, &seen, &database.committed(), |_| updates += 1);
+        shared.catch_up(&database, &seen, &now, |_| updates += 1);
         assert_eq!(updates, expected);
     }
 }
