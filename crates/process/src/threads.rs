@@ -1,8 +1,18 @@
 //! The tokio runtimes of a server.
 
 use std::io;
+use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime};
+
+/// Time after which an idle blocking thread ends. Until then, its allocator cache keeps pages of its last work in use.
+const KEEP_ALIVE: Duration = Duration::from_millis(500);
+
+fn builder() -> Builder {
+    let mut builder = Builder::new_multi_thread();
+    builder.enable_all().thread_keep_alive(KEEP_ALIVE);
+    builder
+}
 
 /// The runtimes of a server.
 #[derive(Debug)]
@@ -19,13 +29,13 @@ impl Threads {
     /// # Errors
     /// If the system cannot create the threads.
     pub fn of_server() -> io::Result<Threads> {
-        let mut main = Builder::new_multi_thread();
+        let mut main = builder();
         if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
             let processors = std::thread::available_parallelism().map_or(1, usize::from);
             main.worker_threads(1.max(processors - 1));
         }
         Ok(Threads {
-            main: main.enable_all().build()?,
+            main: main.build()?,
             overflow: None,
         })
     }
@@ -40,12 +50,9 @@ impl Threads {
     /// # Errors
     /// If the system cannot create the threads.
     pub fn of_member() -> io::Result<Threads> {
-        let mut main = Builder::new_multi_thread();
-        let mut overflow = Builder::new_multi_thread();
-        overflow.thread_name("overflow");
         Ok(Threads {
-            main: main.worker_threads(1).enable_all().build()?,
-            overflow: Some(overflow.enable_all().build()?),
+            main: builder().worker_threads(1).build()?,
+            overflow: Some(builder().thread_name("overflow").build()?),
         })
     }
 
