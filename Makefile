@@ -5,6 +5,7 @@
 # make image  the container images           make dist   all files of a release, in dist/
 # make fuzz   each fuzzer for FUZZ_MINUTES (10), those of FUZZERS or all
 # make faults what faults cost a cluster's clients, ours beside Debian's
+# make layout records the functions that servers execute, for the linker
 # make upgrade-test  a cluster of an earlier version is upgraded under writers
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
@@ -15,7 +16,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions build test upgrade-test image dist world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions layout build test upgrade-test image dist world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -52,6 +53,10 @@ lint:
 # Fails if a step of a commit takes more instructions than recorded. REWRITE=1 records them.
 instructions:
 	$(CARGO) run --release -p ovsdb-instructions
+
+layout:
+	CARGO=$(CARGO) python3 -B packaging/layout/record.py
+	$(CARGO) build --release -p ovn-ic-db
 
 # Integration tests look for the program beside themselves: same profile.
 build:

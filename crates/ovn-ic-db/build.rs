@@ -1,4 +1,4 @@
-//! Adds the commit to the version.
+//! Adds the commit to the version, and gives the linker the layout of a release build.
 
 use std::env;
 use std::error::Error;
@@ -17,7 +17,29 @@ fn main() -> Result<(), Box<dyn Error>> {
         None => number,
     };
     println!("cargo::rustc-env=OVN_IC_DB_VERSION={version}");
+    let layout = directory.join("../../packaging/layout/servers.ld");
+    let argument = format!("-T{}", layout.display());
+    println!("cargo::rerun-if-changed={}", layout.display());
+    println!("cargo::rerun-if-env-changed=WITHOUT_LAYOUT");
+    if env::var("PROFILE")? == "release" && env::var_os("WITHOUT_LAYOUT").is_none() {
+        match linker_accepts(&argument)? {
+            true => println!("cargo::rustc-link-arg-bins={argument}"),
+            false => println!("cargo::warning=cannot link with {argument}: linking without it"),
+        }
+    }
     Ok(())
+}
+
+/// Returns whether an empty program links with this argument. gold and mold do not understand the layout.
+fn linker_accepts(argument: &str) -> Result<bool, Box<dyn Error>> {
+    let output = Command::new(env::var("RUSTC")?)
+        .args(["-", "--test", "--target", &env::var("TARGET")?])
+        .args(["--out-dir", &env::var("OUT_DIR")?])
+        .args(env::var("CARGO_ENCODED_RUSTFLAGS")?.split_terminator('\x1f'))
+        .args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
+        .arg(format!("-Clink-arg={argument}"))
+        .output()?;
+    Ok(output.status.success())
 }
 
 /// Returns the commit of the sources, or `None` if they are not in a repository of their own or `git` is missing.
