@@ -135,7 +135,7 @@ pub(crate) async fn run(
         RbacRole::new(role, client.as_deref()).map(Arc::new)
     });
     let owner = service.clone();
-    let mut session = Session {
+    let shared = Arc::new(Mutex::new(Session {
         id,
         remote,
         mailbox: mailbox.clone(),
@@ -165,9 +165,7 @@ pub(crate) async fn run(
         owns_lock: Arc::new(move |name| owner.locks.lock().owns(id, name)),
         role,
         service: service.clone(),
-    };
-    session.outbox.record_appended(message_log::is_on());
-    let shared = Arc::new(Mutex::new(session));
+    }));
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };
     let subscriber = (Arc::downgrade(&shared) as _, Handle::current());

@@ -15,6 +15,7 @@ use crate::message_log;
 
 pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, SessionExit> {
     let mut session = shared.lock().await;
+    session.outbox.record_appended(message_log::is_on());
     let (stream, mailbox) = (session.stream.clone(), session.mailbox.clone());
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     let mut readable = false;
