@@ -9,7 +9,7 @@ use std::{env, fs};
 /// - Freed memory returns to the system after 0.1 s instead of 10 s, as a growing message buffer frees several times
 ///   its final size.
 /// - A thread caches few freed objects, and two processors share an arena. Each cached object keeps its pages in use.
-/// - The allocator never frees its own records, so it gets few: larger slabs, and no arena or padding for large objects.
+/// - The allocator never frees its own records, so it gets few: larger slabs, no arena or padding for large objects.
 const SETTINGS: &str = "dirty_decay_ms:100,tcache_max:2048,tcache_ncached_max:0-2048:8,narenas_ratio:0.5,\
     slab_sizes:1-2048:4,oversize_threshold:0,cache_oblivious:false";
 

@@ -1,6 +1,6 @@
 //! Monitor updates for clients that only listen.
 //!
-//! Connections are in memory and all tasks share one thread, so a test can run them until nothing is left to do. Neither
+//! Connections are in memory and all tasks share one thread, so a test can run them until all are idle. Neither
 //! a later request nor a timer can hide that a session was not woken.
 
 use std::sync::Arc;
