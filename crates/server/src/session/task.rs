@@ -13,6 +13,7 @@ use crate::counters::SessionEnd;
 use crate::mailbox::{DeliveryStep, SessionEvent, Subscriber};
 use crate::message_log;
 
+/// Serves the client, and returns why the session has ended.
 pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, SessionExit> {
     let mut session = shared.lock().await;
     session.outbox.record_appended(message_log::is_on());
