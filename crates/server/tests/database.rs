@@ -96,6 +96,14 @@ fn submit_with_callbacks(
     });
 }
 
+fn wait_until(what: &str, condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !condition() {
+        assert!(Instant::now() < deadline, "timeout: {what}");
+        std::thread::yield_now();
+    }
+}
+
 fn insert(table: &str, n: i64) -> String {
     format!(r#"{{"op":"insert","table":"{table}","row":{{"n":{n}}}}}"#)
 }
@@ -160,13 +168,7 @@ fn rollback_unblocks_wait() {
     let empty = r#"{"op":"wait","table":"T","where":[],"columns":["n"],"until":"==","rows":[]}"#;
     let waiting = submit(&database, empty);
     held.complete(&Err(Error::new(Tag::IoError, "no space")));
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while waiting.done.lock().is_empty() {
-        assert!(Instant::now() < deadline, "the wait is still blocked");
-        held.complete(&Ok(()));
-        std::thread::yield_now();
-    }
-    assert_eq!(waiting.done.lock()[0], "[{}]");
+    assert_eq!(held.commit_until_reply(&waiting), "[{}]");
 }
 
 /// Returns operations on a few values, so that they often concern the same rows.
@@ -215,6 +217,8 @@ impl CommitLog for HeldLog {
 
     fn resume(&self) {
         self.resumed.fetch_add(1, AtomicOrdering::SeqCst);
+        // Lets the test's next transaction arrive while the rollback still has the writer's lock.
+        std::thread::sleep(Duration::from_millis(20));
     }
 
     fn replace(&self, _: u64, _: Version, done: CommitCallback) {
@@ -227,6 +231,15 @@ impl HeldLog {
     fn complete(&self, result: &Result<(), Error>) {
         let pending = std::mem::take(&mut *self.pending.lock());
         pending.into_iter().for_each(|done| done(result.clone()));
+    }
+
+    /// Commits proposals until a transaction that another thread executes has its reply, and returns that.
+    fn commit_until_reply(&self, transaction: &Callbacks) -> String {
+        wait_until("the transaction has a reply", || {
+            self.complete(&Ok(()));
+            !transaction.done.lock().is_empty()
+        });
+        transaction.done.lock()[0].clone()
     }
 }
 
@@ -260,17 +273,11 @@ fn failed_write_rolls_back_later_transactions() {
             "{text}"
         );
     }
-    let deadline = Instant::now() + Duration::from_secs(10);
-    while held.resumed.load(AtomicOrdering::SeqCst) == 0 {
-        assert!(
-            Instant::now() < deadline,
-            "timeout: the database resumes the log"
-        );
-        std::thread::yield_now();
-    }
+    wait_until("the database resumes the log", || {
+        held.resumed.load(AtomicOrdering::SeqCst) > 0
+    });
     let third = submit(&database, &insert("T", 3));
-    held.complete(&Ok(()));
-    assert!(third.done.lock()[0].starts_with(r#"[{"uuid":"#));
+    assert!(held.commit_until_reply(&third).starts_with(r#"[{"uuid":"#));
     assert_eq!(database.committed().version.row_count(), 1);
     assert_eq!(commits.load(AtomicOrdering::SeqCst), 1);
     assert_eq!(
@@ -406,14 +413,9 @@ impl BusyClient {
 fn submitting_thread_returns_although_queue_stays_full() {
     let client = submit_with_busy_client();
     let before = client.replies();
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !client.is_served(before) {
-        assert!(
-            Instant::now() < deadline,
-            "timeout: no thread continues with the queue"
-        );
-        std::thread::yield_now();
-    }
+    wait_until("a thread continues with the queue", || {
+        client.is_served(before)
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]

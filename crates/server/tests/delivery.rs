@@ -66,7 +66,7 @@ impl Client {
         self.call("transact", &params).await;
     }
 
-    async fn call(&self, method: &str, params: &str) {
+    async fn call(&self, method: &str, params: &str) -> String {
         let request = format!(r#"{{"method":"{method}","params":[{params}],"id":1}}"#);
         let mut rest = request.as_bytes();
         while !rest.is_empty() {
@@ -75,6 +75,7 @@ impl Client {
         }
         let reply = self.received().await;
         assert!(reply.contains(r#""error":null"#), "{reply}");
+        reply
     }
 
     async fn received(&self) -> String {
@@ -152,8 +153,8 @@ async fn monitors_of_overlapping_tables_come_and_go_independently() {
 async fn client_that_gets_updates_must_still_answer_probes() {
     let (service, writer) = start();
     let client = Client::connect(&service, Some(Duration::from_millis(200)));
-    client.monitor(r#""A":{}"#).await;
-    let (begun, mut received) = (Instant::now(), String::new());
+    let mut received = client.call("monitor_cond", r#""D","m",{"A":{}}"#).await;
+    let begun = Instant::now();
     while !client.0.is_closed() {
         assert!(begun.elapsed() < Duration::from_secs(60), "still connected");
         writer.insert("A", "").await;

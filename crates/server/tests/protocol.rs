@@ -153,7 +153,8 @@ impl TranscriptRunner {
     /// Runs a transcript, and returns it with the messages that were received.
     async fn run(&mut self, transcript: &str) -> String {
         let mut actual = String::new();
-        for line in transcript.lines() {
+        let mut lines = transcript.lines().peekable();
+        while let Some(line) = lines.next() {
             if let Some((_, "<")) = line.split_once(' ').map(|(head, _)| head.split_at(1)) {
                 continue;
             }
@@ -164,7 +165,10 @@ impl TranscriptRunner {
                 Some(">") => {
                     let text = self.insert_uuids(line[2..].trim_start());
                     self.send(&name, &text).await;
-                    self.receive_all(&name, &mut actual).await;
+                    // The message that the next line waits for may arrive at any time.
+                    if lines.peek().and_then(|next| next.get(1..)) != Some(".") {
+                        self.receive_all(&name, &mut actual).await;
+                    }
                 }
                 Some(".") => self.receive_one(&name, &mut actual).await,
                 Some("!") => {

@@ -218,8 +218,9 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
                 let results = writer.transact("OVN_IC_Northbound", &[insert])?;
                 added.push(results[0]["uuid"][1].clone());
                 written.store(added.len(), Ordering::Relaxed);
-                // With constant writes, every attempt to restore would fail.
-                std::thread::sleep(std::time::Duration::from_millis(20));
+                // With constant writes, every attempt to restore would fail. A slow one gets longer pauses.
+                let pause = 5 * added.len() as u64;
+                std::thread::sleep(std::time::Duration::from_millis(pause));
             }
             Ok(added)
         });

@@ -62,8 +62,10 @@ async fn relay_without_source_executes_reads_and_queues_writes() {
         let relay = local.relay.as_ref().expect("a relay");
         (relay.status().pending_requests == 1).then_some(())
     });
-    // Gives the ovsdb-server relay time to forward its transaction.
-    std::thread::sleep(std::time::Duration::from_millis(300));
+    // The ovsdb-server relay forwards its transaction within two passes of its main loop.
+    for _ in 0..3 {
+        clients[0].call("echo", json!([]));
+    }
     main.kill();
     for (client, id) in clients.iter_mut().zip(in_flight) {
         let reply = client.reply(id);

@@ -47,9 +47,10 @@ fn run_transactions(client: &mut Client) -> String {
         loop {
             let mut message = client.next().expect("a message");
             if let Some(results) = message["result"].as_array_mut() {
-                let violations = results.iter_mut();
-                // The order of the two rows in the text is random.
-                for error in violations.filter(|result| result["error"] == "constraint violation") {
+                // These texts have two rows in random order, or depend on the elapsed time.
+                let varies =
+                    |error: &Value| error == "constraint violation" || error == "timed out";
+                for error in results.iter_mut().filter(|result| varies(&result["error"])) {
                     error["details"] = Value::Null;
                 }
             }

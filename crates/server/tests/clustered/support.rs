@@ -278,9 +278,13 @@ impl Cluster {
 
     /// Waits for a leader and returns its index.
     pub async fn leader(&self) -> usize {
-        let find = || self.members.iter().position(Member::is_leader);
-        wait_for("leader", || find().is_some()).await;
-        find().expect("leader")
+        let mut leader = None;
+        wait_for("leader", || {
+            leader = self.members.iter().position(Member::is_leader);
+            leader.is_some()
+        })
+        .await;
+        leader.expect("leader")
     }
 
     pub async fn stop(&mut self, n: usize) {

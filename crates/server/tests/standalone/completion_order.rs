@@ -51,8 +51,10 @@ fn on_request_waits_only_for_durable_commits_and_later_proposals() {
     assert_eq!(writer.outcomes(), successes(0..3));
     disk.0.release();
     assert_eq!(writer.wait_for(6), successes(0..6));
+    disk.0.hold();
     writer.insert(6);
-    assert_eq!(writer.outcomes(), successes(0..7), "immediately again");
+    assert_eq!(writer.wait_for(7), successes(0..7), "before the write");
+    disk.0.release();
     let expected = persistent_data(&writer.head);
     writer.log.close().unwrap();
     drop(writer);

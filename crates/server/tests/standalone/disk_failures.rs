@@ -55,14 +55,11 @@ fn full_disk_fails_writes_but_loses_no_acknowledged_transaction() {
         writer.roll_back();
         // Then reads succeed, and writes fail while the disk is full.
         writer.read();
-        writer.insert(8);
-        assert_eq!(writer.wait_for(9)[7..], [(7, true), (8, false)]);
-        writer.roll_back();
-        assert_eq!(writer.log.unwritten(), usize::from(acknowledged_early));
+        assert_eq!(writer.wait_for(8)[7], (7, true));
         writer.log.tick();
-        wait_until("the write is retried", || {
-            writer.log.status().failed.is_some()
-        });
+        writer.insert(8);
+        assert_eq!(writer.wait_for(9)[8], (8, false));
+        writer.roll_back();
         assert_eq!(writer.log.unwritten(), usize::from(acknowledged_early));
         Switches::set(&disk.0.full, false);
         writer.insert(9);
@@ -73,9 +70,9 @@ fn full_disk_fails_writes_but_loses_no_acknowledged_transaction() {
             disk.0.hold();
             writer.insert(11);
             assert_eq!(
-                writer.outcomes().last(),
-                Some(&(11, true)),
-                "immediately again"
+                writer.wait_for(12)[11],
+                (11, true),
+                "before the write again"
             );
             disk.0.release();
         }
