@@ -62,30 +62,18 @@ impl StrongCounts {
     }
 }
 
-/// Returns the rows that a key and its value refer to strongly.
-fn strongly_referenced_rows<'a>(
-    column: &'a Column,
-    key: &'a Atom,
-    value: Option<&'a Atom>,
-) -> impl Iterator<Item = RowId> {
-    referenced_rows(column, key, value, BaseType::strong_reference)
-}
+/// Returns the table that a type refers to, if its references are of a certain kind.
+type ReferenceKind = fn(&BaseType) -> Option<TableId>;
+const STRONG: ReferenceKind = BaseType::strong_reference;
+const WEAK: ReferenceKind = BaseType::weak_reference;
 
-/// Returns the rows that a key and its value refer to weakly.
-fn weakly_referenced_rows<'a>(
-    column: &'a Column,
-    key: &'a Atom,
-    value: Option<&'a Atom>,
-) -> impl Iterator<Item = RowId> {
-    referenced_rows(column, key, value, BaseType::weak_reference)
-}
-
-fn referenced_rows<'a>(
-    column: &'a Column,
-    key: &'a Atom,
-    value: Option<&'a Atom>,
-    kind: impl Fn(&BaseType) -> Option<TableId>,
-) -> impl Iterator<Item = RowId> {
+/// Returns the rows that a key and its value refer to.
+fn referenced_rows(
+    column: &Column,
+    key: &Atom,
+    value: Option<&Atom>,
+    kind: ReferenceKind,
+) -> impl Iterator<Item = RowId> + use<> {
     let column_type = &column.column_type;
     let of_key = kind(&column_type.key).zip(key.as_uuid());
     let of_value = column_type
@@ -96,13 +84,21 @@ fn referenced_rows<'a>(
     of_key.into_iter().chain(of_value)
 }
 
-/// Calls `visit` for each element of a set or pair of a map.
-fn for_each_element<'a>(datum: &'a Datum, mut visit: impl FnMut(&'a Atom, Option<&'a Atom>)) {
-    datum.atoms().iter().for_each(|atom| visit(atom, None));
-    datum
-        .pairs()
-        .iter()
-        .for_each(|(key, value)| visit(key, Some(value)));
+/// Returns the other rows that a row refers to, once for each reference. Its references to itself disappear with it.
+fn references_of(
+    schema: &Schema,
+    table: TableId,
+    row: &Row,
+    kind: ReferenceKind,
+) -> impl Iterator<Item = RowId> {
+    let columns = schema.table(table).own_columns();
+    columns
+        .filter(move |(_, column)| column.column_type.bases().any(|base| kind(base).is_some()))
+        .flat_map(move |(id, column)| {
+            let elements = row.get(id).elements();
+            elements.flat_map(move |(key, value)| referenced_rows(column, key, value, kind))
+        })
+        .filter(move |target| *target != (table, row.uuid()))
 }
 
 /// Counts the strong references that the transaction adds and removes. Fails if an added one refers to a row that
@@ -123,8 +119,8 @@ fn count_strong_references(
             Datum::compare(
                 before,
                 after,
-                |key, value| removed.extend(strongly_referenced_rows(column, key, value)),
-                |key, value| added.extend(strongly_referenced_rows(column, key, value)),
+                |key, value| removed.extend(referenced_rows(column, key, value, STRONG)),
+                |key, value| added.extend(referenced_rows(column, key, value, STRONG)),
             );
             // A row's references to itself do not count, as they must not prevent its deletion.
             let itself = (*table, *uuid);
@@ -206,17 +202,10 @@ fn delete_unreferenced_rows(
             continue;
         };
         draft.delete(table, &uuid);
-        for (id, column) in schema.table(table).own_columns() {
-            if !column.column_type.has_strong_references() {
-                continue;
+        for target in references_of(schema, table, &row, STRONG) {
+            if counts.change(draft, target, -1) == 0 {
+                candidates.push(target);
             }
-            for_each_element(row.get(id), |key, value| {
-                for target in strongly_referenced_rows(column, key, value) {
-                    if target != (table, uuid) && counts.change(draft, target, -1) == 0 {
-                        candidates.push(target);
-                    }
-                }
-            });
         }
     }
     Ok(())
@@ -273,7 +262,7 @@ fn remove_dangling_weak_references(
                 continue;
             }
             let dangles = |key: &Atom, value: Option<&Atom>| {
-                weakly_referenced_rows(column, key, value)
+                referenced_rows(column, key, value, WEAK)
                     .any(|(table, target)| draft.row(table, &target).is_none())
             };
             let before = row.get(id);
@@ -294,7 +283,7 @@ fn remove_dangling_weak_references(
                 before,
                 &after,
                 |key, value| {
-                    for target in strongly_referenced_rows(column, key, value) {
+                    for target in referenced_rows(column, key, value, STRONG) {
                         lost_last_reference |=
                             target != (table, uuid) && counts.change(draft, target, -1) == 0;
                     }
@@ -321,11 +310,10 @@ fn empty_column_error(
     let table_name = &schema.table(table).name;
     let inserted = draft.old(table, &uuid).is_none();
     let name = &column.name;
-    let mut has_nil_reference = false;
-    for_each_element(before, |key, value| {
-        has_nil_reference |=
-            weakly_referenced_rows(column, key, value).any(|(_, target)| target.is_nil());
-    });
+    let has_nil_reference = before
+        .elements()
+        .flat_map(|(key, value)| referenced_rows(column, key, value, WEAK))
+        .any(|(_, target)| target.is_nil());
     if has_nil_reference && inserted {
         return Error::constraint(format!(
             "Weak reference column \"{name}\" in \"{table_name}\" row {uuid} (inserted within \
@@ -349,45 +337,22 @@ fn empty_column_error(
 
 /// Updates the tables' indexes of weak references.
 fn update_weak_references(draft: &mut Draft, schema: &Schema) {
-    let mut updates: Vec<(TableId, WeakReference, bool)> = Vec::new();
-    for ((table, uuid), change) in &draft.touched {
-        if !has_weak_references(schema, *table) {
+    for (&(table, source), change) in &draft.touched {
+        if !has_weak_references(schema, table) {
             continue;
         }
-        let all_referenced_rows = |row: Option<&Arc<Row>>| {
-            let mut all = BTreeSet::new();
-            let Some(row) = row else { return all };
-            for (id, column) in schema.table(*table).own_columns() {
-                if column.column_type.has_weak_references() {
-                    for_each_element(row.get(id), |key, value| {
-                        all.extend(weakly_referenced_rows(column, key, value));
-                    });
-                }
-            }
-            // A row's references to itself disappear with the row and need no index.
-            all.remove(&(*table, *uuid));
-            all
-        };
-        let before = all_referenced_rows(change.old.as_ref());
-        let after = all_referenced_rows(change.new.as_ref());
-        let reference = |target: &RowId| WeakReference {
-            target: target.1,
-            source_table: *table,
-            source: *uuid,
-        };
-        updates.extend(
-            before
-                .difference(&after)
-                .map(|t| (t.0, reference(t), false)),
-        );
-        updates.extend(after.difference(&before).map(|t| (t.0, reference(t), true)));
-    }
-    for (table, reference, added) in updates {
-        let table = draft.version.table_mut(table);
-        if added {
-            table.insert_weak_reference(reference);
-        } else {
-            table.remove_weak_reference(&reference);
+        let [before, after] = [&change.old, &change.new].map(|row| -> BTreeSet<RowId> {
+            let targets = |row| references_of(schema, table, row, WEAK);
+            row.as_deref().into_iter().flat_map(targets).collect()
+        });
+        for changed @ &(target_table, target) in before.symmetric_difference(&after) {
+            let reference = WeakReference {
+                target,
+                source_table: table,
+                source,
+            };
+            let targets = draft.version.table_mut(target_table);
+            targets.set_weak_reference(reference, after.contains(changed));
         }
     }
 }

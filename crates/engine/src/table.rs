@@ -53,9 +53,7 @@ impl NameIndex {
             rows: HashMap::new(),
         };
         for row in rows {
-            let datum = row.get(column);
-            let keys = datum.pairs().iter().map(|(key, _)| key);
-            for name in datum.atoms().iter().chain(keys).filter_map(|a| a.as_str()) {
+            for name in row.get(column).keys().filter_map(|key| key.as_str()) {
                 names.rows.entry(name.into()).or_insert(row.uuid());
             }
         }
@@ -185,11 +183,10 @@ impl Table {
         self.weak.range(first..=last)
     }
 
-    pub(crate) fn insert_weak_reference(&mut self, reference: WeakReference) {
-        self.weak.insert(reference);
-    }
-
-    pub(crate) fn remove_weak_reference(&mut self, reference: &WeakReference) {
-        self.weak.remove(reference);
+    pub(crate) fn set_weak_reference(&mut self, reference: WeakReference, exists: bool) {
+        match exists {
+            true => self.weak.insert(reference),
+            false => self.weak.remove(&reference),
+        };
     }
 }

@@ -148,7 +148,7 @@ impl BaseType {
 fn not_allowed(atom: &Atom, allowed: &Arc<[Atom]>) -> Error {
     let mut actual = String::new();
     atom.write_text(&mut actual);
-    let choices = Datum::from_sorted_set(allowed).to_text(&ColumnType {
+    let choices = Datum::from_sorted_atoms(allowed.to_vec()).to_text(&ColumnType {
         key: BaseType::plain(atom.atomic_type()),
         value: None,
         min: 1,

@@ -54,13 +54,15 @@ impl Datum {
         }
     }
 
-    /// Creates a set from atoms, which must be sorted and distinct.
-    pub fn from_sorted_set(atoms: &[Atom]) -> Datum {
-        match atoms {
-            [] => Datum::Empty,
-            [atom] => Datum::One(atom.clone()),
-            atoms => Datum::Set(Arc::from(atoms)),
-        }
+    /// Returns the keys and values of a map, or the elements of a set, each with `None`.
+    pub fn elements(&self) -> impl Iterator<Item = (&Atom, Option<&Atom>)> {
+        let pairs = self.pairs().iter().map(|(key, value)| (key, Some(value)));
+        self.atoms().iter().map(|atom| (atom, None)).chain(pairs)
+    }
+
+    /// Returns the keys of a map, or the elements of a set.
+    pub fn keys(&self) -> impl Iterator<Item = &Atom> {
+        self.elements().map(|(key, _)| key)
     }
 
     /// Creates a set from atoms, which must be sorted and distinct.

@@ -51,25 +51,22 @@ impl Datum {
     pub fn includes(&self, other: &Datum) -> bool {
         other.len() <= self.len()
             && other.atoms().iter().all(|atom| self.has_atom(atom))
-            && other.pairs().iter().all(|pair| self.has_pair(pair))
+            && other.pairs().iter().all(|(k, v)| self.has_pair(k, v))
     }
 
     /// Returns whether `self` contains no element (of a map: no pair) of `other`.
     pub fn excludes(&self, other: &Datum) -> bool {
         !other.atoms().iter().any(|atom| self.has_atom(atom))
-            && !other.pairs().iter().any(|pair| self.has_pair(pair))
+            && !other.pairs().iter().any(|(k, v)| self.has_pair(k, v))
     }
 
     fn has_atom(&self, atom: &Atom) -> bool {
         self.atoms().binary_search(atom).is_ok()
     }
 
-    fn has_pair(&self, pair: &(Atom, Atom)) -> bool {
-        let pairs = self.pairs();
-        match pairs.binary_search_by(|p| by_key(p, pair)) {
-            Ok(index) => pairs[index].1 == pair.1,
-            Err(_) => false,
-        }
+    fn has_pair(&self, key: &Atom, value: &Atom) -> bool {
+        let found = self.pairs().binary_search_by(|pair| pair.0.cmp(key));
+        found.is_ok_and(|index| self.pairs()[index].1 == *value)
     }
 
     /// Returns the union. If two maps have the same key, the value in `self` is kept.
@@ -100,20 +97,9 @@ impl Datum {
         if other.is_empty() {
             return self.clone();
         }
-        match self {
-            Datum::Empty => Datum::Empty,
-            Datum::Map(pairs) => {
-                let removed = |pair: &(Atom, Atom)| other.has_atom(&pair.0) || other.has_pair(pair);
-                Datum::from_sorted_pairs(pairs.iter().filter(|p| !removed(p)).cloned().collect())
-            }
-            set => Datum::from_sorted_atoms(
-                set.atoms()
-                    .iter()
-                    .filter(|atom| !other.has_atom(atom))
-                    .cloned()
-                    .collect(),
-            ),
-        }
+        self.retain(|key, value| {
+            !other.has_atom(key) && value.is_none_or(|value| !other.has_pair(key, value))
+        })
     }
 
     /// Returns the difference between two values of a column, as monitors and files use it (ovsdb-server(7),
@@ -175,35 +161,19 @@ impl Datum {
 
     /// Returns the elements (of a map: the pairs) for which `keep` returns true.
     pub fn retain(&self, keep: impl Fn(&Atom, Option<&Atom>) -> bool) -> Datum {
-        match self {
-            Datum::Map(pairs) => Datum::from_sorted_pairs(
-                pairs
-                    .iter()
-                    .filter(|(key, value)| keep(key, Some(value)))
-                    .cloned()
-                    .collect(),
-            ),
-            set => Datum::from_sorted_atoms(
-                set.atoms()
-                    .iter()
-                    .filter(|atom| keep(atom, None))
-                    .cloned()
-                    .collect(),
-            ),
+        if let Datum::Map(pairs) = self {
+            let kept = pairs.iter().filter(|(key, value)| keep(key, Some(value)));
+            return Datum::from_sorted_pairs(kept.cloned().collect());
         }
+        let kept = self.atoms().iter().filter(|atom| keep(atom, None));
+        Datum::from_sorted_atoms(kept.cloned().collect())
     }
 
     /// Compares in OVSDB's order: by number of elements, then by keys, then by values.
     pub fn compare_order(&self, other: &Datum) -> Ordering {
         self.len()
             .cmp(&other.len())
-            .then_with(|| self.atoms().cmp(other.atoms()))
-            .then_with(|| {
-                let keys = |datum: &Datum| -> Vec<Atom> {
-                    datum.pairs().iter().map(|(key, _)| key.clone()).collect()
-                };
-                keys(self).cmp(&keys(other))
-            })
+            .then_with(|| self.keys().cmp(other.keys()))
             .then_with(|| self.pairs().cmp(other.pairs()))
     }
 }

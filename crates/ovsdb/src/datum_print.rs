@@ -1,6 +1,5 @@
 //! Formatting of datums: as JSON, and as text for error messages.
 
-use crate::atom::Atom;
 use crate::column_type::ColumnType;
 use crate::datum::Datum;
 
@@ -53,17 +52,13 @@ impl Datum {
             out.push(open);
         }
         let mut separator = "";
-        for atom in self.atoms() {
-            out.push_str(separator);
-            separator = ", ";
-            atom.write_text(&mut out);
-        }
-        for (key, value) in self.pairs() {
-            out.push_str(separator);
-            separator = ", ";
-            Atom::write_text(key, &mut out);
-            out.push('=');
-            value.write_text(&mut out);
+        for (key, value) in self.elements() {
+            out.push_str(std::mem::replace(&mut separator, ", "));
+            key.write_text(&mut out);
+            if let Some(value) = value {
+                out.push('=');
+                value.write_text(&mut out);
+            }
         }
         if bracketed {
             out.push(close);

@@ -133,11 +133,8 @@ fn write_base(out: &mut Vec<u8>, base: &BaseType) {
     let mut object = ObjectWriter::open(out);
     if let Some(allowed) = &base.allowed {
         let set = ColumnType::scalar(base.atomic);
-        Datum::from_sorted_set(allowed).write_json(
-            object.member("enum"),
-            &set,
-            RealFormat::Rounded,
-        );
+        let allowed = Datum::from_sorted_atoms(allowed.to_vec());
+        allowed.write_json(object.member("enum"), &set, RealFormat::Rounded);
     }
     match &base.constraint {
         Constraint::None => {}

@@ -188,19 +188,9 @@ fn check_defaults(values: &Values, table: &TableSchema) -> Result<(), Error> {
         if has_plain_default(column) || values.iter().any(|(given, _)| *given == id) {
             continue;
         }
-        let default = column.column_type.default_datum();
-        let pairs = default.pairs().iter();
-        for atom in default
-            .atoms()
-            .iter()
-            .chain(pairs.clone().map(|(key, _)| key))
-        {
-            column.column_type.key.check(atom)?;
-        }
-        if let Some(value_type) = &column.column_type.value {
-            for (_, value) in pairs {
-                value_type.check(value)?;
-            }
+        // The default has one element.
+        for base in column.column_type.bases() {
+            base.check(&base.atomic.default_atom())?;
         }
     }
     Ok(())

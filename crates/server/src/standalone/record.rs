@@ -68,13 +68,8 @@ impl Record {
 
 fn weight(datum: &Datum) -> usize {
     let atom = |atom: &Atom| atom.as_str().map_or(20, |text| text.len() + 4);
-    let atoms: usize = datum.atoms().iter().map(atom).sum();
-    let pairs: usize = datum
-        .pairs()
-        .iter()
-        .map(|(key, value)| atom(key) + atom(value) + 4)
-        .sum();
-    atoms + pairs
+    let element = |(key, value): (_, Option<_>)| atom(key) + value.map_or(0, |it| atom(it) + 4);
+    datum.elements().map(element).sum()
 }
 
 /// Writes a complete file: the schema, and all rows in one transaction, as any row may refer to any other. For
