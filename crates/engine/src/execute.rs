@@ -4,8 +4,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use ovsdb::datum_print::RealFormat;
-use ovsdb::json::write;
-use ovsdb::{ColumnId, Condition, Datum, Error, Mutation, TableId, TableSchema, Tag, Uuid};
+use ovsdb::json::write::{self, ObjectWriter};
+use ovsdb::{ColumnId, Condition, Datum, Error, Mutation, TableId, Tag, Uuid};
 
 use crate::changes::Changes;
 use crate::commit::commit;
@@ -227,11 +227,8 @@ impl Execution<'_, '_> {
             return Err(error.clone());
         }
         let values = values.as_ref().map_err(|error| (**error).clone())?;
-        let schema = self.draft.version.schema().clone();
-        let mut row = Row::with_defaults(schema.table(table), uuid);
-        for (column, value) in values {
-            row.set(*column, value.clone());
-        }
+        let table_schema = self.draft.version.schema().table(table);
+        let mut row = Row::with_defaults(table_schema, uuid).with_values(values);
         if let Some(role) = self.context.role {
             role.check_insert(&self.draft, table, &row)?;
         }
@@ -274,7 +271,14 @@ impl Execution<'_, '_> {
             if i > 0 {
                 out.push(b',');
             }
-            write_row(out, row, columns, table_schema);
+            let mut object = ObjectWriter::open(out);
+            for id in columns {
+                let column = table_schema.column(*id);
+                let out = object.member(&column.name);
+                row.get(*id)
+                    .write_json(out, &column.column_type, RealFormat::Rounded);
+            }
+            object.close();
         }
         out.extend_from_slice(b"]}");
     }
@@ -289,17 +293,10 @@ impl Execution<'_, '_> {
         let columns = values.iter().map(|(column, _)| *column);
         self.check_role(RowAction::Update, table, &rows, columns)?;
         for row in &rows {
-            if values
-                .iter()
-                .all(|(column, value)| row.get(*column) == value)
-            {
-                continue;
+            if values.iter().any(|(id, value)| row.get(*id) != value) {
+                let new = Row::clone(row).with_values(values);
+                self.draft.put(table, Arc::new(new));
             }
-            let mut new = (**row).clone();
-            for (column, value) in values {
-                new.set(*column, value.clone());
-            }
-            self.draft.put(table, Arc::new(new));
         }
         self.count_result(rows.len());
         Ok(())
@@ -365,20 +362,10 @@ impl Execution<'_, '_> {
         columns: &[ColumnId],
         rows: &[Values],
     ) -> bool {
-        let schema = self.draft.version.schema();
-        let table_schema = schema.table(table);
-        let expected: Vec<Row> = rows
-            .iter()
-            .map(|values| {
-                let mut row = Row::with_defaults(table_schema, Uuid::nil());
-                for (column, value) in values {
-                    row.set(*column, value.clone());
-                }
-                row
-            })
-            .collect();
+        let table_schema = self.draft.version.schema().table(table);
+        let row = |values| Row::with_defaults(table_schema, Uuid::nil()).with_values(values);
+        let expected: HashSet<_> = rows.iter().map(|it| project(&row(it), columns)).collect();
         let actual = query::find_rows(&self.draft, table, condition);
-        let expected: HashSet<_> = expected.iter().map(|row| project(row, columns)).collect();
         expected == actual.iter().map(|row| project(row, columns)).collect()
     }
 
@@ -402,19 +389,4 @@ impl Execution<'_, '_> {
 /// Returns the values of some columns of a row.
 fn project(row: &Row, columns: &[ColumnId]) -> Vec<Datum> {
     row.values(columns).cloned().collect()
-}
-
-fn write_row(out: &mut Vec<u8>, row: &Row, columns: &[ColumnId], table: &TableSchema) {
-    out.push(b'{');
-    for (i, id) in columns.iter().enumerate() {
-        if i > 0 {
-            out.push(b',');
-        }
-        let column = table.column(*id);
-        write::string(out, &column.name);
-        out.push(b':');
-        row.get(*id)
-            .write_json(out, &column.column_type, RealFormat::Rounded);
-    }
-    out.push(b'}');
 }

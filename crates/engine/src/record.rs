@@ -14,8 +14,9 @@
 use std::sync::Arc;
 
 use ovsdb::datum_print::RealFormat;
-use ovsdb::json::{Json, JsonKind, write};
-use ovsdb::{ColumnId, Datum, Error, NoNames, TableId, TableSchema, Tag, Uuid, atom};
+use ovsdb::json::write::{self, ObjectWriter};
+use ovsdb::json::{Json, JsonKind};
+use ovsdb::{Column, ColumnId, Datum, Error, NoNames, TableId, TableSchema, Tag, Uuid, atom};
 
 use crate::changes::{Changes, RowChange};
 use crate::commit::commit;
@@ -167,20 +168,15 @@ impl<'a> TableWriter<'a> {
 
     fn insert(&mut self, row: &Row, schema: &TableSchema) {
         self.begin_row(&row.uuid());
-        let mut separator = b'{';
+        let mut object = ObjectWriter::open(self.out);
         for (id, column) in schema.own_columns() {
             let value = row.get(id);
             if column.persistent && *value != column.column_type.default_datum() {
-                self.out.push(std::mem::replace(&mut separator, b','));
-                write::string(self.out, &column.name);
-                self.out.push(b':');
-                value.write_json(self.out, &column.column_type, RealFormat::Exact);
+                let out = object.member(&column.name);
+                value.write_json(out, &column.column_type, RealFormat::Exact);
             }
         }
-        if separator == b'{' {
-            self.out.push(b'{');
-        }
-        self.out.push(b'}');
+        object.close();
     }
 
     fn change(&mut self, change: &RowChange, schema: &TableSchema) {
@@ -195,32 +191,23 @@ impl<'a> TableWriter<'a> {
     }
 
     fn modify(&mut self, old: &Row, new: &Row, schema: &TableSchema) {
-        let mut begun = false;
-        for (id, column) in schema.own_columns() {
-            if !column.persistent || old.get(id) == new.get(id) {
-                continue;
-            }
-            if begun {
-                self.out.push(b',');
-            } else {
-                self.begin_row(&new.uuid());
-                self.out.push(b'{');
-                begun = true;
-            }
-            write::string(self.out, &column.name);
-            self.out.push(b':');
+        let is_changed =
+            |(id, column): &(_, &Column)| column.persistent && old.get(*id) != new.get(*id);
+        let mut changed = schema.own_columns().filter(is_changed).peekable();
+        if changed.peek().is_none() {
+            return;
+        }
+        self.begin_row(&new.uuid());
+        let mut object = ObjectWriter::open(self.out);
+        for (id, column) in changed {
             let (column_type, new) = (&column.column_type, new.get(id));
-            match self.encoding {
-                ColumnEncoding::Differences => {
-                    let difference = Datum::diff(old.get(id), new, column_type);
-                    difference.write_json(self.out, column_type, RealFormat::Exact);
-                }
-                ColumnEncoding::Values => new.write_json(self.out, column_type, RealFormat::Exact),
-            }
+            let value = match self.encoding {
+                ColumnEncoding::Differences => &Datum::diff(old.get(id), new, column_type),
+                ColumnEncoding::Values => new,
+            };
+            value.write_json(object.member(&column.name), column_type, RealFormat::Exact);
         }
-        if begun {
-            self.out.push(b'}');
-        }
+        object.close();
     }
 
     /// Ends the table's member. Returns whether there are any rows.

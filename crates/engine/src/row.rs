@@ -20,6 +20,14 @@ impl Row {
         Row { columns }
     }
 
+    /// Returns the row with other values in some columns.
+    pub(crate) fn with_values(mut self, values: &[(ColumnId, Datum)]) -> Row {
+        for (column, value) in values {
+            self.set(*column, value.clone());
+        }
+        self
+    }
+
     /// Returns the row's UUID.
     pub fn uuid(&self) -> Uuid {
         match &self.columns[ColumnId::UUID.index()] {

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ovsdb::json::{Json, JsonKind};
-use ovsdb::{Datum, Error, NoNames, Schema, TableId, Tag, Uuid, atom};
+use ovsdb::{Error, Schema, TableId, Tag, Uuid, atom};
 
 use crate::changes::Changes;
 use crate::commit::commit_as_given;
@@ -167,10 +167,7 @@ fn apply_row(
     for (name, value) in values.members() {
         let unknown = || table_schema.unknown_column(values, name);
         let id = table_schema.find_json(name).ok_or_else(unknown)?;
-        let value = match differences {
-            true => parse_column(row.get(id), value, table_schema, id, true)?,
-            false => Datum::parse(value, &table_schema.column(id).column_type, &mut NoNames)?,
-        };
+        let value = parse_column(row.get(id), value, table_schema, id, differences)?;
         row.set(id, value);
     }
     row.set_uuid(uuid);

@@ -3,35 +3,8 @@
 use crate::column_type::{BaseType, ColumnType, Constraint, RefType};
 use crate::datum::Datum;
 use crate::datum_print::RealFormat;
-use crate::json::write;
+use crate::json::write::{self, ObjectWriter};
 use crate::schema::{Column, Schema, TableSchema};
-
-/// A writer that appends a JSON object member by member.
-struct ObjectWriter<'a> {
-    out: &'a mut Vec<u8>,
-    empty: bool,
-}
-
-impl<'a> ObjectWriter<'a> {
-    fn open(out: &'a mut Vec<u8>) -> Self {
-        out.push(b'{');
-        ObjectWriter { out, empty: true }
-    }
-
-    /// Begins a member. The caller appends its value to the returned buffer.
-    fn member(&mut self, name: &str) -> &mut Vec<u8> {
-        if !std::mem::replace(&mut self.empty, false) {
-            self.out.push(b',');
-        }
-        write::string(self.out, name);
-        self.out.push(b':');
-        self.out
-    }
-
-    fn close(self) {
-        self.out.push(b'}');
-    }
-}
 
 impl Schema {
     /// Returns the schema as the text of a JSON object.

@@ -1,7 +1,7 @@
 //! Updates for monitors: `<table-updates>` objects.
 
 use ovsdb::datum_print::RealFormat;
-use ovsdb::json::write;
+use ovsdb::json::write::{self, ObjectWriter};
 use ovsdb::{Column, Condition, Datum, Schema, TableId, TableSchema, Uuid};
 
 use super::{Monitor, Select, TableMonitor, UpdateFormat};
@@ -37,17 +37,10 @@ impl Monitor {
             };
             let composer = self.composer(table.table, monitor, &changes.schema);
             for change in &table.rows {
-                let matching = |row: Option<&'_ std::sync::Arc<Row>>| {
-                    row.is_some_and(|row| monitor.matches(row, composer.schema))
-                };
-                let old = change.old.as_ref().filter(|row| matching(Some(row)));
-                let new = change.new.as_ref().filter(|row| matching(Some(row)));
-                composer.change(
-                    &mut updates,
-                    change.uuid,
-                    old.map(|row| &**row),
-                    new.map(|row| &**row),
-                );
+                let matches = |row: &&Row| monitor.matches(row, composer.schema);
+                let old = change.old.as_deref().filter(matches);
+                let new = change.new.as_deref().filter(matches);
+                composer.change(&mut updates, change.uuid, old, new);
             }
         }
         updates.finish()
@@ -189,21 +182,19 @@ impl Composer<'_> {
 
     /// Appends a `<row-update>`, which contains old and new values.
     fn row_update(&self, out: &mut Vec<u8>, kind: Select, old: Option<&Row>, new: Option<&Row>) {
-        let mut separator = b'{';
+        let mut object = ObjectWriter::open(out);
         if let Some(new) = new {
-            out.extend_from_slice(b"{\"new\":");
-            self.columns(out, kind, |_, id| Some(new.get(id).clone()));
-            separator = b',';
+            self.columns(object.member("new"), kind, |_, id| {
+                Some(new.get(id).clone())
+            });
         }
         if let Some(old) = old {
-            out.push(separator);
-            out.extend_from_slice(b"\"old\":");
-            self.columns(out, kind, |_, id| {
+            self.columns(object.member("old"), kind, |_, id| {
                 let unchanged = new.is_some_and(|new| new.get(id) == old.get(id));
                 (!unchanged).then(|| old.get(id).clone())
             });
         }
-        out.push(b'}');
+        object.close();
     }
 
     /// Appends a `<row-update2>`, which contains differences and omits columns with their default value.
@@ -214,10 +205,8 @@ impl Composer<'_> {
             (_, Some(new)) => ("insert", new),
             (_, None) => return out.extend_from_slice(b"{\"delete\":null}"),
         };
-        out.push(b'{');
-        write::string(out, name);
-        out.push(b':');
-        self.columns(out, kind, |column, id| match old {
+        let mut object = ObjectWriter::open(out);
+        self.columns(object.member(name), kind, |column, id| match old {
             Some(old) if old.get(id) == new.get(id) => None,
             Some(old) => Some(Datum::diff(old.get(id), new.get(id), &column.column_type)),
             None => {
@@ -225,7 +214,7 @@ impl Composer<'_> {
                 (*value != column.column_type.default_datum()).then(|| value.clone())
             }
         });
-        out.push(b'}');
+        object.close();
     }
 
     /// Appends an object with the columns that are reported for a kind of change. Columns for which `value` returns
@@ -236,23 +225,14 @@ impl Composer<'_> {
         kind: Select,
         value: impl Fn(&Column, ovsdb::ColumnId) -> Option<Datum>,
     ) {
-        let mut separator = b'{';
-        for monitored in &self.monitor.columns {
-            if !monitored.select.has(kind) {
-                continue;
-            }
+        let mut object = ObjectWriter::open(out);
+        for monitored in self.monitor.columns.iter().filter(|it| it.select.has(kind)) {
             let column = self.schema.column(monitored.column);
-            let Some(value) = value(column, monitored.column) else {
-                continue;
-            };
-            out.push(std::mem::replace(&mut separator, b','));
-            write::string(out, &column.name);
-            out.push(b':');
-            value.write_json(out, &column.column_type, RealFormat::Rounded);
+            if let Some(value) = value(column, monitored.column) {
+                let out = object.member(&column.name);
+                value.write_json(out, &column.column_type, RealFormat::Rounded);
+            }
         }
-        if separator == b'{' {
-            out.push(b'{');
-        }
-        out.push(b'}');
+        object.close();
     }
 }

@@ -59,6 +59,37 @@ pub fn uuid(out: &mut Vec<u8>, value: &Uuid) {
     out.push(b'"');
 }
 
+/// A writer that appends a JSON object member by member.
+pub struct ObjectWriter<'a> {
+    out: &'a mut Vec<u8>,
+    is_empty: bool,
+}
+
+impl<'a> ObjectWriter<'a> {
+    /// Begins the object.
+    pub fn open(out: &'a mut Vec<u8>) -> Self {
+        out.push(b'{');
+        let is_empty = true;
+        ObjectWriter { out, is_empty }
+    }
+
+    /// Begins a member. The caller appends its value to the returned buffer.
+    #[inline]
+    pub fn member(&mut self, name: &str) -> &mut Vec<u8> {
+        if !std::mem::replace(&mut self.is_empty, false) {
+            self.out.push(b',');
+        }
+        string(self.out, name);
+        self.out.push(b':');
+        self.out
+    }
+
+    /// Ends the object.
+    pub fn close(self) {
+        self.out.push(b'}');
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
