@@ -72,10 +72,10 @@ impl Transaction {
     pub fn parse(
         params: Json<'_>,
         schema: &Arc<Schema>,
-        new_uuid: impl FnMut() -> Uuid,
+        mut new_uuid: impl FnMut() -> Uuid,
     ) -> Transaction {
         let count = params.len().saturating_sub(1);
-        let mut names = SymbolTable::new(new_uuid);
+        let mut names = SymbolTable::new(&mut new_uuid);
         let mut transaction = Transaction {
             schema: schema.clone(),
             operations: Vec::with_capacity(count.min(1024)),

@@ -1,5 +1,6 @@
 //! Conditions, which select rows (RFC 7047 section 5.1, `<condition>`).
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use crate::atom::AtomicType;
@@ -95,16 +96,7 @@ impl Clause {
         if let Some(constant) = json.boolean() {
             return Ok(Clause::Constant(constant));
         }
-        let (Some(column_name), Some(function_name), Some(value), 3, JsonKind::Array) = (
-            json.element(0).and_then(Json::string),
-            json.element(1).and_then(Json::string),
-            json.element(2),
-            json.len(),
-            json.kind(),
-        ) else {
-            return Err(Error::syntax(json, "Parse error in condition."));
-        };
-        let id = find_column(json, &column_name, table)?;
+        let (id, function_name, value) = parse_triple(json, table, "condition")?;
         let column = table.column(id);
         let function = Function::from_name(&function_name)?;
         let column_type = &column.column_type;
@@ -177,16 +169,26 @@ fn compare_scalars(
     }
 }
 
-/// Returns the column with a name, or the error that `ovsdb-server` reports if there is none.
-pub(crate) fn find_column(
-    json: Json<'_>,
-    name: &str,
+/// Parses `[column, operator, value]`. `what` is its name in error texts.
+pub(crate) fn parse_triple<'a>(
+    json: Json<'a>,
     table: &TableSchema,
-) -> Result<ColumnId, Error> {
-    table.find(name).ok_or_else(|| {
-        let details = format!("No column {name} in table {}.", table.name);
-        Error::about(json, Tag::UnknownColumn, details)
-    })
+    what: &str,
+) -> Result<(ColumnId, Cow<'a, str>, Json<'a>), Error> {
+    let (Some(column), Some(operator), Some(value), 3) = (
+        json.element(0).filter(|it| it.kind() == JsonKind::String),
+        json.element(1).and_then(Json::string),
+        json.element(2),
+        json.len(),
+    ) else {
+        return Err(Error::syntax(json, format!("Parse error in {what}.")));
+    };
+    let unknown = || table.unknown_column(json, column);
+    Ok((
+        table.find_json(column).ok_or_else(unknown)?,
+        operator,
+        value,
+    ))
 }
 
 /// The clauses of a condition. In an operation's `where` all of them must hold, in a monitor's at least one.

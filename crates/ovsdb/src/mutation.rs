@@ -2,11 +2,11 @@
 
 use crate::atom::{Atom, AtomicType};
 use crate::column_type::{BaseType, ColumnType};
-use crate::condition::find_column;
+use crate::condition::parse_triple;
 use crate::datum::Datum;
 use crate::error::{Error, Tag};
 use crate::ids::ColumnId;
-use crate::json::{Json, JsonKind};
+use crate::json::Json;
 use crate::names::Names;
 use crate::schema::TableSchema;
 
@@ -75,16 +75,7 @@ impl Mutation {
         table: &TableSchema,
         names: &mut dyn Names,
     ) -> Result<Mutation, Error> {
-        let (Some(column_name), Some(mutator_name), Some(value), 3, JsonKind::Array) = (
-            json.element(0).and_then(Json::string),
-            json.element(1).and_then(Json::string),
-            json.element(2),
-            json.len(),
-            json.kind(),
-        ) else {
-            return Err(Error::syntax(json, "Parse error in mutation."));
-        };
-        let id = find_column(json, &column_name, table)?;
+        let (id, mutator_name, value) = parse_triple(json, table, "mutation")?;
         let column = table.column(id);
         if !column.mutable {
             let details = format!(

@@ -36,15 +36,14 @@ pub struct Symbol {
 }
 
 /// The named UUIDs of one transaction. A name can be used before the `insert` that defines it.
-#[derive(Debug)]
-pub struct SymbolTable<F> {
+pub struct SymbolTable<'a> {
     symbols: FxHashMap<String, Symbol>,
-    new_uuid: F,
+    new_uuid: &'a mut dyn FnMut() -> Uuid,
 }
 
-impl<F: FnMut() -> Uuid> SymbolTable<F> {
+impl<'a> SymbolTable<'a> {
     /// Creates an empty table. `new_uuid` generates UUIDs.
-    pub fn new(new_uuid: F) -> Self {
+    pub fn new(new_uuid: &'a mut dyn FnMut() -> Uuid) -> Self {
         SymbolTable {
             symbols: FxHashMap::default(),
             new_uuid,
@@ -68,7 +67,7 @@ impl<F: FnMut() -> Uuid> SymbolTable<F> {
     }
 }
 
-impl<F: FnMut() -> Uuid> Names for SymbolTable<F> {
+impl Names for SymbolTable<'_> {
     fn resolve(&mut self, name: &str) -> Option<Uuid> {
         Some(self.symbol(name).uuid)
     }

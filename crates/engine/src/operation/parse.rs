@@ -12,12 +12,12 @@ use ovsdb::{
 use super::{Operation, Values};
 
 /// Parses operation `number` of `count`, counted from 1.
-pub(crate) fn parse<F: FnMut() -> Uuid>(
+pub(crate) fn parse(
     json: Json<'_>,
     number: usize,
     count: usize,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let what = format_args!("ovsdb operation {number} of {count}");
     let members = Members::new(json, &what);
@@ -27,10 +27,10 @@ pub(crate) fn parse<F: FnMut() -> Uuid>(
     operation
 }
 
-fn parse_members<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_members(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let op = members.required("op", Kinds::ID).and_then(Json::string);
     members.check()?;
@@ -87,10 +87,10 @@ fn present_table(members: &Members<'_>, table: Option<TableId>) -> Result<TableI
     table.ok_or_else(|| Error::syntax(members.json(), "missing table"))
 }
 
-fn parse_insert<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_insert(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let table = parse_table(members, schema);
     let uuid_json = members.optional("uuid", Kinds::STRING);
@@ -121,30 +121,24 @@ fn parse_insert<F: FnMut() -> Uuid>(
         check_defaults(&values, table_schema)?;
         Ok((uuid, values))
     })();
-    match values {
-        Ok((uuid, values)) => Ok(Operation::Insert {
-            table,
-            uuid,
-            duplicate_error,
-            values: Ok(values),
-        }),
-        Err(error) => match chosen {
-            None => Err(error),
-            Some(uuid) => Ok(Operation::Insert {
-                table,
-                uuid,
-                duplicate_error,
-                values: Err(Box::new(error)),
-            }),
-        },
-    }
+    let (uuid, values) = match (values, chosen) {
+        (Ok((uuid, values)), _) => (uuid, Ok(values)),
+        (Err(error), Some(uuid)) => (uuid, Err(Box::new(error))),
+        (Err(error), None) => return Err(error),
+    };
+    Ok(Operation::Insert {
+        table,
+        uuid,
+        duplicate_error,
+        values,
+    })
 }
 
 /// Returns the UUID of a new row: the one that the request specifies, or the one of its `uuid-name`, or a new one.
-fn resolve_row_uuid<F: FnMut() -> Uuid>(
+fn resolve_row_uuid(
     name_json: Option<Json<'_>>,
     chosen: Option<Uuid>,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Uuid, Error> {
     let Some(json) = name_json else {
         return Ok(chosen.unwrap_or_else(|| names.new_uuid()));
@@ -164,10 +158,10 @@ fn resolve_row_uuid<F: FnMut() -> Uuid>(
     Ok(symbol.uuid)
 }
 
-fn parse_row<F: FnMut() -> Uuid>(
+fn parse_row(
     json: Json<'_>,
     table: &TableSchema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Values, Error> {
     if json.kind() != JsonKind::Object {
         return Err(Error::syntax(json, "row must be JSON object"));
@@ -209,10 +203,10 @@ fn parse_columns(json: Option<Json<'_>>, table: &TableSchema) -> Result<Vec<Colu
     }
 }
 
-fn parse_select<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_select(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let table = parse_table(members, schema);
     let condition = members.required("where", Kinds::ARRAY);
@@ -231,10 +225,10 @@ fn parse_select<F: FnMut() -> Uuid>(
     })
 }
 
-fn parse_update<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_update(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let table = parse_table(members, schema);
     let condition = members.required("where", Kinds::ARRAY);
@@ -263,10 +257,10 @@ fn parse_update<F: FnMut() -> Uuid>(
     })
 }
 
-fn parse_mutate<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_mutate(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let table = parse_table(members, schema);
     let condition = members.required("where", Kinds::ARRAY);
@@ -284,14 +278,13 @@ fn parse_mutate<F: FnMut() -> Uuid>(
     })
 }
 
-fn parse_delete<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_delete(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let condition = members.required("where", Kinds::ARRAY);
-    let table = parse_table(members, schema);
-    let table = present_table(members, table)?;
+    let table = present_table(members, parse_table(members, schema))?;
     let condition = present(members, condition)?;
     Ok(Operation::Delete {
         table,
@@ -299,18 +292,17 @@ fn parse_delete<F: FnMut() -> Uuid>(
     })
 }
 
-fn parse_wait<F: FnMut() -> Uuid>(
-    members: &Members<'_>,
+fn parse_wait(
+    members: &Members,
     schema: &Schema,
-    names: &mut SymbolTable<F>,
+    names: &mut SymbolTable,
 ) -> Result<Operation, Error> {
     let timeout = members.optional("timeout", Kinds::INTEGER);
     let condition = members.required("where", Kinds::ARRAY);
     let columns = members.optional("columns", Kinds::ARRAY);
     let until = members.required("until", Kinds::STRING);
     let rows = members.required("rows", Kinds::ARRAY);
-    let table = parse_table(members, schema);
-    let table = present_table(members, table)?;
+    let table = present_table(members, parse_table(members, schema))?;
     let table_schema = schema.table(table);
     let condition = Condition::parse(present(members, condition)?, table_schema, names)?;
     let columns = parse_columns(columns, table_schema)?;
