@@ -32,6 +32,7 @@ mod per_host_log_limit;
 pub mod probe;
 pub mod program_methods;
 pub mod remote;
+mod reply_pace;
 pub mod report;
 pub mod server_database;
 pub mod service;

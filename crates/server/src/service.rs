@@ -25,6 +25,7 @@ use crate::mailbox::{CONVERSION, Mailbox, SessionEvent};
 use crate::monitors::MonitorRegistry;
 use crate::per_host_log_limit::PerHostLogLimit;
 use crate::program_methods::{MethodHandler, ProgramMethods};
+use crate::reply_pace::ReplyPace;
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
@@ -73,7 +74,7 @@ pub struct Service {
     pub(crate) locks: Mutex<LockTable>,
     sessions: Mutex<FxHashMap<SessionId, SessionHandle>>,
     next_session: AtomicU64,
-    last_to_reply: AtomicU64,
+    pub(crate) reply_pace: Mutex<ReplyPace>,
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
@@ -118,7 +119,7 @@ impl Service {
             locks: Mutex::default(),
             sessions: Mutex::default(),
             next_session: AtomicU64::new(0),
-            last_to_reply: AtomicU64::new(0),
+            reply_pace: Mutex::default(),
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
             large_input: AtomicUsize::new(0),

@@ -44,11 +44,6 @@ impl Service {
         (id, overflow)
     }
 
-    /// Notes that a session has replies, and returns whether the previous one with replies was another.
-    pub(crate) fn follows_another(&self, session: SessionId) -> bool {
-        self.last_to_reply.swap(session, Ordering::Relaxed) != session
-    }
-
     /// Returns the runtime for TLS handshakes and for sessions above `MAX_LOCAL_SESSIONS`, if set.
     pub(crate) fn overflow_runtime(&self) -> Option<&Handle> {
         self.overflow_runtime.get()

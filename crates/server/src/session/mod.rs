@@ -213,7 +213,8 @@ impl Session {
             let handled = self.handle_input(time_slice).await;
             self.handle_mailbox(events)?;
             // Busy sessions all execute before they all send, which suits the processor's caches, and takes turns.
-            if handled > 0 && !self.outbox.is_empty() && self.service.follows_another(self.id) {
+            let has_replies = handled > 0 && !self.outbox.is_empty();
+            if has_replies && self.service.reply_pace.lock().note(self.id, Instant::now()) {
                 tokio::task::yield_now().await;
             }
             self.send()?;
