@@ -24,9 +24,6 @@ struct Decimal {
 
 /// Parses a number (RFC 8259 section 6). It must take up all of `text`.
 pub(super) fn parse(text: &[u8]) -> Result<Number, &'static str> {
-    if let Some(integer) = parse_short_integer(text) {
-        return Ok(Number::Integer(integer));
-    }
     let decimal = parse_decimal(text)?;
     if decimal.significand == 0 {
         return Ok(Number::Integer(0));
@@ -41,25 +38,6 @@ pub(super) fn parse(text: &[u8]) -> Result<Number, &'static str> {
     }
     // Adding zero turns -0.0 into 0.0.
     Ok(Number::Real(real + 0.0))
-}
-
-/// Parses the usual case quickly: an integer of at most 18 digits without leading zeros.
-fn parse_short_integer(text: &[u8]) -> Option<i64> {
-    let (negative, digits) = match text {
-        [b'-', digits @ ..] => (true, digits),
-        digits => (false, digits),
-    };
-    if digits.is_empty() || digits.len() > 18 || (digits[0] == b'0' && digits.len() > 1) {
-        return None;
-    }
-    let mut value = 0i64;
-    for &digit in digits {
-        if !digit.is_ascii_digit() {
-            return None;
-        }
-        value = value * 10 + i64::from(digit - b'0');
-    }
-    Some(if negative { -value } else { value })
 }
 
 fn parse_decimal(text: &[u8]) -> Result<Decimal, &'static str> {
