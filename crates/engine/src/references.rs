@@ -38,11 +38,6 @@ pub(crate) fn check_references(draft: &mut Draft) -> Result<(), Error> {
     Ok(())
 }
 
-fn has_weak_references(schema: &Schema, table: TableId) -> bool {
-    let mut columns = schema.table(table).columns.iter();
-    columns.any(|column| column.column_type.has_weak_references())
-}
-
 /// The numbers of strong references to rows, for rows where the transaction changes them.
 #[derive(Debug, Default)]
 struct StrongCounts(BTreeMap<RowId, u64>);
@@ -110,10 +105,8 @@ fn count_strong_references(
 ) -> Result<(), Error> {
     for ((table, uuid), change) in &draft.touched {
         let table_schema = schema.table(*table);
-        for (id, column) in table_schema.own_columns() {
-            if !column.column_type.has_strong_references() {
-                continue;
-            }
+        for &id in &table_schema.strong_columns {
+            let column = table_schema.column(id);
             let (before, after) = values(change.old.as_ref(), change.new.as_ref(), id);
             let (mut added, mut removed) = (Vec::new(), Vec::new());
             Datum::compare(
@@ -243,7 +236,7 @@ fn remove_dangling_weak_references(
     let mut candidates: BTreeSet<RowId> = BTreeSet::new();
     for ((table, uuid), change) in &draft.touched {
         if change.new.is_some() {
-            if has_weak_references(schema, *table) {
+            if !schema.table(*table).weak_columns.is_empty() {
                 candidates.insert((*table, *uuid));
             }
             continue;
@@ -257,10 +250,8 @@ fn remove_dangling_weak_references(
             continue;
         };
         let mut cleaned: Option<Row> = None;
-        for (id, column) in schema.table(table).own_columns() {
-            if !column.column_type.has_weak_references() {
-                continue;
-            }
+        for &id in &schema.table(table).weak_columns {
+            let column = schema.table(table).column(id);
             let dangles = |key: &Atom, value: Option<&Atom>| {
                 referenced_rows(column, key, value, WEAK)
                     .any(|(table, target)| draft.row(table, &target).is_none())
@@ -338,7 +329,7 @@ fn empty_column_error(
 /// Updates the tables' indexes of weak references.
 fn update_weak_references(draft: &mut Draft, schema: &Schema) {
     for (&(table, source), change) in &draft.touched {
-        if !has_weak_references(schema, table) {
+        if schema.table(table).weak_columns.is_empty() {
             continue;
         }
         let [before, after] = [&change.old, &change.new].map(|row| -> BTreeSet<RowId> {

@@ -247,16 +247,6 @@ impl ColumnType {
         std::iter::once(&self.key).chain(self.value.as_ref())
     }
 
-    /// Returns whether keys or values are strong references.
-    pub fn has_strong_references(&self) -> bool {
-        self.bases().any(|base| base.strong_reference().is_some())
-    }
-
-    /// Returns whether keys or values are weak references.
-    pub fn has_weak_references(&self) -> bool {
-        self.bases().any(|base| base.weak_reference().is_some())
-    }
-
     /// Returns the value of a column that an insert leaves out.
     #[inline]
     pub fn default_datum(&self) -> Datum {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use crate::column_type::ColumnType;
+use crate::column_type::{BaseType, ColumnType};
 use crate::error::{Error, Tag};
 use crate::ids::{ColumnId, TableId};
 use crate::json::Json;
@@ -37,6 +37,10 @@ pub struct TableSchema {
     pub is_root: bool,
     /// The unique indexes, each a list of columns.
     pub indexes: Vec<Vec<ColumnId>>,
+    /// The columns whose keys or values are strong references.
+    pub strong_columns: Vec<ColumnId>,
+    /// The columns whose keys or values are weak references.
+    pub weak_columns: Vec<ColumnId>,
     pub(crate) by_name: FxHashMap<Box<[u8]>, ColumnId>,
 }
 
@@ -75,6 +79,13 @@ impl TableSchema {
     /// Returns the columns that the schema declares, that is, all but `_uuid` and `_version`.
     pub fn own_columns(&self) -> impl Iterator<Item = (ColumnId, &Column)> {
         self.all_columns().skip(ColumnId::STANDARD_COUNT)
+    }
+
+    /// Returns the columns with a kind of reference.
+    pub(crate) fn columns_with(&self, kind: fn(&BaseType) -> Option<TableId>) -> Vec<ColumnId> {
+        let refers = |column: &Column| column.column_type.bases().any(|base| kind(base).is_some());
+        let columns = self.own_columns().filter(|(_, column)| refers(column));
+        columns.map(|(id, _)| id).collect()
     }
 }
 

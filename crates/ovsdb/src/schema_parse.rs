@@ -119,12 +119,16 @@ fn parse_table(json: Json<'_>, name: &str) -> Result<TableSchema, Error> {
         max_rows,
         is_root: is_root.and_then(Json::boolean).unwrap_or(false),
         indexes: Vec::new(),
+        strong_columns: Vec::new(),
+        weak_columns: Vec::new(),
         by_name: FxHashMap::default(),
     };
     for (name, column) in columns.into_iter().flat_map(Json::sorted_members) {
         check_name(&name, json)?;
         table.columns.push(parse_column(column, &name)?);
     }
+    table.strong_columns = table.columns_with(BaseType::strong_reference);
+    table.weak_columns = table.columns_with(BaseType::weak_reference);
     table.by_name = table
         .all_columns()
         .map(|(id, column)| (column.name.as_bytes().into(), id))
