@@ -125,16 +125,9 @@ mod tests {
     fn execute(version: &Version, operations: &str) -> Commit {
         let document = Document::parse(format!("[\"D\",{operations}]")).expect("JSON");
         let transaction = Transaction::parse(document.root(), version.schema(), Uuid::new_v4);
-        let mut context = ExecutionContext {
-            read_only: false,
-            role: None,
-            elapsed: 0,
-            owns_lock: &|_| false,
-            new_uuid: &mut Uuid::new_v4,
-        };
         let Outcome::Done {
             version, changes, ..
-        } = transaction.execute(version, &mut context)
+        } = transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4))
         else {
             panic!("nothing waits");
         };

@@ -42,6 +42,19 @@ pub struct ExecutionContext<'a> {
     pub new_uuid: &'a mut dyn FnMut() -> Uuid,
 }
 
+impl<'a> ExecutionContext<'a> {
+    /// Creates the context of a new request from a client that may change everything and owns no lock.
+    pub fn new(new_uuid: &'a mut dyn FnMut() -> Uuid) -> Self {
+        ExecutionContext {
+            read_only: false,
+            role: None,
+            elapsed: 0,
+            owns_lock: &|_| false,
+            new_uuid,
+        }
+    }
+}
+
 /// The result of an execution.
 #[derive(Debug)]
 pub enum Outcome {

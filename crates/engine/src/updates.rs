@@ -199,14 +199,7 @@ mod tests {
     fn execute(version: &Version, text: &str) -> (Version, Changes) {
         let document = Document::parse(text).expect("JSON");
         let transaction = Transaction::parse(document.root(), version.schema(), Uuid::new_v4);
-        let mut context = ExecutionContext {
-            read_only: false,
-            role: None,
-            elapsed: 0,
-            owns_lock: &|_| true,
-            new_uuid: &mut Uuid::new_v4,
-        };
-        match transaction.execute(version, &mut context) {
+        match transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
             Outcome::Done {
                 version, changes, ..
             } => (version, changes),

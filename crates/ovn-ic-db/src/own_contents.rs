@@ -92,14 +92,7 @@ mod tests {
     fn after(version: &Version, params: String) -> Version {
         let document = Document::parse(params.into_bytes()).expect("JSON");
         let transaction = Transaction::parse(document.root(), version.schema(), Uuid::new_v4);
-        let mut context = ExecutionContext {
-            read_only: false,
-            role: None,
-            elapsed: 0,
-            owns_lock: &|_| false,
-            new_uuid: &mut Uuid::new_v4,
-        };
-        match transaction.execute(version, &mut context) {
+        match transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
             Outcome::Done { version, .. } => version,
             other => panic!("{other:?}"),
         }

@@ -187,14 +187,10 @@ impl World {
         let transaction = Transaction::parse(document.root(), self.version.schema(), || {
             next_uuid(uuid_count)
         });
-        let mut context = ExecutionContext {
-            read_only: false,
-            role: None,
-            elapsed: 0,
-            owns_lock: &|_| false,
-            new_uuid: &mut || next_uuid(uuid_count),
-        };
-        match transaction.execute(&self.version, &mut context) {
+        match transaction.execute(
+            &self.version,
+            &mut ExecutionContext::new(&mut || next_uuid(uuid_count)),
+        ) {
             Outcome::Blocked { .. } => panic!("nothing waits here"),
             Outcome::Done {
                 version,

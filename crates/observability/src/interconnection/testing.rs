@@ -20,14 +20,7 @@ pub fn execute(version: &Version, operations: &str) -> Version {
     let text = format!("[\"{}\",{operations}]", version.schema().name);
     let document = Document::parse(text.into_bytes()).expect("JSON");
     let transaction = Transaction::parse(document.root(), version.schema(), Uuid::new_v4);
-    let mut context = ExecutionContext {
-        read_only: false,
-        role: None,
-        elapsed: 0,
-        owns_lock: &|_| false,
-        new_uuid: &mut Uuid::new_v4,
-    };
-    match transaction.execute(version, &mut context) {
+    match transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
         Outcome::Done {
             version,
             failure: None,

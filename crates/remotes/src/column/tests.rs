@@ -25,14 +25,7 @@ const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
 fn execute(version: &Version, params: &str) -> Version {
     let document = Document::parse(params.as_bytes().to_vec()).expect("JSON");
     let transaction = Transaction::parse(document.root(), version.schema(), Uuid::new_v4);
-    let mut context = ExecutionContext {
-        read_only: false,
-        role: None,
-        elapsed: 0,
-        owns_lock: &|_| false,
-        new_uuid: &mut Uuid::new_v4,
-    };
-    match transaction.execute(version, &mut context) {
+    match transaction.execute(version, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
         Outcome::Done { version, .. } => version,
         other => panic!("{other:?}"),
     }

@@ -169,14 +169,7 @@ fn run(
 ) -> (Version, ovsdb_engine::Changes, bool, Option<String>, String) {
     let document = Document::parse(format!(r#"["d",{operations}]"#)).unwrap();
     let transaction = Transaction::parse(document.root(), head.schema(), Uuid::new_v4);
-    let mut context = ExecutionContext {
-        read_only: false,
-        role: None,
-        elapsed: 0,
-        owns_lock: &|_| false,
-        new_uuid: &mut Uuid::new_v4,
-    };
-    match transaction.execute(head, &mut context) {
+    match transaction.execute(head, &mut ExecutionContext::new(&mut Uuid::new_v4)) {
         Outcome::Done {
             version,
             changes,
