@@ -107,7 +107,7 @@ pub enum LogError {
         file: PathBuf,
     },
     /// A thread of the log cannot be started.
-    #[error("{}: cannot start the log's thread: {error}", file.display())]
+    #[error("{}: cannot start a thread: {error}", file.display())]
     Thread {
         /// The file.
         file: PathBuf,

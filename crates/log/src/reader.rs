@@ -4,19 +4,21 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::file_system::read_full_at;
 use crate::record::{HEADER_PREFIX, MAX_HEADER_LENGTH, describe_foreign_file, parse_header, sha1};
 use crate::tail_scan::{TailScan, find_intact_record};
 use crate::{Access, FileSystem, Lock, LogError, LogFile, Magic, TornRecord};
 
 /// One record of a file.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Record<'a> {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record {
     /// The offset of its header line in the file, in bytes.
     pub offset: u64,
     /// Its JSON text, without the newline at its end. Its hash was verified, but not that it is
-    /// JSON.
-    pub json: &'a [u8],
+    /// JSON. It shares its memory with the records around it.
+    pub json: Bytes,
 }
 
 /// The end of a file's records.
@@ -45,7 +47,7 @@ pub struct Reader {
     path: PathBuf,
     file: Arc<dyn LogFile>,
     end: LogEnd,
-    window: Vec<u8>,
+    window: Bytes,
     /// The file offset of the window's first byte.
     window_at: u64,
     /// The values of `end.offset` and `end.base` before the last record was read.
@@ -112,7 +114,7 @@ impl Reader {
             path: path.to_path_buf(),
             file,
             end,
-            window: Vec::new(),
+            window: Bytes::new(),
             window_at: 0,
             previous: (0, 0),
         };
@@ -135,7 +137,7 @@ impl Reader {
     /// Returns the next record, or `None` at the end of the file or at an incomplete last record.
     /// After a [`LogError::Damaged`] the position is unchanged: another call returns the same
     /// error.
-    pub fn next_record(&mut self) -> Result<Option<Record<'_>>, LogError> {
+    pub fn next_record(&mut self) -> Result<Option<Record>, LogError> {
         let at = self.end.offset;
         if self.end.torn.is_some() || at == self.end.file_len {
             return Ok(None);
@@ -152,7 +154,9 @@ impl Reader {
                 let json = &self.window[start + header..start + header + data];
                 Ok(Some(Record {
                     offset: at,
-                    json: json.strip_suffix(b"\n").unwrap_or(json),
+                    json: self
+                        .window
+                        .slice_ref(json.strip_suffix(b"\n").unwrap_or(json)),
                 }))
             }
             Err(reason) => self.classify_invalid(at, reason).map(|()| None),
@@ -270,24 +274,21 @@ impl Reader {
             return Ok(());
         }
         let used = usize::try_from(at - self.window_at).unwrap_or(usize::MAX);
-        self.window.drain(..used);
-        self.window_at = at;
         let until = until.max(at + READ_SIZE).min(self.end.file_len);
-        let old = self.window.len();
-        self.window
-            .resize(usize::try_from(until - at).unwrap_or(usize::MAX), 0);
-        let from = at + old as u64;
-        let got = read_full_at(&*self.file, &mut self.window[old..], from)
+        let mut window = vec![0; usize::try_from(until - at).unwrap_or(usize::MAX)];
+        let (old, new) = window.split_at_mut(self.window.len() - used);
+        old.copy_from_slice(&self.window[used..]);
+        let from = at + old.len() as u64;
+        let got = read_full_at(&*self.file, new, from)
             .map_err(|e| LogError::io(&self.path, format!("cannot read at offset {from}"), e))?;
-        if old + got < self.window.len() {
-            let found = from + got as u64;
-            self.window.truncate(old + got);
+        if got < new.len() {
             return Err(LogError::Changed {
                 file: self.path.clone(),
                 expected: self.end.file_len,
-                found,
+                found: from + got as u64,
             });
         }
+        (self.window, self.window_at) = (window.into(), at);
         Ok(())
     }
 

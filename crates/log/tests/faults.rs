@@ -126,7 +126,7 @@ fn read(path: &Path) -> Vec<String> {
     let mut reader = Reader::open(&Disk, path, None).unwrap();
     let mut all = Vec::new();
     while let Some(record) = reader.next_record().unwrap() {
-        all.push(String::from_utf8_lossy(record.json).into_owned());
+        all.push(String::from_utf8_lossy(&record.json).into_owned());
     }
     assert_eq!(reader.finish().unwrap().torn, None);
     all

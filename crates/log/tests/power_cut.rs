@@ -313,7 +313,7 @@ impl World {
     fn try_read(&self, lock: &Lock, ids: &mut Vec<Id>) -> Result<LogEnd, LogError> {
         let mut reader = Reader::open_durable(&*self.disk.mount(), lock, Some(Magic::Json))?;
         while let Some(record) = reader.next_record()? {
-            ids.push(id(record.json));
+            ids.push(id(&record.json));
         }
         reader.finish()
     }

@@ -55,7 +55,7 @@ fn read(path: &Path) -> Result<Vec<String>, LogError> {
     let mut reader = Reader::open(&Disk, path, None)?;
     let mut all = Vec::new();
     while let Some(record) = reader.next_record()? {
-        all.push(String::from_utf8_lossy(record.json).into_owned());
+        all.push(String::from_utf8_lossy(&record.json).into_owned());
     }
     Ok(all)
 }

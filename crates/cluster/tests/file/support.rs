@@ -145,8 +145,8 @@ pub fn read_all(path: &Path) -> (Header, Vec<Record>) {
     let mut records = Vec::new();
     while let Some(record) = reader.next_record().unwrap() {
         match header {
-            None => header = Some(parse_header(record.json).unwrap()),
-            Some(_) => records.push(parse_record(record.json).unwrap()),
+            None => header = Some(parse_header(&record.json).unwrap()),
+            Some(_) => records.push(parse_record(&record.json).unwrap()),
         }
     }
     (header.unwrap(), records)
@@ -207,7 +207,7 @@ pub fn dump_standalone(path: &Path) -> String {
     let mut version = None;
     while let Some(record) = reader.next_record().unwrap() {
         version = Some(match version {
-            None => Version::empty(Arc::new(Schema::from_text(record.json).unwrap())),
+            None => Version::empty(Arc::new(Schema::from_text(&record.json).unwrap())),
             Some(version) => {
                 let document = Document::parse(record.json).unwrap();
                 let replayed = record::replay(

@@ -9,6 +9,7 @@ mod transaction;
 use std::fmt;
 use std::path::Path;
 
+use bytes::Bytes;
 use ovsdb_cluster::file::Replayed;
 use ovsdb_engine::Version;
 use ovsdb_log::{Disk, LogError, Magic, Reader, TornRecord};
@@ -153,7 +154,7 @@ impl<'a> Records<'a> {
     }
 
     /// Returns the next record with its location, or `None` at the end.
-    fn next(&mut self) -> Result<Option<(RecordLocation, &[u8])>, Problem> {
+    fn next(&mut self) -> Result<Option<(RecordLocation, Bytes)>, Problem> {
         let number = self.next;
         let record = self.reader.next_record();
         let Some(record) = record.map_err(|error| classify(error, number))? else {

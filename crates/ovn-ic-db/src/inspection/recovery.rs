@@ -4,6 +4,7 @@
 use std::fmt;
 use std::path::Path;
 
+use bytes::Bytes;
 use ovsdb::json::Document;
 use ovsdb_cluster::entry::Payload;
 use ovsdb_cluster::file::{Header, Record, RecordBody, Replay, Replayed};
@@ -117,10 +118,10 @@ struct Recovery<'a> {
 
 impl Recovery<'_> {
     /// Returns the next record that can be read, or `None` at the end.
-    fn next(&mut self) -> Result<Option<Vec<u8>>, Problem> {
+    fn next(&mut self) -> Result<Option<Bytes>, Problem> {
         loop {
             let next = self.records.next();
-            match next.map(|next| next.map(|(_, text)| text.to_vec())) {
+            match next.map(|next| next.map(|(_, text)| text)) {
                 Err(Problem::Fault(_)) => {
                     self.damaged = true;
                     self.lost.bytes += self.records.skip_damage()?;
@@ -137,7 +138,7 @@ impl Recovery<'_> {
     ) -> Result<(ovsdb_engine::Version, TransactionFacts), Problem> {
         let recovered = standalone::read(&mut self.records, damage.record)?;
         while let Some(text) = self.next()? {
-            let document = Document::parse(text.as_slice()).ok();
+            let document = Document::parse(text.as_ref()).ok();
             let facts = document.map(|document| TransactionFacts::of_record(document.root()));
             self.lost.add(facts.unwrap_or_default());
         }
@@ -148,12 +149,12 @@ impl Recovery<'_> {
     /// cluster.
     fn read_log(&mut self) -> Result<Replayed, Problem> {
         let header = self.next()?.unwrap_or_default();
-        let header = Document::parse(header.as_slice())
+        let header = Document::parse(header.as_ref())
             .map_err(|error| error.to_string())
             .and_then(|header| Header::parse(header.root()).map_err(|error| error.summary()));
         let mut replay = Replay::new(header.map_err(|reason| RecordLocation::START.fault(reason))?);
         while let Some(text) = self.next()? {
-            let document = Document::parse(text.as_slice()).ok();
+            let document = Document::parse(text.as_ref()).ok();
             let record = document.and_then(|document| Record::parse(document.root()).ok());
             let Some(record) = record else {
                 self.damaged = true;

@@ -23,7 +23,7 @@ pub(super) fn read(
     {
         let Some(before) = version.take() else {
             let schema =
-                Schema::from_text(text).map_err(|error| location.fault(error.summary()))?;
+                Schema::from_text(&text).map_err(|error| location.fault(error.summary()))?;
             version = Some(Version::empty(Arc::new(schema)));
             continue;
         };

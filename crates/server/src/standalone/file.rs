@@ -3,16 +3,14 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ovsdb::json::Document;
-use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb::{Error, Schema};
 use ovsdb_engine::Version;
-use ovsdb_engine::record::{self, Strictness};
 use ovsdb_log::{
-    Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, Reader, SyncPolicy,
-    TornRecord,
+    Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
 use super::record::write_whole;
+use super::replay::replay;
 use super::standalone_log::StandaloneLog;
 
 /// The reason why a database file cannot be used.
@@ -160,50 +158,4 @@ impl DatabaseFile {
         let log = StandaloneLog::new(writer, options.sync, self.version.schema().clone());
         Ok((self.version, log))
     }
-}
-
-/// Reads a file to its end, or to the record at an offset that has this error.
-fn replay(
-    fs: &dyn FileSystem,
-    lock: &Lock,
-    until: Option<(u64, &Error)>,
-) -> Result<(Version, LogEnd), OpenError> {
-    let wrong = |offset, error| OpenError::Record {
-        path: lock.file().to_path_buf(),
-        offset,
-        error,
-    };
-    let mut reader = Reader::open_durable(fs, lock, Some(Magic::Json))?;
-    let mut version: Option<Version> = None;
-    while let Some(record) = reader.next_record()? {
-        let offset = record.offset;
-        if let Some((until, error)) = until
-            && offset == until
-        {
-            reader.drop_last(error.to_string());
-            break;
-        }
-        let next = match version.take() {
-            None => Schema::from_text(record.json).map(|schema| Version::empty(Arc::new(schema))),
-            Some(version) => apply(version, record.json),
-        };
-        version = Some(next.map_err(|error| wrong(offset, error))?);
-    }
-    // The reader already reports a file with an incomplete first record as damaged.
-    let version = version.ok_or_else(|| LogError::Empty {
-        file: lock.file().to_path_buf(),
-    })?;
-    Ok((version, reader.finish()?))
-}
-
-fn apply(version: Version, text: &[u8]) -> Result<Version, Error> {
-    let document =
-        Document::parse(text).map_err(|error| Error::new(Tag::SyntaxError, error.to_string()))?;
-    let next = record::replay(
-        version,
-        document.root(),
-        Strictness::Exact,
-        &mut Uuid::new_v4,
-    )?;
-    Ok(next.0)
 }

@@ -7,6 +7,7 @@ mod completion_queue;
 mod disk_health;
 mod file;
 mod record;
+mod replay;
 mod standalone_log;
 mod state;
 mod submit;

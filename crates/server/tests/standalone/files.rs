@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ovsdb::Schema;
 use ovsdb_engine::convert::convert;
 use ovsdb_log::{Disk, LogError, Magic, RecordBuffer};
-use ovsdb_server::standalone::{DatabaseFile, OpenError};
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, OpenError};
 
 use crate::failing_disk::{FailingDisk, Switches};
 use crate::writer::{POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema};
@@ -134,6 +134,35 @@ fn invalid_record_is_reported_with_its_offset() {
         matches!(error, OpenError::Log(LogError::OtherKind { .. })),
         "{error}"
     );
+}
+
+#[test]
+fn first_fault_of_long_file_decides() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let insert = |n| format!(r#"{{"t":{{"00000000-0000-4000-8000-{n:012}":{{"n":{n}}}}}}}"#);
+    let inserts: Vec<String> = (0..6000).map(insert).collect();
+    let inserts: Vec<&str> = inserts.iter().map(String::as_str).collect();
+    let damage = b"not a record\n".to_vec();
+    for count in [0, 1, 3000, 5999] {
+        let (before, after) = inserts.split_at(count);
+        let valid = [records(&[SCHEMA]), records(before)].concat();
+        let (invalid, rest) = (records(&["[1]"]), records(after));
+        let file = |faults: [&[u8]; 2]| [&valid, faults[0], faults[1], &rest].concat();
+
+        let error = open_error(&path, &file([&damage, &invalid]));
+        assert!(matches!(error, OpenError::Log(_)), "{error}");
+        for next in [&damage[..], b""] {
+            match open_error(&path, &file([&invalid, next])) {
+                OpenError::Record { offset, .. } => assert_eq!(offset, valid.len() as u64),
+                error => panic!("{count}: {error}"),
+            }
+            let opened = DatabaseFile::open_with(Arc::new(Disk), &path, BadRecordPolicy::DropRest);
+            let opened = opened.unwrap();
+            assert_eq!(opened.version().row_count(), count);
+            assert_eq!(opened.torn().unwrap().offset, valid.len() as u64);
+        }
+    }
 }
 
 #[test]
