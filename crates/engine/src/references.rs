@@ -57,17 +57,17 @@ impl StrongCounts {
     }
 }
 
-/// Returns the table that a type refers to, if its references are of a certain kind.
-type ReferenceKind = fn(&BaseType) -> Option<TableId>;
-const STRONG: ReferenceKind = BaseType::strong_reference;
-const WEAK: ReferenceKind = BaseType::weak_reference;
+/// A function that returns the table that a type refers to, for either strong or weak references.
+type ReferencedTable = fn(&BaseType) -> Option<TableId>;
+const STRONG: ReferencedTable = BaseType::strong_reference;
+const WEAK: ReferencedTable = BaseType::weak_reference;
 
 /// Returns the rows that a key and its value refer to.
 fn referenced_rows(
     column: &Column,
     key: &Atom,
     value: Option<&Atom>,
-    kind: ReferenceKind,
+    kind: ReferencedTable,
 ) -> impl Iterator<Item = RowId> + use<> {
     let column_type = &column.column_type;
     let of_key = kind(&column_type.key).zip(key.as_uuid());
@@ -84,12 +84,13 @@ fn references_of(
     schema: &Schema,
     table: TableId,
     row: &Row,
-    kind: ReferenceKind,
+    columns: &[ColumnId],
+    kind: ReferencedTable,
 ) -> impl Iterator<Item = RowId> {
-    let columns = schema.table(table).own_columns();
     columns
-        .filter(move |(_, column)| column.column_type.bases().any(|base| kind(base).is_some()))
-        .flat_map(move |(id, column)| {
+        .iter()
+        .flat_map(move |&id| {
+            let column = schema.table(table).column(id);
             let elements = row.get(id).elements();
             elements.flat_map(move |(key, value)| referenced_rows(column, key, value, kind))
         })
@@ -195,7 +196,8 @@ fn delete_unreferenced_rows(
             continue;
         };
         draft.delete(table, &uuid);
-        for target in references_of(schema, table, &row, STRONG) {
+        let columns = &schema.table(table).strong_columns;
+        for target in references_of(schema, table, &row, columns, STRONG) {
             if counts.change(draft, target, -1) == 0 {
                 candidates.push(target);
             }
@@ -329,11 +331,12 @@ fn empty_column_error(
 /// Updates the tables' indexes of weak references.
 fn update_weak_references(draft: &mut Draft, schema: &Schema) {
     for (&(table, source), change) in &draft.touched {
-        if schema.table(table).weak_columns.is_empty() {
+        let columns = &schema.table(table).weak_columns;
+        if columns.is_empty() {
             continue;
         }
         let [before, after] = [&change.old, &change.new].map(|row| -> BTreeSet<RowId> {
-            let targets = |row| references_of(schema, table, row, WEAK);
+            let targets = |row| references_of(schema, table, row, columns, WEAK);
             row.as_deref().into_iter().flat_map(targets).collect()
         });
         for changed @ &(target_table, target) in before.symmetric_difference(&after) {

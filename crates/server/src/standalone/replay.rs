@@ -13,11 +13,13 @@ use ovsdb_log::{FileSystem, Lock, LogEnd, LogError, Magic, Reader};
 
 use super::file::OpenError;
 
-/// Number of bytes of records that are passed on together. At most three such batches exist at a time.
-const BATCH_BYTES: usize = 64 << 10;
+/// Memory in bytes from which parsed records are passed on. At most three such groups exist at a time.
+const MIN_PASSED_BYTES: usize = 256 << 10;
+/// Approximate memory of a parsed record without its text, in bytes.
+const RECORD_OVERHEAD: usize = 1400;
 
 /// Records, each with its offset in the file.
-type Batch = Vec<(u64, Result<Document<Bytes>, SyntaxError>)>;
+type ParsedRecords = Vec<(u64, Result<Document<Bytes>, SyntaxError>)>;
 
 /// Reads a file to its end, or to the record at an offset that has this error.
 pub(super) fn replay(
@@ -37,16 +39,17 @@ pub(super) fn replay(
         Some(first) => Schema::from_text(&first.json).map_err(|error| invalid(0, error))?,
         None => return Err(LogError::Empty { file: file() }.into()),
     };
-    thread::scope(|scope| {
-        let (sender, batches) = sync_channel(1);
+    let version = thread::scope(|scope| {
+        let (sender, receiver) = sync_channel(1);
         let reading = thread::Builder::new()
-            .spawn_scoped(scope, move || read(reader, until, &sender))
+            .name("ovsdb-replay".to_owned())
+            .spawn_scoped(scope, || read(&mut reader, until, sender))
             .map_err(|error| LogError::Thread {
                 file: file(),
                 error,
             })?;
         let mut version = Version::empty(Arc::new(schema));
-        for (offset, document) in batches.into_iter().flatten() {
+        for (offset, document) in receiver.into_iter().flatten() {
             let document = document.map_err(|e| Error::new(Tag::SyntaxError, e.to_string()));
             let applied = document.and_then(|document| {
                 let record = document.root();
@@ -54,18 +57,19 @@ pub(super) fn replay(
             });
             (version, _) = applied.map_err(|error| invalid(offset, error))?;
         }
-        let end = reading.join().unwrap_or_else(|e| panic::resume_unwind(e));
-        Ok((version, end?))
-    })
+        reading.join().unwrap_or_else(|e| panic::resume_unwind(e))?;
+        Ok::<_, OpenError>(version)
+    })?;
+    Ok((version, reader.finish()?))
 }
 
-/// Sends the remaining records, including all before a damaged one, until the receiver has failed.
+/// Sends the remaining records, including all before a damaged one. Stops if the receiver has failed.
 fn read(
-    mut reader: Reader,
+    reader: &mut Reader,
     until: Option<(u64, &Error)>,
-    sender: &SyncSender<Batch>,
-) -> Result<LogEnd, LogError> {
-    let (mut batch, mut bytes) = (Batch::new(), 0);
+    sender: SyncSender<ParsedRecords>,
+) -> Result<(), LogError> {
+    let (mut parsed, mut bytes) = (ParsedRecords::new(), 0);
     let outcome = loop {
         let record = match reader.next_record() {
             Ok(Some(record)) => record,
@@ -75,15 +79,15 @@ fn read(
             reader.drop_last(error.to_string());
             break Ok(());
         }
-        bytes += record.json.len();
-        batch.push((record.offset, Document::parse(record.json)));
-        if bytes >= BATCH_BYTES {
+        bytes += record.json.len() + RECORD_OVERHEAD;
+        parsed.push((record.offset, Document::parse(record.json)));
+        if bytes >= MIN_PASSED_BYTES {
             bytes = 0;
-            if sender.send(mem::take(&mut batch)).is_err() {
+            if sender.send(mem::take(&mut parsed)).is_err() {
                 break Ok(());
             }
         }
     };
-    let _ = sender.send(batch);
-    outcome.and_then(|()| reader.finish())
+    let _ = sender.send(parsed);
+    outcome
 }
