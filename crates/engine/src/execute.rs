@@ -266,11 +266,8 @@ impl Execution<'_, '_> {
             });
         }
         let out = self.reply.begin_result();
-        out.extend_from_slice(b"{\"rows\":[");
-        for (i, row) in rows.iter().enumerate() {
-            if i > 0 {
-                out.push(b',');
-            }
+        out.extend_from_slice(b"{\"rows\":");
+        write::array(out, &rows, |out, row| {
             let mut object = ObjectWriter::open(out);
             for id in columns {
                 let column = table_schema.column(*id);
@@ -279,8 +276,8 @@ impl Execution<'_, '_> {
                     .write_json(out, &column.column_type, RealFormat::Rounded);
             }
             object.close();
-        }
-        out.extend_from_slice(b"]}");
+        });
+        out.push(b'}');
     }
 
     fn update(

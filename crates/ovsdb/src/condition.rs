@@ -10,7 +10,7 @@ use crate::error::{Error, Tag};
 use crate::ids::ColumnId;
 use crate::json::{Json, JsonKind};
 use crate::names::Names;
-use crate::schema::TableSchema;
+use crate::schema::{Column, TableSchema};
 
 /// A function that compares a column with a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -50,20 +50,6 @@ impl Function {
                 return Err(Error::new(Tag::UnknownFunction, details));
             }
         })
-    }
-
-    /// Returns the function's name.
-    pub fn name(self) -> &'static str {
-        match self {
-            Function::Equal => "==",
-            Function::NotEqual => "!=",
-            Function::Less => "<",
-            Function::LessOrEqual => "<=",
-            Function::Greater => ">",
-            Function::GreaterOrEqual => ">=",
-            Function::Includes => "includes",
-            Function::Excludes => "excludes",
-        }
     }
 
     /// Returns whether the function compares by order.
@@ -106,13 +92,7 @@ impl Clause {
             AtomicType::Integer | AtomicType::Real
         );
         if function.is_order() && !(scalar && ordered) {
-            let details = format!(
-                "Type mismatch: \"{}\" operator may not be applied to column {} of type {}.",
-                function.name(),
-                column.name,
-                column_type.to_english()
-            );
-            return Err(Error::syntax(json, details));
+            return Err(type_mismatch(json, &function_name, column));
         }
         let limits = match function {
             Function::Equal | Function::NotEqual => (column_type.min, column_type.max),
@@ -167,6 +147,15 @@ fn compare_scalars(
         Function::Greater => order == Ordering::Greater,
         _ => order != Ordering::Less,
     }
+}
+
+/// Returns the error for a function or mutator that the type of a column does not have.
+pub(crate) fn type_mismatch(json: Json<'_>, operator: &str, column: &Column) -> Error {
+    let (name, kind) = (&column.name, column.column_type.to_english());
+    let details = format!(
+        "Type mismatch: \"{operator}\" operator may not be applied to column {name} of type {kind}."
+    );
+    Error::syntax(json, details)
 }
 
 /// Parses `[column, operator, value]`. `what` is its name in error texts.

@@ -1,7 +1,9 @@
 //! Formatting of datums: as JSON, and as text for error messages.
 
+use crate::atom::Atom;
 use crate::column_type::ColumnType;
 use crate::datum::Datum;
+use crate::json::write;
 
 /// The precision of printed reals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,25 +18,22 @@ impl Datum {
     /// Appends the value as JSON.
     pub fn write_json(&self, out: &mut Vec<u8>, column_type: &ColumnType, real_format: RealFormat) {
         let exact_reals = real_format == RealFormat::Exact;
+        let write_atom = |out: &mut Vec<u8>, atom: &Atom| atom.write_json(out, exact_reals);
         match self {
             Datum::Empty if column_type.is_map() => out.extend_from_slice(b"[\"map\",[]]"),
             Datum::Empty => out.extend_from_slice(b"[\"set\",[]]"),
-            Datum::One(atom) => atom.write_json(out, exact_reals),
+            Datum::One(atom) => write_atom(out, atom),
             Datum::Set(atoms) => {
-                out.extend_from_slice(b"[\"set\",[");
-                write_list(out, atoms, |out, atom| atom.write_json(out, exact_reals));
-                out.extend_from_slice(b"]]");
+                out.extend_from_slice(b"[\"set\",");
+                write::array(out, &**atoms, write_atom);
+                out.push(b']');
             }
             Datum::Map(pairs) => {
-                out.extend_from_slice(b"[\"map\",[");
-                write_list(out, pairs, |out, (key, value)| {
-                    out.push(b'[');
-                    key.write_json(out, exact_reals);
-                    out.push(b',');
-                    value.write_json(out, exact_reals);
-                    out.push(b']');
+                out.extend_from_slice(b"[\"map\",");
+                write::array(out, &**pairs, |out, (key, value)| {
+                    write::array(out, [key, value], write_atom);
                 });
-                out.extend_from_slice(b"]]");
+                out.push(b']');
             }
         }
     }
@@ -64,14 +63,5 @@ impl Datum {
             out.push(close);
         }
         out
-    }
-}
-
-fn write_list<T>(out: &mut Vec<u8>, items: &[T], write: impl Fn(&mut Vec<u8>, &T)) {
-    for (i, item) in items.iter().enumerate() {
-        if i > 0 {
-            out.push(b',');
-        }
-        write(out, item);
     }
 }

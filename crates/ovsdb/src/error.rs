@@ -126,7 +126,7 @@ impl std::error::Error for Tag {}
 
 /// An error with the members of its JSON object.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{}{tag}{}{}", quoted(.syntax), after(.details), in_brackets(.io_error))]
+#[error("{}{tag}{}{}", between("syntax \"", .syntax, "\": "), between(": ", .details, ""), between(" (", .io_error, ")"))]
 pub struct Error {
     /// The `error` member.
     pub tag: Tag,
@@ -138,22 +138,9 @@ pub struct Error {
     pub io_error: Option<String>,
 }
 
-fn quoted(syntax: &Option<String>) -> String {
-    syntax
-        .as_ref()
-        .map_or_else(String::new, |s| format!("syntax \"{s}\": "))
-}
-
-fn after(details: &Option<String>) -> String {
-    details
-        .as_ref()
-        .map_or_else(String::new, |d| format!(": {d}"))
-}
-
-fn in_brackets(io_error: &Option<String>) -> String {
-    io_error
-        .as_ref()
-        .map_or_else(String::new, |e| format!(" ({e})"))
+/// Returns a text between two others, or nothing without the text.
+fn between(before: &str, text: &Option<String>, after: &str) -> String {
+    text.iter().flat_map(|text| [before, text, after]).collect()
 }
 
 impl Error {
@@ -197,25 +184,18 @@ impl Error {
 
     /// Appends the error as a JSON object.
     pub fn write_json(&self, out: &mut Vec<u8>) {
-        let mut separator = b'{';
-        let mut member = |name: &str, value: &str| {
-            out.push(separator);
-            separator = b',';
-            write::string(out, name);
-            out.push(b':');
-            write::string(out, value);
-        };
-        if let Some(details) = &self.details {
-            member("details", details);
+        let mut object = write::ObjectWriter::open(out);
+        for (name, value) in [
+            ("details", self.details.as_deref()),
+            ("error", Some(self.tag.name())),
+            ("io-error", self.io_error.as_deref()),
+            ("syntax", self.syntax.as_deref()),
+        ] {
+            if let Some(value) = value {
+                write::string(object.member(name), value);
+            }
         }
-        member("error", self.tag.name());
-        if let Some(io_error) = &self.io_error {
-            member("io-error", io_error);
-        }
-        if let Some(syntax) = &self.syntax {
-            member("syntax", syntax);
-        }
-        out.push(b'}');
+        object.close();
     }
 
     /// Returns the error as the text of a JSON object.

@@ -2,7 +2,7 @@
 
 use crate::atom::{Atom, AtomicType};
 use crate::column_type::{BaseType, ColumnType};
-use crate::condition::parse_triple;
+use crate::condition::{parse_triple, type_mismatch};
 use crate::datum::Datum;
 use crate::error::{Error, Tag};
 use crate::ids::ColumnId;
@@ -87,13 +87,7 @@ impl Mutation {
         let mutator = Mutator::from_name(&mutator_name)?;
         let column_type = &column.column_type;
         if !is_applicable(mutator, column_type) {
-            let details = format!(
-                "Type mismatch: \"{}\" operator may not be applied to column {} of type {}.",
-                mutator.name(),
-                column.name,
-                column_type.to_english()
-            );
-            return Err(Error::syntax(json, details));
+            return Err(type_mismatch(json, &mutator_name, column));
         }
         let argument = parse_argument(value, mutator, column_type, names)?;
         Ok(Mutation {

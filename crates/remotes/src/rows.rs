@@ -71,16 +71,9 @@ fn as_datum(pairs: &[(&str, String)]) -> Datum {
 }
 
 fn write_map(out: &mut Vec<u8>, pairs: &[(&str, String)]) {
-    out.extend_from_slice(b"[\"map\",[");
-    for (index, (key, value)) in pairs.iter().enumerate() {
-        if index > 0 {
-            out.push(b',');
-        }
-        out.push(b'[');
-        write::string(out, key);
-        out.push(b',');
-        write::string(out, value);
-        out.push(b']');
-    }
-    out.extend_from_slice(b"]]");
+    out.extend_from_slice(b"[\"map\",");
+    write::array(out, pairs, |out, (key, value)| {
+        write::array(out, [*key, value], write::string);
+    });
+    out.push(b']');
 }

@@ -80,17 +80,15 @@ fn read(text: Vec<u8>, schema: &Arc<Schema>) -> anyhow::Result<Fetched> {
         };
         record.push(b',');
         write::string(&mut record, &table.name);
-        record.extend_from_slice(b":{");
+        record.push(b':');
+        let mut object = write::ObjectWriter::open(&mut record);
         let mut versions = Vec::with_capacity(rows.len());
-        for (number, row) in rows.elements().enumerate() {
+        for row in rows.elements() {
             let (uuid, version) = (id(row, "_uuid")?, id(row, "_version")?);
             versions.push((uuid, version));
-            if number > 0 {
-                record.push(b',');
-            }
-            write_row(&mut record, row, &uuid);
+            write_row(object.member(&uuid.to_string()), row);
         }
-        record.push(b'}');
+        object.close();
         row_versions.push(versions);
     }
     record.push(b'}');
@@ -104,22 +102,15 @@ fn read(text: Vec<u8>, schema: &Arc<Schema>) -> anyhow::Result<Fetched> {
     })
 }
 
-fn write_row(out: &mut Vec<u8>, row: Json<'_>, uuid: &Uuid) {
-    write::uuid(out, uuid);
-    out.extend_from_slice(b":{");
-    let mut first = true;
+fn write_row(out: &mut Vec<u8>, row: Json<'_>) {
+    let mut object = write::ObjectWriter::open(out);
     for (name, value) in row.members() {
-        if name.is_string("_uuid") || name.is_string("_version") {
-            continue;
+        let name = name.string().unwrap_or_default();
+        if name != "_uuid" && name != "_version" {
+            object.member(&name).extend_from_slice(value.source());
         }
-        if !std::mem::replace(&mut first, false) {
-            out.push(b',');
-        }
-        out.extend_from_slice(name.source());
-        out.push(b':');
-        out.extend_from_slice(value.source());
     }
-    out.push(b'}');
+    object.close();
 }
 
 fn id(row: Json<'_>, column: &str) -> anyhow::Result<Uuid> {

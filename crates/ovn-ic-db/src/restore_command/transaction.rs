@@ -32,18 +32,15 @@ pub fn params(fetched: &Fetched, difference: &Difference) -> (String, usize) {
 fn write_wait(out: &mut Vec<u8>, table: &TableSchema, row_versions: &[(Uuid, Uuid)]) {
     out.extend_from_slice(br#",{"op":"wait","timeout":0,"until":"==","where":[],"table":"#);
     write::string(out, &table.name);
-    out.extend_from_slice(br#","columns":["_uuid","_version"],"rows":["#);
-    for (position, (uuid, version)) in row_versions.iter().enumerate() {
-        if position > 0 {
-            out.push(b',');
-        }
+    out.extend_from_slice(br#","columns":["_uuid","_version"],"rows":"#);
+    write::array(out, row_versions, |out, (uuid, version)| {
         out.extend_from_slice(br#"{"_uuid":["uuid","#);
         write::uuid(out, uuid);
         out.extend_from_slice(br#"],"_version":["uuid","#);
         write::uuid(out, version);
         out.extend_from_slice(b"]}");
-    }
-    out.extend_from_slice(b"]}");
+    });
+    out.push(b'}');
 }
 
 fn write_change(out: &mut Vec<u8>, table: &TableSchema, uuid: &Uuid, change: &Change) {
@@ -87,16 +84,12 @@ fn write_row(
     row: &Row,
     columns: impl Iterator<Item = ColumnId>,
 ) {
-    out.extend_from_slice(b",\"row\":{");
-    for (position, id) in columns.enumerate() {
-        if position > 0 {
-            out.push(b',');
-        }
-        let column = table.column(id);
-        write::string(out, &column.name);
-        out.push(b':');
-        row.get(id)
-            .write_json(out, &column.column_type, RealFormat::Exact);
+    out.extend_from_slice(b",\"row\":");
+    let mut object = write::ObjectWriter::open(out);
+    for id in columns {
+        let (column, value) = (table.column(id), row.get(id));
+        let out = object.member(&column.name);
+        value.write_json(out, &column.column_type, RealFormat::Exact);
     }
-    out.push(b'}');
+    object.close();
 }

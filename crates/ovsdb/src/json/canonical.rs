@@ -52,16 +52,7 @@ fn append(json: Json<'_>, out: &mut Vec<u8>) {
             None => {}
         },
         JsonKind::String => write::string_bytes(out, &json.string_bytes().unwrap_or_default()),
-        JsonKind::Array => {
-            out.push(b'[');
-            for (i, element) in json.elements().enumerate() {
-                if i > 0 {
-                    out.push(b',');
-                }
-                append(element, out);
-            }
-            out.push(b']');
-        }
+        JsonKind::Array => write::array(out, json.elements(), |out, it| append(it, out)),
         JsonKind::Object => {
             out.push(b'{');
             for (i, (name, value)) in json.members_by_bytes().into_iter().enumerate() {

@@ -59,6 +59,22 @@ pub fn uuid(out: &mut Vec<u8>, value: &Uuid) {
     out.push(b'"');
 }
 
+/// Appends an array. `write_item` appends one element.
+pub fn array<T>(
+    out: &mut Vec<u8>,
+    items: impl IntoIterator<Item = T>,
+    mut write_item: impl FnMut(&mut Vec<u8>, T),
+) {
+    out.push(b'[');
+    for (position, item) in items.into_iter().enumerate() {
+        if position > 0 {
+            out.push(b',');
+        }
+        write_item(out, item);
+    }
+    out.push(b']');
+}
+
 /// A writer that appends a JSON object member by member.
 pub struct ObjectWriter<'a> {
     out: &'a mut Vec<u8>,

@@ -169,17 +169,14 @@ impl StandbySync {
         write::string(&mut params, name);
         params.push(b',');
         write::string(&mut params, name);
-        params.extend_from_slice(b",{");
+        params.push(b',');
         let tables = active.tables.iter().map(|table| &*table.name);
-        let replicated = tables.filter(|table| !self.excluded.contains(table));
-        for (i, table) in replicated.enumerate() {
-            if i > 0 {
-                params.push(b',');
-            }
-            write::string(&mut params, table);
-            params.extend_from_slice(b":[{}]");
+        let mut requests = write::ObjectWriter::open(&mut params);
+        for table in tables.filter(|table| !self.excluded.contains(table)) {
+            requests.member(table).extend_from_slice(b"[{}]");
         }
-        params.extend_from_slice(b"}]");
+        requests.close();
+        params.push(b']');
         Ok(params)
     }
 

@@ -113,15 +113,11 @@ impl<S: SyncHandler> DatabaseSync<S> {
 
     fn request_data(&mut self, out: &mut Outgoing, schema: Arc<Schema>, method: MonitorMethod) {
         let mut params = monitor_params(&self.database);
-        params.push(b'{');
-        for (i, table) in schema.tables.iter().enumerate() {
-            if i > 0 {
-                params.push(b',');
-            }
-            write::string(&mut params, &table.name);
-            params.extend_from_slice(b":[{}]");
+        let mut requests = write::ObjectWriter::open(&mut params);
+        for table in &schema.tables {
+            requests.member(&table.name).extend_from_slice(b"[{}]");
         }
-        params.push(b'}');
+        requests.close();
         if method == MonitorMethod::MonitorCondSince {
             params.push(b',');
             let last_applied = self

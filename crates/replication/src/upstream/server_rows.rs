@@ -55,16 +55,11 @@ impl ServerRows {
     pub(super) fn write_monitor_requests(&self, out: &mut Vec<u8>) {
         out.push(b'{');
         write::string(out, TABLE);
-        out.extend_from_slice(b":[{\"columns\":[");
+        out.extend_from_slice(b":[{\"columns\":");
         let table = self.table();
         let known = |name: &&str| table.is_some_and(|table| table.find(name).is_some());
-        for (i, column) in COLUMNS.into_iter().filter(known).enumerate() {
-            if i > 0 {
-                out.push(b',');
-            }
-            write::string(out, column);
-        }
-        out.extend_from_slice(b"]}]}");
+        write::array(out, COLUMNS.into_iter().filter(known), write::string);
+        out.extend_from_slice(b"}]}");
     }
 
     fn table(&self) -> Option<&ovsdb::TableSchema> {

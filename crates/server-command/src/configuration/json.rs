@@ -216,41 +216,29 @@ fn parse_source(
 
 /// Returns a configuration as JSON, for [`parse`].
 pub fn write(configuration: &Configuration) -> Vec<u8> {
-    let mut out = b"{\"remotes\":{".to_vec();
-    for (index, (name, options)) in configuration.remotes.iter().enumerate() {
-        separate(&mut out, index);
-        write::string(&mut out, name);
-        out.push(b':');
-        write_options(&mut out, options, true);
+    let mut out = Vec::new();
+    let mut object = write::ObjectWriter::open(&mut out);
+    let mut remotes = write::ObjectWriter::open(object.member("remotes"));
+    for (name, options) in &configuration.remotes {
+        write_options(remotes.member(name), options, true);
     }
-    out.extend_from_slice(b"},\"databases\":{");
-    for (index, (name, config)) in configuration.databases.iter().enumerate() {
-        separate(&mut out, index);
-        write::string(&mut out, name);
-        out.push(b':');
-        write_database(&mut out, config);
+    remotes.close();
+    let mut databases = write::ObjectWriter::open(object.member("databases"));
+    for (name, config) in &configuration.databases {
+        write_database(databases.member(name), config);
     }
-    out.extend_from_slice(b"},\"is_backup\":");
-    write::boolean(&mut out, configuration.sync.backup);
+    databases.close();
+    write::boolean(object.member("is_backup"), configuration.sync.backup);
     for (name, value) in [
         ("sync_from", &configuration.sync.from),
         ("sync_exclude", &configuration.sync.exclude),
     ] {
         if let Some(value) = value {
-            out.push(b',');
-            write::string(&mut out, name);
-            out.push(b':');
-            write::string(&mut out, value);
+            write::string(object.member(name), value);
         }
     }
-    out.push(b'}');
+    object.close();
     out
-}
-
-fn separate(out: &mut Vec<u8>, index: usize) {
-    if index > 0 {
-        out.push(b',');
-    }
 }
 
 fn write_options(out: &mut Vec<u8>, options: &SessionOptions, sessions: bool) {
@@ -291,13 +279,9 @@ fn write_database(out: &mut Vec<u8>, config: &DatabaseConfig) {
     }
     if model == ServiceModel::ActiveBackup {
         if let Some(exclude) = &config.exclude {
-            out.extend_from_slice(b",\"exclude-tables\":[");
+            out.extend_from_slice(b",\"exclude-tables\":");
             let tables = exclude.split([',', ' ']).filter(|table| !table.is_empty());
-            for (index, table) in tables.enumerate() {
-                separate(out, index);
-                write::string(out, table);
-            }
-            out.push(b']');
+            write::array(out, tables, write::string);
         }
         out.extend_from_slice(b",\"backup\":");
         write::boolean(out, config.backup);

@@ -136,16 +136,11 @@ fn write_uuid(out: &mut Vec<u8>, uuid: &Uuid) {
 
 /// Writes an array with an array for each item. `write_item` writes the elements of the latter.
 fn write_list<T>(out: &mut Vec<u8>, items: &[T], write_item: impl Fn(&mut Vec<u8>, &T)) {
-    out.push(b'[');
-    for (position, item) in items.iter().enumerate() {
-        if position > 0 {
-            out.push(b',');
-        }
+    write::array(out, items, |out, item| {
         out.push(b'[');
         write_item(out, item);
         out.push(b']');
-    }
-    out.push(b']');
+    });
 }
 
 impl ForwardRequest {

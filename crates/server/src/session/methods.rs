@@ -61,14 +61,8 @@ impl Session {
                 }
             }
             "list_dbs" => {
-                let mut names = b"[".to_vec();
-                for name in self.service.known_names() {
-                    if names.len() > 1 {
-                        names.push(b',');
-                    }
-                    write::string(&mut names, &name);
-                }
-                names.push(b']');
+                let (mut names, known) = (Vec::new(), self.service.known_names());
+                write::array(&mut names, known, |out, name| write::string(out, &name));
                 self.result(id, &names);
             }
             "get_server_id" => {
