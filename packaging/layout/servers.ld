@@ -59,6 +59,7 @@ SECTIONS { .rodata.servers : {
 *librusticata_macros-*:*(.rodata*)
 *librustls-*:*(.rodata*)
 *libserde-*:*(.rodata*)
+*libserde_json-*:*(.rodata*)
 *libsha1-*:*(.rodata*)
 *libsignal_hook_registry-*:*(.rodata*)
 *libsmol_str-*:*(.rodata*)
@@ -68,6 +69,7 @@ SECTIONS { .rodata.servers : {
 *libtempfile-*:*(.rodata*)
 *libtikv_jemalloc_sys-*:*(.rodata*)
 *libtokio-*:*(.rodata*)
+*libtokio_util-*:*(.rodata*)
 *libtracing-*:*(.rodata*)
 *libtracing_core-*:*(.rodata*)
 *libtracing_subscriber-*:*(.rodata*)
@@ -98,11 +100,9 @@ SECTIONS { .rodata.servers : {
 *libsharded_slab-*:*(.rodata*)
 *libstrsim-*:*(.rodata*)
 *libthread_local-*:*(.rodata*)
-*libtokio_util-*:*(.rodata*)
 *libyasna-*:*(.rodata*)
 *libfutures_task-*:*(.rodata*)
 *libovsdb_client-*:*(.rodata*)
-*libserde_json-*:*(.rodata*)
 *libx509_parser-*:*(.rodata*)
 *libzmij-*:*(.rodata*)
 } } INSERT BEFORE .gcc_except_table;
@@ -132,6 +132,7 @@ SECTIONS { .text.servers : {
   .text._ZN5bytes5bytes12shared_clone17h*
   .text._ZN5bytes5bytes20promotable_even_drop17h*
   .text._ZN5bytes5bytes21promotable_even_clone17h*
+  .text._ZN5bytes5bytes5Bytes9slice_ref17h*
   .text._ZN92_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..vec..Vec$LT$u8$GT$$GT$$GT$4from17h*
   .text.unlikely._ZN5bytes5bytes17shallow_clone_vec17h*)
 *libchacha20-*:*(.text.*)
@@ -291,8 +292,6 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr61drop_in_place$LT$tokio..sync..watch..Receiver$LT$bool$GT$$GT$17h*
   .text._ZN4core3ptr71drop_in_place$LT$$u5b$tokio..runtime..task..abort..AbortHandle$u5d$$GT$17h*
   .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
-  .text._ZN5alloc11collections5btree4node12slice_insert17h*
-  .text._ZN5alloc11collections5btree4node13move_to_slice17h*
   .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$12slice_ranges17h*
   .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
   .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
@@ -344,7 +343,7 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr6*
   .text._ZN4core3ptr72drop_in_place$LT$alloc..vec..Vec$LT$ovsdb_log..queue_item..Batch$GT$$GT$17h*
   .text._ZN4core3ptr8*
-  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
+  .text._ZN5*
   .text._ZN61_$LT$ovsdb_log..log..Log$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN67_$LT$ovsdb_log..lock..LockFile$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN7*
@@ -429,35 +428,7 @@ SECTIONS { .text.servers : {
   .text._ZN13ovsdb_runtime4task5spawn17h*
   .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
   .text._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
-  .text._ZN4core3ptr1*
-  .text._ZN4core3ptr22*
-  .text._ZN4core3ptr23*
-  .text._ZN4core3ptr264drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tracing..instrument..Instrumented$LT$ovsdb_server..database_handles..Databases..maintain..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
-  .text._ZN4core3ptr268drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tracing..instrument..Instrumented$LT$ovsdb_process..remote_reconciler..RemoteReconciler..run..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
-  .text._ZN4core3ptr27*
-  .text._ZN4core3ptr28*
-  .text._ZN4core3ptr293drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tracing..instrument..Instrumented$LT$ovsdb_process..remote_reconciler..RemoteReconciler..run..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$$GT$17h*
-  .text._ZN4core3ptr3*
-  .text._ZN4core3ptr40drop_in_place$LT$tracing..span..Span$GT$17h*
-  .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
-  .text._ZN4core3ptr46drop_in_place$LT$*
-  .text._ZN4core3ptr50drop_in_place$LT$tokio..sync..notify..Notified$GT$17h*
-  .text._ZN4core3ptr52drop_in_place$LT$tokio..time..interval..Interval$GT$17h*
-  .text._ZN4core3ptr53drop_in_place$LT$tokio..runtime..builder..Builder$GT$17h*
-  .text._ZN4core3ptr54drop_in_place$LT$*
-  .text._ZN4core3ptr56drop_in_place$LT$tokio..runtime..task..core..Trailer$GT$17h*
-  .text._ZN4core3ptr59drop_in_place$LT$*
-  .text._ZN4core3ptr61drop_in_place$LT$ovsdb_logging..database_log..DatabaseLog$GT$17h*
-  .text._ZN4core3ptr65drop_in_place$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$GT$17h*
-  .text._ZN4core3ptr67drop_in_place$LT$ovsdb_server..database_handles..DatabaseHandle$GT$17h*
-  .text._ZN4core3ptr69drop_in_place$LT$core..option..Option$LT$tracing..span..Inner$GT$$GT$17h*
-  .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
-  .text._ZN4core3ptr71drop_in_place$LT$*
-  .text._ZN4core3ptr74drop_in_place$LT$ovsdb_process..statistics_commands..StatisticsSources$GT$17h*
-  .text._ZN4core3ptr80drop_in_place$LT$ovsdb_control..coverage..watch..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
-  .text._ZN4core3ptr83drop_in_place$LT$ovsdb_process..reporter..reporter..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
-  .text._ZN4core3ptr90drop_in_place$LT$ovsdb_process..control_commands..compact..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
-  .text._ZN4core3ptr94drop_in_place$LT$ovsdb_process..statistics_commands..register..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+  .text._ZN4core3ptr*
   .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$5entry17h*
   .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
   .text._ZN5alloc11collections5btree3map5entry28VacantEntry$LT$K$C$V$C$A$GT$12insert_entry17h*
@@ -467,8 +438,7 @@ SECTIONS { .text.servers : {
   .text._ZN5alloc11collections5btree4node214Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Internal$GT$$C$alloc..collections..btree..node..marker..Edge$GT$*
   .text._ZN5alloc11collections5btree6search*
   .text._ZN5alloc11collections5btree8navigate*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$10retain_mut17h*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$14extend_trusted17h*
+  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$1*
   .text._ZN5alloc4sync1*
   .text._ZN5tokio*
   .text._ZN74_$LT$ovsdb_process..pid_file..PidFile$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -557,15 +527,16 @@ SECTIONS { .text.servers : {
   .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN99_$LT$alloc..collections..btree..map..*)
 *libovsdb_runtime-*:*(.text._ZN*)
-*libovsdb_server-*:*(.text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind*
+*libovsdb_server-*:*(.text._RNvMNtNtNtCs*_3std4sync4mpmc5wakerNtB2_5Waker6notify*
+  .text._RNvMs0_NtNtNtCs*_3std4sync4mpmc5wakerNtB5_9SyncWaker*
+  .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind*
   .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str*
   .text._ZN100_$LT$core..iter..adapters..take..Take$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$3nth17h*
   .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
-  .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
   .text._ZN116_$LT$core..iter..adapters..flatten..FlattenCompat$LT$I$C$U$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold7flatten28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN11parking_lot4util11to_deadline17h*
   .text._ZN124_$LT$arc_swap..strategy..hybrid..HybridStrategy$LT$Cfg$GT$$u20$as$u20$arc_swap..strategy..sealed..InnerStrategy$LT$T$GT$$GT$*
-  .text._ZN12ovsdb_engine*
+  .text._ZN12ovsdb_engine11transaction11Transaction5parse17h*
   .text._ZN12ovsdb_server10commit_log9CommitLog13is_replicated17h*
   .text._ZN12ovsdb_server10standalone11disk_health10DiskHealth9recovered17h*
   .text._ZN12ovsdb_server10standalone14standalone_log1*
@@ -574,10 +545,8 @@ SECTIONS { .text.servers : {
   .text._ZN12ovsdb_server10standalone4file12DatabaseFile5start17h*
   .text._ZN12ovsdb_server10standalone4file12DatabaseFile9open_with17h*
   .text._ZN12ovsdb_server10standalone4file12DatabaseFile9save_torn17h*
-  .text._ZN12ovsdb_server10standalone4file6replay17h*
   .text._ZN12ovsdb_server10standalone5state5State8replaced17h*
-  .text._ZN12ovsdb_server10standalone6record11write_whole17h*
-  .text._ZN12ovsdb_server10standalone6record6*
+  .text._ZN12ovsdb_server10standalone6re*
   .text._ZN12ovsdb_server11message_log4sent17h*
   .text._ZN12ovsdb_server11message_log5is_on17h*
   .text._ZN12ovsdb_server11message_log8received17h*
@@ -655,7 +624,9 @@ SECTIONS { .text.servers : {
   .text._ZN12ovsdb_server9file_form15*
   .text._ZN12tracing_core10dispatcher11get_default17h*
   .text._ZN13ovsdb_runtime8blocking12run_blocking17h*
-  .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
+  .text._ZN3std3sys*
+  .text._ZN3std4sync4mpmc15Sender$LT$T$GT$4send17h*
+  .text._ZN3std4sync4mpmc5array16Channel$LT$T$GT$4recv28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN3std4sync4once4Once15call_once_force28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
   .text._ZN4core3ops8function5FnMut8call_mut17h*
@@ -679,16 +650,20 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr143drop_in_place$LT$alloc..collections..btree..map..BTreeMap$LT$$LP$u64$C$u64$RP$$C$alloc..sync..Arc$LT$ovsdb_server..mailbox..Mailbox$GT$$GT$$GT$17h*
   .text._ZN4core3ptr143drop_in_place$LT$ovsdb_server..session..reading..$LT$impl$u20$ovsdb_server..session..Session$GT$..handle_input..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
   .text._ZN4core3ptr145drop_in_place$LT$alloc..collections..vec_deque..VecDeque$LT$$LP$alloc..vec..Vec$LT$u8$GT$$C$ovsdb_server..session..pending..ReplyBody$RP$$GT$$GT$17h*
+  .text._ZN4core3ptr161drop_in_place$LT$$u5b$$LP$u64$C$core..result..Result$LT$ovsdb..json..value..Document$LT$bytes..bytes..Bytes$GT$$C$ovsdb..json..scan..SyntaxError$GT$$RP$$u5d$$GT$17h*
   .text._ZN4core3ptr166drop_in_place$LT$futures_util..future..future..Map$LT$ovsdb_server..monitors..delivery..deliver..$u7b$$u7b$closure$u7d$$u7d$$C$core..mem..drop$LT$$LP$$RP$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr174drop_in_place$LT$alloc..vec..Vec$LT$$LP$alloc..sync..Arc$LT$dyn$u20$ovsdb_server..mailbox..Subscriber$GT$$C$alloc..sync..Arc$LT$ovsdb_server..mailbox..Mailbox$GT$$RP$$GT$$GT$17h*
   .text._ZN4core3ptr179drop_in_place$LT$futures_util..future..future..Map$LT$ovsdb_server..monitors..registry..MonitorRegistry..run..$u7b$$u7b$closure$u7d$$u7d$$C$core..mem..drop$LT$$LP$$RP$$GT$$GT$$GT$17h*
-  .text._ZN4core3ptr197drop_in_place$LT$std..sync..poison..mutex..Mutex$LT$core..option..Option$LT$std..thread..join_handle..JoinHandle$LT$core..result..Result$LT$$LP$$RP$$C$ovsdb_log..error..LogError$GT$$GT$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr201drop_in_place$LT$futures_util..future..future..Map$LT$ovsdb_server..accept..$LT$impl$u20$ovsdb_server..service..Service$GT$..begin..$u7b$$u7b$closure$u7d$$u7d$$C$core..mem..drop$LT$$LP$$RP$$GT$$GT$$GT$17h*
+  .text._ZN4core3ptr207drop_in_place$LT$std..sync..mpsc..Receiver$LT$alloc..vec..Vec$LT$$LP$u64$C$core..result..Result$LT$ovsdb..json..value..Document$LT$bytes..bytes..Bytes$GT$$C$ovsdb..json..scan..SyntaxError$GT$$RP$$GT$$GT$$GT$17h*
+  .text._ZN4core3ptr209drop_in_place$LT$std..sync..mpsc..SyncSender$LT$alloc..vec..Vec$LT$$LP$u64$C$core..result..Result$LT$ovsdb..json..value..Document$LT$bytes..bytes..Bytes$GT$$C$ovsdb..json..scan..SyntaxError$GT$$RP$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr210drop_in_place$LT$lock_api..mutex..Mutex$LT$parking_lot..raw_mutex..RawMutex$C$std..collections..hash..map..HashMap$LT$u64$C$ovsdb_server..service..sessions..SessionHandle$C$rustc_hash..FxBuildHasher$GT$$GT$$GT$17h*
   .text._ZN4core3ptr211drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$alloc..sync..Arc$LT$dyn$u20$core..ops..function..Fn$LT$$LP$$RP$$GT$$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$GT$17h*
   .text._ZN4core3ptr215drop_in_place$LT$lock_api..mutex..Mutex$LT$parking_lot..raw_mutex..RawMutex$C$alloc..collections..vec_deque..VecDeque$LT$$LP$u64$C$alloc..sync..Arc$LT$ovsdb_server..report..registry..SessionStats$GT$$RP$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr223drop_in_place$LT$lock_api..rwlock..RwLock$LT$parking_lot..raw_rwlock..RawRwLock$C$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$alloc..sync..Arc$LT$ovsdb_server..service..ServedDatabase$GT$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr249drop_in_place$LT$std..sync..once_lock..OnceLock$LT$alloc..boxed..Box$LT$dyn$u20$core..ops..function..Fn$LT$$LP$$RF$str$C$$RP$$GT$$u2b$Output$u20$$u3d$$u20$ovsdb_server..report..ProcessContext$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$GT$17h*
+  .text._ZN4core3ptr253drop_in_place$LT$core..iter..adapters..flatten..Flatten$LT$std..sync..mpsc..IntoIter$LT$alloc..vec..Vec$LT$$LP$u64$C$core..result..Result$LT$ovsdb..json..value..Document$LT$bytes..bytes..Bytes$GT$$C$ovsdb..json..scan..SyntaxError$GT$$RP$$GT$$GT$$GT$$GT$17h*
+  .text._ZN4core3ptr254drop_in_place$LT$std..sync..mpmc..counter..Counter$LT$std..sync..mpmc..array..Channel$LT$alloc..vec..Vec$LT$$LP$u64$C$core..result..Result$LT$ovsdb..json..value..Document$LT$bytes..bytes..Bytes$GT$$C$ovsdb..json..scan..SyntaxError$GT$$RP$$GT$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr263drop_in_place$LT$std..collections..hash..map..HashMap$LT$$LP$ovsdb..ids..TableId$C$core..option..Option$LT$ovsdb..ids..ColumnId$GT$$RP$$C$std..collections..hash..map..HashMap$LT$ovsdb..datum..Datum$C$alloc..collections..btree..set..BTreeSet$LT$u64$GT$$GT$$GT$$GT$17h*
   .text._ZN4core3ptr267drop_in_place$LT$core..iter..adapters..filter_map..FilterMap$LT$alloc..vec..into_iter..IntoIter$LT$alloc..sync..Arc$LT$ovsdb_server..mailbox..Mailbox$GT$$GT$$C$ovsdb_server..monitors..delivery..deliver..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
   .text._ZN4core3ptr278drop_in_place$LT$core..iter..adapters..filter_map..FilterMap$LT$alloc..vec..into_iter..IntoIter$LT$$LP$alloc..string..String$C$ovsdb_server..database_handles..DatabaseHandle$RP$$GT$$C$ovsdb_server..database_handles..Databases..all_standalone..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
@@ -720,6 +695,7 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
   .text._ZN4core3ptr70drop_in_place$LT$ovsdb_server..*
   .text._ZN4core3ptr72drop_in_place$LT$ovsdb_server..*
+  .text._ZN4core3ptr73drop_in_place$LT$alloc..vec..Vec$LT$std..sync..mpmc..waker..Entry$GT$$GT$17h*
   .text._ZN4core3ptr74drop_in_place$LT$*
   .text._ZN4core3ptr76drop_in_place$LT$alloc..vec..Vec$LT$ovsdb_engine..changes..RowChange$GT$$GT$17h*
   .text._ZN4core3ptr76drop_in_place$LT$ovsdb_server..session..run..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
@@ -729,12 +705,12 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr79drop_in_place$LT$alloc..vec..Vec$LT$ovsdb_engine..changes..TableChanges$GT$$GT$17h*
   .text._ZN4core3ptr79drop_in_place$LT$alloc..vec..Vec$LT$ovsdb_server..mailbox..SessionEvent$GT$$GT$17h*
   .text._ZN4core3ptr80drop_in_place$LT$ovsdb_server..standalone..completion_queue..CompletionQueue$GT$17h*
+  .text._ZN4core3ptr82drop_in_place$LT$alloc..vec..drain..Drain$LT$std..sync..mpmc..waker..Entry$GT$$GT$17h*
   .text._ZN4core3ptr83drop_in_place$LT$core..option..Option$LT$tokio..runtime..handle..EnterGuard$GT$$GT$17h*
   .text._ZN4core3ptr84drop_in_place$LT$ovsdb_server..session..task..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
   .text._ZN4core3ptr85drop_in_place$LT$ovsdb_server..stream..Stream..ready..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
   .text._ZN4core3ptr88drop_in_place$LT$alloc..vec..drain..Drain$LT$ovsdb_server..mailbox..SessionEvent$GT$$GT$17h*
   .text._ZN4core3ptr89drop_in_place$LT$alloc..vec..Vec$LT$alloc..sync..Arc$LT$ovsdb..schema..Schema$GT$$GT$$GT$17h*
-  .text._ZN4core3ptr90drop_in_place$LT$alloc..collections..btree..set..IntoIter$LT$alloc..string..String$GT$$GT$17h*
   .text._ZN4core3ptr91drop_in_place$LT$core..option..Option$LT$ovsdb_server..standalone..state..Replacing$GT$$GT$17h*
   .text._ZN4core3ptr91drop_in_place$LT$ovsdb_server..monitors..delivery..deliver..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
   .text._ZN4core3ptr94drop_in_place$LT$alloc..vec..Vec$LT$$LP$ovsdb..ids..ColumnId$C$ovsdb..datum..Datum$RP$$GT$$GT$17h*
@@ -742,7 +718,6 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr98drop_in_place$LT$ovsdb_server..service..Service..wait_for_leaders..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
   .text._ZN4core4hash11BuildHasher8hash_one17h*
   .text._ZN4core4iter6traits8iterator8Iterator3nth17h*
-  .text._ZN4core4iter8adapters11try_process17h*
   .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
   .text._ZN4core6option15Option$LT$T$GT$8and_then17h*
   .text._ZN58_$LT$ovsdb..atom..Atom$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
@@ -752,9 +727,8 @@ SECTIONS { .text.servers : {
   .text._ZN5alloc11collections5btree6remove259_$LT$impl$u20$alloc..collections..btree..node..Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..KV$GT$$GT$14remove_leaf_kv17h*
   .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$*
   .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
-  .text._ZN5alloc5slice29_$LT$impl$u20$$u5b$T$u5d$$GT$6to_vec17h*
   .text._ZN5bytes5bytes11static_drop17h*
-  .text._ZN5ovsdb4json5value*
+  .text._ZN5ovsdb4json5*
   .text._ZN5tokio3net3tcp6stream9TcpStream5ready28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN5tokio4sync5mutex14Mutex$LT$T$GT$4lock28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN5tokio7runtime2io12registration12Registration9readiness28_$u7b$$u7b$closure$u7d$$u7d$17h*
@@ -775,7 +749,8 @@ SECTIONS { .text.servers : {
   .text._ZN97_$LT$futures_util..future..future..Map$LT$Fut$C$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
   .text._ZN99_$LT$ovsdb_server..counters..errors..ErrorKind$u20$as$u20$ovsdb_counters..labeled..CounterLabel$GT$4name17h*
   .text._ZN9hashbrown11rustc_entry62_$LT$impl$u20$hashbrown..map..HashMap$LT$K$C$V$C$S$C$A$GT$$GT$11rustc_entry17h*
-  .text.unlikely._ZN3std*
+  .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
+  .text.unlikely._ZN3std4sync9once_lock17OnceLock$LT$T$GT$10initialize17h*
   .text.unlikely._ZN5alloc*
   .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*)
 *libovsdb_server_command-*:*(.text._RNv*
@@ -920,6 +895,8 @@ SECTIONS { .text.servers : {
 *librustls-*:*(.text._ZN3std2io5Write9write_all17h*
   .text._ZN63_$LT$A$u20$as$u20$core..slice..cmp..SlicePartialEq$LT$B$GT$$GT$17equal_same_length17h*)
 *libserde-*:*(.text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*)
+*libserde_json-*:*(.text._ZN5alloc11collections5btree4node12slice_insert17h*
+  .text._ZN5alloc11collections5btree4node13move_to_slice17h*)
 *libsha1-*:*(.text.*)
 *libsignal_hook_registry-*:*(.text._ZN*)
 *libsmol_str-*:*(.text.*)
@@ -972,6 +949,7 @@ SECTIONS { .text.servers : {
   .text._RNvNtNtNtCs*_3std3sys6random5linux*
   .text._RNvNtNtNtNtCs*_3std2os4unix3net4addr11sockaddr_un*
   .text._RNvNtNtNtNtCs*_3std3sys12thread_local*
+  .text._RNvNtNtNtNtCs*_3std3sys3pal4unix5futex10futex_wake*
   .text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info16set_current_info*
   .text._RNvNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow3imp12*
   .text._RNvNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB7_6Thread3new12thread_start*
@@ -998,6 +976,7 @@ SECTIONS { .text.servers : {
   .text._RNvYNCNvNtNtNtNtCs*_3std3sys6thread4unix7cgroups8quota_v10INtNtNtCs*_4core3ops8function6FnOnceTRNtNtBe_4path4PathEE9call_onceBe_*
   .text.unlikely._RINvMNtNtCs*_3std4sync9once_lockINtB3_8OnceLockINtNtB5_14reentrant_lock13ReentrantLockINtNtCs*_4core4cell7RefCellINtNtNtNtB7_2io8buffered10linewriter10LineWriterNtNtB2e_5stdio9StdoutRawEEEE10initializeNCINvB2_11get_or_initNCNvB2V_7cleanup0E0zEB7_*
   .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB8_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtBa_5alloc6GlobalECs*_3std*
+  .text.unlikely._RNvMNtNtNtCs*_3std4sync4mpmc7contextNtB2_7Context3new*
   .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync5mutex5futexNtB2_5Mutex*
   .text.unlikely._RNvMs0_NtNtNtNtCs*_3std3sys4sync4once5futexNtB5_4Once4call*
   .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB5_6RawVecINtNtB7_3vec3VechEE8grow_oneCs*_3std*
@@ -1078,6 +1057,7 @@ SECTIONS { .text.servers : {
   .text.tsd_*
   .text.witnesses_cleanup*)
 *libtokio-*:*(.text.*)
+*libtokio_util-*:*(.text._ZN5alloc*)
 *libtracing-*:*(.text._ZN*)
 *libtracing_core-*:*(.text.*)
 *libtracing_subscriber-*:*(.text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$1*
@@ -1395,7 +1375,8 @@ SECTIONS { .text.servers : {
   .text._ZN1*
   .text._ZN22ovn_ic_interconnection4text4Text*
   .text._ZN22ovn_ic_interconnection4view4View9is_served17h*
-  .text._ZN22ovn_ic_interconnection6format*
+  .text._ZN22ovn_ic_interconnection6format4size17h*
+  .text._ZN22ovn_ic_interconnection6format5count17h*
   .text._ZN22ovn_ic_interconnection7*
   .text._ZN22ovn_ic_interconnection8contents*
   .text._ZN22ovn_ic_interconnection8observer*
@@ -1435,7 +1416,7 @@ SECTIONS { .text.servers : {
   .text._ZN5*
   .text._ZN6*
   .text._ZN7*
-  .text._ZN81_$LT$tokio..task..*
+  .text._ZN81_$LT$tokio..task..coop..Coop$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
   .text._ZN82_$LT$*
   .text._ZN83_$LT$ovsdb_server..stream..Stream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_flush17h*
   .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
@@ -1444,7 +1425,6 @@ SECTIONS { .text.servers : {
   .text._ZN94_$LT$*
   .text._ZN96_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
   .text._ZN97_$LT$futures_util..future..future..Map$LT$Fut$C$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
-  .text._ZN98_$LT$tokio..util..idle_notified_set..IdleNotifiedSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN99_$LT$alloc..collections..btree..map..*
   .text._ZN9hashbrown*
   .text._ZN9ovsdb_tls19pending_connections27PendingConnections$LT$T$GT$3add17h*
@@ -1487,10 +1467,8 @@ SECTIONS { .text.servers : {
   .text._ZN4core*
   .text._ZN5alloc11collections5btree3map5entry22Entry$LT$K$C$V$C$A$GT$10or_default17h*
   .text._ZN5alloc11collections5btree4node115NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$16push_with_handle17h*
-  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16extend_desugared17h*
   .text._ZN5alloc5boxed16Box$LT$T$C$A$GT$13new_uninit_in17h*
   .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
-  .text._ZN5ovsdb4json5value4Json*
   .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN87_$LT$I$u20$as$u20$core..iter..traits..iterator..Iterator..advance_by..SpecAdvanceBy$GT$15spec_advance_by17h*
   .text._ZN9hashbrown3raw13RawTableInner16drop_inner_table17h*)
@@ -1528,12 +1506,12 @@ SECTIONS { .text.servers : {
   .text._ZN12ovsdb_server8monitors8registry15MonitorRegistry7watched17h*
   .text._ZN4core3ptr153drop_in_place$LT$hashbrown..raw..RawIntoIter$LT$$LP$u64$C$$LP$usize$C$alloc..collections..btree..set..BTreeSet$LT$ovsdb..ids..TableId$GT$$RP$$RP$$GT$$GT$17h*
   .text._ZN4core3ptr52drop_in_place$LT$ovsdb_log..create..RecordWriter$GT$17h*
-  .text._ZN5ovsdb5names20SymbolTable$LT$F$GT$6symbol17h*
   .text._ZN83_$LT$ovsdb_server..stream..Stream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
   .text._ZN88_$LT$ovsdb_server..own_transaction..Reply$u20$as$u20$ovsdb_server..job..JobCallbacks$GT$4done17h*
   .text._ZN9ovsdb_log11file_system10FileSystem9scheduler17h*)
 *libovsdb_server_command-*:*(.text._ZN6anyhow7context92_$LT$impl$u20$anyhow..Context$LT$T$C$E$GT$$u20$for$u20$core..result..Result$LT$T$C$E$GT$$GT$7context17h*
-  .text._ZN7*)
+  .text._ZN7*
+  .text._ZN81_$LT$tokio..task..join_set..JoinSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*)
 *libovsdb_sockets-*:*(.text._ZN3std4path4Path*)
 *libovsdb_text-*:*(.text._*)
 *libovsdb_tls-*:*(.text._ZN4core3ptr109drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..runtime..io..registration_set..Synced$GT$$GT$17h*
@@ -1598,7 +1576,7 @@ SECTIONS { .text.servers : {
 *libnum_bigint-*:*(.text._ZN4core5slice5index5range17h*)
 *libopenraft-*:*(.text._ZN*)
 *libovn_ic_db-*:*(.text._ZN102_$LT$tokio_util..task..task_tracker..TaskTrackerWaitFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
-  .text._ZN104_$LT$core..iter..adapters..copied..Copied$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$*
+  .text._ZN104_$LT$*
   .text._ZN105_$LT$tokio..task..coop..unconstrained..Unconstrained$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll28_$u7b$$u7b$closure$u7d$$u7d$17h*
   .text._ZN106_$LT$core..iter..adapters..flatten..Flatten$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$9size_hint17h*
   .text._ZN108_$LT$core..iter..adapters..filter..Filter$LT$I$C$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$*
@@ -1611,14 +1589,14 @@ SECTIONS { .text.servers : {
   .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
   .text._ZN12ovsdb_client10connection6Client*
   .text._ZN12ovsdb_engine*
+  .text._ZN130_$LT$tokio..util..idle_notified_set..IdleNotifiedSet$LT$T$GT$..drain..AllEntries$LT$T$C$F$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
   .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter*
   .text._ZN13ovsdb_cluster4file5store4open11ClusterFile8replayed17h*
   .text._ZN13ovsdb_cluster4wire9transport16peer_connections15PeerConnections4stop*
   .text._ZN13ovsdb_process16control_commands13ServerContext10add_member*
   .text._ZN13ovsdb_runtime8blocking1*
   .text._ZN145_$LT$core..option..Option$LT$T$GT$$u20$as$u20$core..ops..try_trait..FromResidual$LT$core..option..Option$LT$core..convert..Infallible$GT$$GT$$GT$13from_residual17h*
-  .text._ZN159_$LT$$LT$alloc..collections..vec_deque..VecDeque$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$..drop..Dropper$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
-  .text._ZN15ovsdb_bootstrap9discovery9Discovery*
+  .text._ZN15*
   .text._ZN16parking_lot_core11parking_lot8deadlock16*
   .text._ZN3std5panic12catch_unwind17h*
   .text._ZN49_$LT$*
@@ -1689,14 +1667,57 @@ SECTIONS { .text.servers : {
   .text._ZN9ovn_ic_db6client10membership*
   .text._ZN9ovsdb_log11file_system10FileSystem9scheduler17h*)
 *libovn_ic_interconnection-*:*(.text._RNvNtCs*_5alloc3fmt6format*
-  .text._ZN53_$LT$T$u20$as$u20$core..slice..cmp..SliceContains$GT$14slice_contains17h*)
+  .text._ZN22ovn_ic_interconnection6format*)
 *libovn_ic_observability-*:*(.text._ZN1*
   .text._ZN20*
   .text._ZN22ovn_ic_interconnection5input1_*
   .text._ZN8*
   .text._ZN9*)
 *libovn_ic_schemas-*:*(.text._ZN*)
-*libovsdb_bootstrap-*:*(.text._ZN*)
+*libovsdb_bootstrap-*:*(.text._ZN1*
+  .text._ZN280_$LT$alloc..collections..btree..node..Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Dying$C$K$C$V$C$NodeType$GT$$C$alloc..collections..btree..node..marker..KV$GT$..drop_key_val..Dropper$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+  .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+  .text._ZN45_$LT$T$u20$as$u20$alloc..string..ToString$GT$9to_string17h*
+  .text._ZN48_$LT$$RF$bool$u20$as$u20$core..ops..bit..Not$GT$3not17h*
+  .text._ZN49_$LT$*
+  .text._ZN4core4*
+  .text._ZN4core5array4iter*
+  .text._ZN4core5slice29_$LT$impl$u20$$u5b$T$u5d$$GT$*
+  .text._ZN4core5slice4iter13Iter$LT$T$GT$3new17h*
+  .text._ZN4core5slice4sort6shared9smallsort11insert_tail17h*
+  .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
+  .text._ZN4core5slice6memchr6memchr17h*
+  .text._ZN4core6*
+  .text._ZN50_$LT$T$u20$as$u20$core..convert..Into$LT$U$GT$$GT$4into17h*
+  .text._ZN51_$LT$*
+  .text._ZN52_$LT$char$u20$as$u20$core..str..pattern..Pattern$GT$13into_searcher17h*
+  .text._ZN53_$LT$*
+  .text._ZN57_$LT$std..path..PathBuf$u20$as$u20$core..clone..Clone$GT$5clone17h*
+  .text._ZN58_$LT$alloc..string..String$u20$as$u20$core..fmt..Write$GT$9write_str17h*
+  .text._ZN59_$LT$*
+  .text._ZN5alloc11collections5btree3fix178_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$29fix_right_border_of_plentiful17h*
+  .text._ZN5alloc11collections5btree3m*
+  .text._ZN5alloc11collections5btree3set*
+  .text._ZN5alloc11collections5btree4node115NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$16push_with_handle17h*
+  .text._ZN5alloc11collections5btree4node117NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$*
+  .text._ZN5alloc11collections5btree4node12*
+  .text._ZN5alloc11collections5btree4node171Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$NodeType$GT$$C$alloc..collections..btree..node..marker..KV$GT$12into_val_mut17h*
+  .text._ZN5alloc11collections5btree4node171Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$NodeType$GT$$C$alloc..collections..btree..node..marker..KV$GT$6kv_mut17h*
+  .text._ZN5alloc11collections5btree4node173Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..*
+  .text._ZN5alloc11collections5btree4node208Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..KV$GT$6remove17h*
+  .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$*
+  .text._ZN5alloc11collections5btree4node40NodeRef$LT$BorrowType$C$K$C$V$C$Type$GT$6ascend17h*
+  .text._ZN5alloc11collections5btree6*
+  .text._ZN5alloc11collections5btree8navigate*
+  .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$*
+  .text._ZN5alloc3*
+  .text._ZN5alloc5*
+  .text._ZN5alloc6string6String8push_str17h*
+  .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
+  .text._ZN6*
+  .text._ZN7*
+  .text._ZN8*
+  .text._ZN9*)
 *libovsdb_client-*:*(.text._*)
 *libovsdb_cluster-*:*(.text._RNv*
   .text._ZN1*
@@ -1718,7 +1739,7 @@ SECTIONS { .text.servers : {
   .text._ZN5alloc11collections5btree4node115NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$16push_with_handle17h*
   .text._ZN5alloc11collections5btree4node117NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$8new_leaf17h*
   .text._ZN5alloc11collections5btree4node125NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$16choose_parent_kv17h*
-  .text._ZN5alloc11collections5btree4node12slice_remove17h*
+  .text._ZN5alloc11collections5btree4node12slice_*
   .text._ZN5alloc11collections5btree4node171Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$NodeType$GT$$C$alloc..collections..btree..node..marker..KV$GT$12into_val_mut17h*
   .text._ZN5alloc11collections5btree4node173Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Immut$C$K$C$V$C$NodeType$GT$$C$alloc..collections..btree..node..marker..KV$GT$7into_kv17h*
   .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$*
@@ -1801,13 +1822,13 @@ SECTIONS { .text.servers : {
   .text._ZN4core3ptr13*
   .text._ZN4core3ptr175drop_in_place$LT$tokio..runtime..task..core..Stage$LT$ovsdb_server..database_handles..Databases..stop_members..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
   .text._ZN4core3ptr98drop_in_place$LT$ovsdb_server..clustered..ClusteredDatabase..stop..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+  .text._ZN5ovsdb4json5value17Document$LT$T$GT$4root17h*
   .text._ZN89_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*)
 *libovsdb_sockets-*:*(.text._*)
 *libovsdb_tls-*:*(.text._ZN3std3sys12thread_local6native4lazy7destroy17h*
   .text._ZN8arc_swap23ArcSwapAny$LT$T$C$S$GT$9load_full17h*
   .text._ZN9ovsdb_tls10shared_tls9SharedTls7current17h*
   .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*)
-*librand-*:*(.text._ZN8chacha20*)
 *librcgen-*:*(.text._ZN50_$LT$T$u20$as$u20$core..convert..Into$LT$U$GT$$GT$4into17h*
   .text._ZN76_$LT$alloc..string..String$u20$as$u20$core..convert..From$LT$$RF$str$GT$$GT$4from17h*)
 *libring-*:*(.text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16into_boxed_slice17h*)
