@@ -15,7 +15,7 @@ use crate::mailbox::{DeliveryStep, SessionEvent, Subscriber};
 use crate::message_log;
 use crate::service::Service;
 
-/// Maximum number of polls in one wait of a session. It ends them on a simulated clock, which stands still while tasks run.
+/// Maximum number of polls in one wait. It ends them on a simulated clock, which stands still while tasks run.
 const MAX_POLLS: usize = 200;
 
 /// Serves the client, and returns why the session has ended.
