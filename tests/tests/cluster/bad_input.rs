@@ -242,7 +242,13 @@ fn thousands_of_forged_ids_do_not_disturb_cluster() -> Result<()> {
             .iter()
             .map(|pid| Ok(memory(*pid)?.1))
             .collect::<Result<_>>()?;
-        let lines = log(cluster, 0)?.lines().count();
+        // The workload's clients and zones cause lines of their own.
+        let is_of_workload = |line: &&str| {
+            line.contains("|ovn_ic_db|INFO|") || line.contains("|ovsdb_jsonrpc_server|INFO|")
+        };
+        let count_lines =
+            || log(cluster, 0).map(|log| log.lines().filter(|it| !is_of_workload(it)).count());
+        let lines = count_lines()?;
         let started = Instant::now();
         let mut connections: Vec<Stranger> = Vec::new();
         for number in 0..3000 {
@@ -262,7 +268,7 @@ fn thousands_of_forged_ids_do_not_disturb_cluster() -> Result<()> {
             println!("node {number}: peak memory grew by {grown} MiB in {took:?}");
             ensure!(grown < 150, "node {number}: memory grew by {grown} MiB");
         }
-        let more = log(cluster, 0)?.lines().count() - lines;
+        let more = count_lines()? - lines;
         println!("{more} more lines in the log");
         ensure!(
             more as u64 <= 60 + 2 * took.as_secs(),
