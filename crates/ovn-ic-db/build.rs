@@ -16,7 +16,8 @@ fn main() -> Result<(), Box<dyn Error>> {
         Some(commit) => format!("{number} ({commit})"),
         None => number,
     };
-    println!("cargo::rustc-env=OVN_IC_DB_VERSION={version}");
+    // `cargo run` passes this variable on, and the program warns about unknown ones with its own prefix.
+    println!("cargo::rustc-env=PROGRAM_VERSION={version}");
     let layout = directory.join("../../packaging/layout/servers.ld");
     let argument = format!("-T{}", layout.display());
     println!("cargo::rerun-if-changed={}", layout.display());

@@ -30,7 +30,7 @@ Without NODE_IPS and LOCAL_IP, the server is standalone.";
 #[derive(Debug, Parser)]
 #[command(
     name = "ovn-ic-db",
-    version = env!("OVN_IC_DB_VERSION"),
+    version = env!("PROGRAM_VERSION"),
     about,
     args_conflicts_with_subcommands = true
 )]
