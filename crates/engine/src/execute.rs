@@ -21,7 +21,8 @@ use crate::version::Version;
 /// The reason why an operation ends a transaction.
 enum AbortReason {
     Failed(Error),
-    Blocked,
+    /// A `wait` with this timeout blocks.
+    Blocked(Option<u64>),
 }
 
 impl From<Error> for AbortReason {
@@ -37,8 +38,6 @@ struct Execution<'a, 'b> {
     reply: Reply,
     durable: bool,
     comment: Option<String>,
-    /// The shortest timeout of the `wait`s so far in milliseconds; `None` if none has a timeout.
-    timeout: Option<u64>,
 }
 
 impl Transaction {
@@ -51,18 +50,13 @@ impl Transaction {
             reply: Reply::new(),
             durable: false,
             comment: None,
-            timeout: None,
         };
         let mut failed = None;
         for operation in &self.operations {
             let mark = execution.reply.mark();
             match execution.operation(operation) {
                 Ok(()) => {}
-                Err(AbortReason::Blocked) => {
-                    return Outcome::Blocked {
-                        timeout: execution.timeout,
-                    };
-                }
+                Err(AbortReason::Blocked(timeout)) => return Outcome::Blocked { timeout },
                 Err(AbortReason::Failed(error)) => {
                     execution.reply.truncate(mark);
                     failed = Some(error);
@@ -76,7 +70,6 @@ impl Transaction {
             mut reply,
             durable,
             comment,
-            ..
         } = execution;
         let unchanged = |reply: Reply, error: &Error| Outcome::Done {
             version: version.clone(),
@@ -142,9 +135,6 @@ impl Execution<'_, '_> {
                 rows,
                 timeout,
             } => {
-                if let Some(timeout) = timeout {
-                    self.timeout = Some(self.timeout.map_or(*timeout, |t| t.min(*timeout)));
-                }
                 let equal = self.rows_equal(*table, condition, columns, rows);
                 if equal != *until_equal {
                     return Err(self.wait_failed(*timeout));
@@ -378,7 +368,7 @@ impl Execution<'_, '_> {
                 };
                 AbortReason::Failed(Error::new(Tag::TimedOut, details))
             }
-            _ => AbortReason::Blocked,
+            _ => AbortReason::Blocked(timeout),
         }
     }
 }

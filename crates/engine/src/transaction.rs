@@ -75,7 +75,7 @@ pub enum Outcome {
     },
     /// The condition of a `wait` is not true yet.
     Blocked {
-        /// Timeout in milliseconds since the arrival of the request; `None` to wait indefinitely.
+        /// Timeout of that `wait` in milliseconds since the arrival of the request; `None` to wait indefinitely.
         timeout: Option<u64>,
     },
 }

@@ -20,6 +20,9 @@ use parking_lot::Mutex;
 use super::clustered;
 use crate::configuration::{DatabaseConfig, ServiceModel, Upstream};
 
+/// Maximum length of a damaged header line that the log quotes, in bytes. A longer one could be a password.
+const MAX_QUOTED_LINE: usize = 7;
+
 /// Maximum time that a relay's first data delays the start. Scripts expect the data as soon as the server is ready.
 const RELAY_DATA_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -274,23 +277,31 @@ fn ovsdb_error(error: &dyn std::fmt::Display) -> String {
     format!("ovsdb error: {error}")
 }
 
-/// Describes an incomplete last record. If it does not begin like a record, the message is that of `ovsdb-server`, but
-/// without the line from the file: a log must not contain data of the database.
+/// Describes an incomplete last record. If it does not begin like a record, the message is that of `ovsdb-server`. It
+/// quotes only a short line: a log must not contain data of the database, or a key that was appended by mistake.
 fn torn_message(given: &str, torn: &TornRecord, path: &Path) -> String {
     let offset = torn.offset;
-    match has_record_header(path, offset).unwrap_or(false) {
-        true => torn.reason.clone(),
-        false => format!("syntax error: {given}: parse error at offset {offset} in header line"),
+    let start = read_start(path, offset).unwrap_or_default();
+    if start.starts_with(b"OVSDB ") {
+        return torn.reason.clone();
+    }
+    let message = format!("syntax error: {given}: parse error at offset {offset} in header line");
+    let line = start.split(|byte| *byte == b'\n').next().unwrap_or(&[]);
+    let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') && !b"\"\\".contains(byte);
+    match (1..=MAX_QUOTED_LINE).contains(&line.len()) && line.iter().all(is_plain) {
+        true => format!("{message} \"{}\"", String::from_utf8_lossy(line)),
+        false => message,
     }
 }
 
-/// Returns whether a record header begins at an offset of a file.
-fn has_record_header(path: &Path, offset: u64) -> io::Result<bool> {
+/// Returns enough bytes from an offset of a file to tell whether the line there is short.
+fn read_start(path: &Path, offset: u64) -> io::Result<Vec<u8>> {
     let mut file = std::fs::File::open(path)?;
     file.seek(io::SeekFrom::Start(offset))?;
-    let mut bytes = [0; 6];
-    file.read_exact(&mut bytes)?;
-    Ok(&bytes == b"OVSDB ")
+    let mut bytes = Vec::new();
+    file.take(MAX_QUOTED_LINE as u64 + 1)
+        .read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn check_name(name: &str) -> Result<(), String> {
@@ -299,5 +310,37 @@ fn check_name(name: &str) -> Result<(), String> {
             "ovsdb error: {name}: names beginning with \"_\" are reserved"
         )),
         false => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_short_plain_header_line_is_quoted() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("db");
+        for (tail, quoted) in [
+            ("xxx\n", " \"xxx\""),
+            ("xxx", " \"xxx\""),
+            ("garbage\nlong second line", " \"garbage\""),
+            ("password\n", ""),
+            ("MIIEvQIBADANBgkqhkiG9w0BAQEFAASC\n", ""),
+            ("\x1b[2J\n", ""),
+            ("\0\0\0", ""),
+            ("\n", ""),
+        ] {
+            std::fs::write(&path, format!("intact\n{tail}")).expect("written");
+            let torn = TornRecord {
+                offset: 7,
+                length: tail.len() as u64,
+                reason: String::new(),
+            };
+            assert_eq!(
+                torn_message("db", &torn, &path),
+                format!("syntax error: db: parse error at offset 7 in header line{quoted}")
+            );
+        }
     }
 }

@@ -120,9 +120,10 @@ pub trait JobCallbacks: Send + Sync {
         self.unknown();
     }
 
-    /// Called when the job is blocked in a `wait`. It is executed again when one of its tables changes, and by
-    /// [`Database::retry`](crate::database::Database::retry). `timeout` is in milliseconds after the arrival of the
-    /// request; `None` means no timeout.
+    /// Called after each execution that ends blocked in a `wait`, which may be another `wait` than before. The job is
+    /// executed again when one of its tables changes, and by [`Database::retry`](crate::database::Database::retry).
+    /// `timeout` replaces any earlier one. It is in milliseconds after the arrival of the request; `None` means no
+    /// timeout.
     fn blocked(&self, timeout: Option<u64>);
 
     /// Called when the job was not executed and never will be, because the schema has changed.

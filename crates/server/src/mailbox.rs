@@ -133,6 +133,12 @@ impl Mailbox {
         flags
     }
 
+    /// Removes and returns the lock notifications, in their order.
+    pub(crate) fn take_lock_events(&self) -> Vec<SessionEvent> {
+        let is_lock = |event: &mut SessionEvent| matches!(event, SessionEvent::Lock { .. });
+        self.events.lock().extract_if(.., is_lock).collect()
+    }
+
     /// Waits until a flag is raised.
     pub(crate) fn woken(&self) -> impl Future<Output = ()> {
         std::future::poll_fn(|context| {

@@ -90,18 +90,7 @@ impl Stream {
     /// Reads available bytes. Returns 0 at the end, and `WouldBlock` if there are none yet.
     pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
-            Stream::Tcp(stream) => {
-                let mut read = Err(io::ErrorKind::WouldBlock.into());
-                let _ = stream.try_io(Interest::READABLE, || {
-                    read = stream.try_read(buffer);
-                    match read {
-                        // A short read has emptied the socket. This clears its readiness without another read.
-                        Ok(count) if count < buffer.len() => Err(io::ErrorKind::WouldBlock.into()),
-                        _ => Ok(()),
-                    }
-                });
-                read
-            }
+            Stream::Tcp(stream) => stream.try_read(buffer),
             Stream::Unix(stream) => stream.try_read(buffer),
             Stream::Tls(stream) => stream.try_read(buffer),
             Stream::InMemory(stream) => stream.try_read(buffer),

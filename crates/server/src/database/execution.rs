@@ -69,7 +69,7 @@ impl Database {
                 break;
             }
             while let Some(job) = self.next_job() {
-                match self.execute(&mut writer, job, true) {
+                match self.execute(&mut writer, job) {
                     Some(proposal) if can_do_io && deferred_io.is_none() => {
                         deferred_io = self.commit_log.propose_inline(proposal)
                     }
@@ -138,7 +138,7 @@ impl Database {
         }
         let mut execute_next = || {
             let job = writer.blocked.next_released()?;
-            if let Some(proposal) = self.execute(writer, job, false) {
+            if let Some(proposal) = self.execute(writer, job) {
                 self.commit_log.propose(proposal);
             }
             Some(())
@@ -152,9 +152,8 @@ impl Database {
         }
     }
 
-    /// Executes a job once. Returns its proposal, if it is finished. Only at the `first` execution is the client's
-    /// session notified that the job is blocked.
-    fn execute(&self, writer: &mut Writer, job: Job, first: bool) -> Option<Proposal> {
+    /// Executes a job once. Returns its proposal, if it is finished.
+    fn execute(&self, writer: &mut Writer, job: Job) -> Option<Proposal> {
         match writer.site {
             _ if job.is_abandoned(Instant::now()) => {}
             _ if !Arc::ptr_eq(job.transaction.schema(), writer.head.schema()) => {
@@ -163,24 +162,22 @@ impl Database {
             ExecutionSite::Local
                 if job.forwarded_in_term.is_none_or(|term| term == writer.term) =>
             {
-                return self.execute_here(writer, job, first);
+                return self.execute_here(writer, job);
             }
             // The server that has forwarded the job learns from the log that it was not executed.
             ExecutionSite::Local => {}
             _ if job.forwarded_in_term.is_some() => {}
-            ExecutionSite::Forward => self.try_forward(writer, job, first),
+            ExecutionSite::Forward => self.try_forward(writer, job),
             ExecutionSite::Unknown => self.requeue(job),
             ExecutionSite::Closed => job.answer.unknown(),
         }
         None
     }
 
-    fn execute_here(&self, writer: &mut Writer, job: Job, first: bool) -> Option<Proposal> {
+    fn execute_here(&self, writer: &mut Writer, job: Job) -> Option<Proposal> {
         match job.execute_under(&writer.head, writer.read_only) {
             Outcome::Blocked { timeout } => {
-                if first {
-                    job.answer.blocked(timeout);
-                }
+                job.answer.blocked(timeout);
                 if job.forwarded_in_term.is_none() {
                     writer.blocked.insert(job);
                 }

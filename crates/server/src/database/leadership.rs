@@ -206,7 +206,7 @@ impl Database {
 
     /// Forwards a job, unless this server has to or can answer it itself. Only this server knows the client's
     /// locks, and the client's permissions if the other server does not enforce them.
-    pub(super) fn try_forward(&self, writer: &mut Writer, job: Job, first: bool) {
+    pub(super) fn try_forward(&self, writer: &mut Writer, job: Job) {
         let mut locks = job.transaction.asserted_locks();
         let misses_lock = locks.any(|lock| !(job.owns_lock)(lock));
         drop(locks);
@@ -220,9 +220,7 @@ impl Database {
         }
         match job.execute(&writer.head) {
             Outcome::Blocked { timeout } => {
-                if first {
-                    job.answer.blocked(timeout);
-                }
+                job.answer.blocked(timeout);
                 writer.blocked.insert(job);
             }
             Outcome::Done {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use parking_lot::MutexGuard;
 use tokio::runtime::Handle;
 
 use super::Service;
-use crate::locks::{LockStatus, SessionId};
+use crate::locks::{LockStatus, LockTable, SessionId};
 use crate::mailbox::{DISCONNECT, Mailbox, OPTIONS, SHUTDOWN, SessionEvent};
 use crate::remote_context::RemoteContext;
 
@@ -57,10 +58,11 @@ impl Service {
 
     /// Removes a session that has ended, and passes its locks on to the next owners.
     pub(crate) fn leave(&self, id: SessionId) {
-        let changed = self.locks.lock().close(id);
-        for (name, owner) in changed {
-            self.notify_lock(owner, "locked", name);
+        let mut locks = self.locks.lock();
+        for (name, owner) in locks.close(id) {
+            self.notify_lock(&locks, owner, "locked", name);
         }
+        drop(locks);
         let mut sessions = self.sessions.lock();
         if let Some(session) = sessions.remove(&id) {
             session.mailbox.close();
@@ -70,7 +72,16 @@ impl Service {
         }
     }
 
-    pub(crate) fn notify_lock(&self, session: SessionId, method: &'static str, name: String) {
+    /// Notifies a session of a change of the locks. The caller must still hold the guard under which it has made the
+    /// change. Otherwise the notification of a later change could overtake this one, and the client would take the
+    /// older state for the current one.
+    pub(crate) fn notify_lock(
+        &self,
+        _locks: &MutexGuard<'_, LockTable>,
+        session: SessionId,
+        method: &'static str,
+        name: String,
+    ) {
         if let Some(session) = self.sessions.lock().get(&session) {
             session.mailbox.push(SessionEvent::Lock { method, name });
         }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ovsdb::json::{Document, Json};
 
@@ -13,7 +13,22 @@ pub(super) struct BlockedTransaction {
     /// ID of the request as JSON.
     pub(super) id: Vec<u8>,
     pub(super) served: Arc<ServedDatabase>,
-    pub(super) deadline: Option<Instant>,
+    /// Arrival of the request, from which on timeouts count.
+    arrived: Instant,
+    /// End of the `wait` that blocks. `None` if it has no timeout, or if that has expired.
+    deadline: Option<Instant>,
+}
+
+impl BlockedTransaction {
+    /// Creates a blocked transaction without a timeout.
+    pub(super) fn new(id: Vec<u8>, served: Arc<ServedDatabase>, arrived: Instant) -> Self {
+        BlockedTransaction {
+            id,
+            served,
+            arrived,
+            deadline: None,
+        }
+    }
 }
 
 /// Blocked transactions by number, with indexes by request ID and deadline. There can be thousands, and each
@@ -37,10 +52,22 @@ impl BlockedTransactions {
 
     pub(super) fn insert(&mut self, number: u64, blocked: BlockedTransaction) {
         self.ids.insert((canonical(&blocked.id), number));
+        self.all.insert(number, blocked);
+    }
+
+    /// Replaces the timeout of a transaction, in milliseconds. Does nothing if the transaction is not blocked.
+    pub(super) fn set_timeout(&mut self, number: u64, timeout: Option<u64>) {
+        let Some(blocked) = self.all.get_mut(&number) else {
+            return;
+        };
+        if let Some(deadline) = blocked.deadline {
+            self.deadlines.remove(&(deadline, number));
+        }
+        blocked.deadline =
+            timeout.and_then(|ms| blocked.arrived.checked_add(Duration::from_millis(ms)));
         if let Some(deadline) = blocked.deadline {
             self.deadlines.insert((deadline, number));
         }
-        self.all.insert(number, blocked);
     }
 
     pub(super) fn remove(&mut self, number: u64) -> Option<BlockedTransaction> {

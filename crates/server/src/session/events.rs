@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use ovsdb::Schema;
 
+use super::Session;
 use super::exit::SessionExit;
-use super::{Session, envelope};
 use crate::counters::SessionEnd;
 use crate::mailbox::{CONVERSION, DISCONNECT, OPTIONS, SHUTDOWN, SessionEvent};
+use crate::service::Service;
 
 /// Maximum size of the outbox when a lock notification is due, in bytes. Above it, the client is disconnected.
 const MAX_OUTBOX_FOR_LOCKS: usize = 64 << 20;
@@ -24,7 +25,7 @@ impl Session {
                 self.handle_event(event)?;
             }
         }
-        if flags & CONVERSION != 0 && self.has_other_schemas() {
+        if flags & CONVERSION != 0 && has_other_schemas(&self.service, &self.schemas) {
             self.after_conversion();
         }
         if flags & OPTIONS != 0 {
@@ -35,6 +36,8 @@ impl Session {
             self.is_closing = true;
         }
         if flags & DISCONNECT != 0 {
+            // A client repeats a transaction whose reply it has not received.
+            self.send()?;
             return Err(SessionExit::Closed(SessionEnd::Server));
         }
         Ok(())
@@ -59,22 +62,19 @@ impl Session {
                     );
                     return Err(SessionExit::Because(SessionEnd::TooSlow, why));
                 }
-                let mut param = Vec::new();
-                ovsdb::json::write::string(&mut param, &name);
-                self.flush_monitors();
-                envelope::notification(&mut self.outbox, method, &param);
+                self.send_lock_notification(method, &name);
             }
             SessionEvent::SendFailed(error) => return Err(error.into()),
         }
         Ok(())
     }
+}
 
-    /// Returns whether a database was added, removed or converted since the client connected. The flag
-    /// `CONVERSION` does not prove that: it is raised shortly after a new schema is in use, and the client may
-    /// have connected in between.
-    fn has_other_schemas(&self) -> bool {
-        let now = self.service.schemas();
-        let same = |(old, new): (&Arc<Schema>, &Arc<Schema>)| Arc::ptr_eq(old, new);
-        now.len() != self.schemas.len() || !self.schemas.iter().zip(&now).all(same)
-    }
+/// Returns whether a database was added, removed or converted since a client connected, when the service had
+/// `schemas`. The flag `CONVERSION` does not prove that: it is raised shortly after a new schema is in use, and the
+/// client may have connected in between.
+pub(super) fn has_other_schemas(service: &Service, schemas: &[Arc<Schema>]) -> bool {
+    let now = service.schemas();
+    let same = |(old, new): (&Arc<Schema>, &Arc<Schema>)| Arc::ptr_eq(old, new);
+    now.len() != schemas.len() || !schemas.iter().zip(&now).all(same)
 }

@@ -3,19 +3,14 @@
 use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
-use ovsdb::members::is_id;
 use ovsdb::{Error, Tag};
 use ovsdb_engine::monitor::UpdateFormat;
 
 use super::{Handled, Request, Session, envelope};
 use crate::counters::ErrorKind;
-use crate::locks::{LockError, Locking};
 use crate::report;
 use crate::server_database;
 use crate::service::ServedDatabase;
-
-/// Error for `lock`, `steal` and `unlock` on a read-only remote.
-const READ_ONLY: &str = "lock and unlock methods not allowed, DB server is read only.";
 
 /// Returns whether a request reads `_Server`, which shows the leader of each database.
 fn reads_server_database(request: &Request<'_>) -> bool {
@@ -70,8 +65,7 @@ impl Session {
                 write::uuid(&mut text, &self.service.id);
                 self.result(id, &text);
             }
-            "lock" | "steal" => self.lock(&request),
-            "unlock" => self.unlock(&request),
+            "lock" | "steal" | "unlock" => self.lock_request(&request),
             "set_db_change_aware" => {
                 let aware = request.params.element(0).and_then(Json::boolean);
                 match (request.params.len(), aware) {
@@ -121,75 +115,6 @@ impl Session {
         found
             .map_err(|error| self.error(request.id.source(), &error))
             .ok()
-    }
-
-    fn lock(&mut self, request: &Request<'_>) {
-        if self.is_read_only() {
-            return self.error_text(request.id.source(), READ_ONLY);
-        }
-        let Some(name) = self.lock_name(request) else {
-            return;
-        };
-        let mut locks = self.service.locks.lock();
-        let (locked, victim) = if request.method == "lock" {
-            let locked = locks.lock(self.id, &name);
-            (locked.map(|locking| locking == Locking::Locked), None)
-        } else {
-            match locks.steal(self.id, &name) {
-                Ok(victim) => (Ok(true), victim),
-                Err(error) => (Err(error), None),
-            }
-        };
-        drop(locks);
-        if let Some(victim) = victim {
-            self.service.notify_lock(victim, "stolen", name);
-        }
-        match locked {
-            Ok(true) => self.result(request.id.source(), b"{\"locked\":true}"),
-            Ok(false) => self.result(request.id.source(), b"{\"locked\":false}"),
-            Err(error) => self.lock_error(request, &error),
-        }
-    }
-
-    fn unlock(&mut self, request: &Request<'_>) {
-        if self.is_read_only() {
-            return self.error_text(request.id.source(), READ_ONLY);
-        }
-        let Some(name) = self.lock_name(request) else {
-            return;
-        };
-        let unlocked = self.service.locks.lock().unlock(self.id, &name);
-        match unlocked {
-            Ok(owner) => {
-                if let Some(owner) = owner {
-                    self.service.notify_lock(owner, "locked", name);
-                }
-                self.result(request.id.source(), b"{}")
-            }
-            Err(error) => self.lock_error(request, &error),
-        }
-    }
-
-    fn lock_name(&mut self, request: &Request<'_>) -> Option<String> {
-        let name = request.params.element(0).and_then(Json::string);
-        match name {
-            Some(name) if request.params.len() == 1 && is_id(&name) => Some(name.into_owned()),
-            _ => {
-                let details = format!("{} request params must be <id>", request.method);
-                let error = Error::syntax(request.params, details);
-                self.error(request.id.source(), &error);
-                None
-            }
-        }
-    }
-
-    fn lock_error(&mut self, request: &Request<'_>, error: &LockError) {
-        let tag = match error {
-            LockError::TooMany => Tag::ResourcesExhausted,
-            _ => Tag::SyntaxError,
-        };
-        let error = Error::about(request.params, tag, error.to_string());
-        self.error(request.id.source(), &error)
     }
 
     pub(super) fn syntax_error_of(&self, request: &Request<'_>, details: &str) -> Error {

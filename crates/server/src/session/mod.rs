@@ -6,6 +6,7 @@ mod deadlines;
 mod envelope;
 mod events;
 mod exit;
+mod locks;
 mod methods;
 mod monitors;
 mod pending;
@@ -13,6 +14,8 @@ mod program_call;
 mod reading;
 mod report;
 mod task;
+#[cfg(test)]
+mod tests;
 mod transactions;
 
 use std::sync::Arc;
@@ -219,8 +222,10 @@ impl Session {
             }
             self.send()?;
             self.send_answers();
-            // The requests may be able to continue by now.
-            let is_exhausted = self.input.unhandled() == 0 || handled == 0 && !was_held;
+            // A request that had to wait, before this turn or in it, may be able to continue by now. Nothing else
+            // would wake the session for it: its bytes were read, and the events that it waited for were handled.
+            let is_incomplete = handled == 0 && !was_held && !self.stalled;
+            let is_exhausted = self.input.unhandled() == 0 || is_incomplete;
             if is_exhausted || !self.can_handle_request() {
                 break false;
             }

@@ -10,6 +10,7 @@ use ovsdb_engine::monitor::UpdateFormat;
 use ovsdb_engine::{Changes, Monitor};
 use ovsdb_runtime::blocking::block_if_many_rows;
 
+use super::events::has_other_schemas;
 use super::{Request, Session, envelope};
 use crate::database::Committed;
 use crate::job::JobKey;
@@ -90,7 +91,8 @@ impl Session {
         }
     }
 
-    /// Puts updates into the outbox. Returns false if a monitor is stale, or has updates that are not encoded yet.
+    /// Puts updates into the outbox. Returns false if a monitor is stale or has updates that are not encoded yet, or if
+    /// the client has to reconnect.
     pub(super) fn queue_updates(&mut self, may_encode: bool) -> bool {
         let mut is_complete = true;
         for monitor in &mut self.monitors.all {
@@ -100,7 +102,16 @@ impl Session {
                 continue;
             }
             let (outbox, id, format) = (&mut self.outbox, &monitor.id, monitor.format());
-            let deliver = |update: &Update| notify(outbox, format, id, update.id, &update.updates);
+            // A client that is not change-aware learns of other databases by reconnecting, not from `_Server`. The
+            // row changes after the database does, but may do so before this session has seen the flag `CONVERSION`.
+            let may_show_change = monitor.served.reserved && !self.change_aware;
+            let deliver = |update: &Update| {
+                if may_show_change && has_other_schemas(&self.service, &self.schemas) {
+                    is_complete = false;
+                } else {
+                    notify(outbox, format, id, update.id, &update.updates);
+                }
+            };
             let reached = match monitor.subscription.shared() {
                 _ if monitor.is_stale(&now) => None,
                 shared if may_encode => Some(shared.catch_up(database, seen, &now, deliver)),

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use ovsdb::Error;
@@ -154,21 +154,16 @@ impl PendingTransactions {
         }
     }
 
-    /// Marks a transaction as blocked. Later transactions no longer wait for its reply.
+    /// Marks a transaction as blocked, or replaces its timeout if it is blocked already. Later transactions no longer
+    /// wait for its reply.
     pub(super) fn block(&mut self, number: u64, timeout: Option<u64>) {
         let position = self.pending.iter().position(|p| p.number == number);
-        let Some(pending) = position.and_then(|position| self.pending.remove(position)) else {
-            return;
-        };
-        self.bytes -= pending.length;
-        let deadline =
-            timeout.and_then(|ms| pending.arrived.checked_add(Duration::from_millis(ms)));
-        let blocked = BlockedTransaction {
-            id: pending.id,
-            served: pending.served,
-            deadline,
-        };
-        self.blocked.insert(number, blocked);
+        if let Some(pending) = position.and_then(|position| self.pending.remove(position)) {
+            self.bytes -= pending.length;
+            let blocked = BlockedTransaction::new(pending.id, pending.served, pending.arrived);
+            self.blocked.insert(number, blocked);
+        }
+        self.blocked.set_timeout(number, timeout);
     }
 
     /// Returns when the first blocked transaction times out.
