@@ -52,10 +52,10 @@ pub fn kick(status: &MemberStatus, text: &str) -> Result<KickAction, AdminError>
 /// Returns the member with the address `text` or an ID that starts with it, which is to become the next leader.
 ///
 /// # Errors
-/// If there is not exactly one such member, or if it is this server.
+/// If there is not exactly one such member, or if it is the leader.
 pub fn successor(status: &MemberStatus, text: &str) -> Result<ServerId, AdminError> {
     match find(status, text) {
-        Some(server) if server == status.server_id => Err(AdminError::new("already the leader")),
+        Some(server) if Some(server) == status.leader => Err(AdminError::new("already the leader")),
         Some(server) => Ok(server),
         None => Err(AdminError::new("unknown server")),
     }

@@ -64,10 +64,12 @@ pub fn kick(member: &dyn MemberAdmin, server: &str) -> AdminResult {
 /// Transfers the leadership to the member with an address or the start of an ID, or to the one with the newest data.
 ///
 /// # Errors
-/// If this server is not the leader, or if there is no such member.
+/// If there is no such member. Also if none is named and this server is not the leader.
 pub fn transfer_leadership(member: &dyn MemberAdmin, server: Option<&str>) -> AdminResult {
     let status = member.status();
-    checks::leads(&status)?;
+    if server.is_none() || status.leader.is_none() {
+        checks::leads(&status)?;
+    }
     let to = server.map(|server| checks::successor(&status, server));
     member.transfer_leadership(to.transpose()?)?;
     Ok("started transfer".to_owned())

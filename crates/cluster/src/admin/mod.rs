@@ -57,8 +57,8 @@ pub trait MemberAdmin: Send + Sync {
     /// If the server has not joined yet.
     fn set_backlog_threshold(&self, messages: usize, bytes: usize) -> Result<(), AdminError>;
 
-    /// Starts to transfer the leadership to the member `to`, or to the one with the newest data. This server must be
-    /// the leader.
+    /// Starts to transfer the leadership to the member `to`, or to the one with the newest data. Without `to`, this
+    /// server must be the leader.
     ///
     /// # Errors
     /// If the transfer cannot be started, as always before the server has joined its cluster.

@@ -101,7 +101,7 @@ async fn compact(instance: &RaftInstance) -> Result<u64, String> {
     let snapshot = match instance.raft.get_snapshot().await {
         Ok(Some(current)) => current.snapshot,
         Ok(None) => return Err("there is no snapshot yet".to_owned()),
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(crate::raft::error_text(&error)),
     };
     let index = snapshot.meta.index;
     if instance

@@ -14,6 +14,7 @@ use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::{Events, Inner, OpenedStore, chance};
 use crate::file::ClusterFile;
+use crate::raft::error_text;
 use crate::wire::Body;
 use crate::wire::transport::{CloseReason, ConnectionEvent, PeerRejection};
 
@@ -57,10 +58,7 @@ pub(super) async fn run(inner: Arc<Inner>, opened: OpenedStore, mut events: Even
                 return;
             }
             ExitReason::Failed(why) => {
-                tracing::error!(
-                    db = inner.db(),
-                    "entering failure mode: {why}; reopening the log every second"
-                );
+                inner.log_file_failure(&why);
                 inner.counters.file_failures.increment();
                 inner.report.lock().failure = Some(why);
                 inner.report_disconnected();
@@ -191,7 +189,7 @@ async fn handle_events(
             }
             _ = ticks.tick() => {
                 if let Err(error) = &instance.raft.metrics().borrow_watched().running_state {
-                    return ExitReason::Failed(error.to_string());
+                    return ExitReason::Failed(error_text(error));
                 }
                 if inner.decide(instance, MemberCore::check_removal) {
                     return inner.note_left(instance).await;
@@ -206,6 +204,7 @@ async fn handle_events(
                     last_requests = Instant::now();
                     inner.repeat_requests(instance);
                     inner.clear_rejections();
+                    inner.log_file_recovery();
                 }
             }
         }
@@ -215,7 +214,7 @@ async fn handle_events(
 /// Returns the error that has stopped openraft.
 fn failure(instance: &RaftInstance) -> String {
     match &instance.raft.metrics().borrow_watched().running_state {
-        Err(error) => error.to_string(),
+        Err(error) => error_text(error),
         Ok(()) => "the log has stopped".to_owned(),
     }
 }

@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::rpc::NO_QUORUM_COMMENT;
+use super::transfer_request::is_transfer_request;
 use super::{Inner, chance};
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::failure_test::FailureTest;
@@ -102,6 +103,9 @@ impl Inner {
             }
             Body::Extension(message) if is_no_member(&message) => {
                 self.on_removal_notice(instance, link, from, &message.data);
+            }
+            Body::Extension(message) if is_transfer_request(&message) => {
+                self.spawn_limited(inner.on_transfer_request(raft_instance, from, message));
             }
             Body::Extension(_) | Body::ExecuteCommandRequest(_) => {
                 self.inbox.received(from, message.body, memory)
@@ -243,6 +247,7 @@ impl Inner {
                 (AppendResult::Inconsistency, term, log_end)
             }
             Err(error) => {
+                let error = crate::raft::error_text(&error);
                 tracing::debug!(db = self.db(), "append_request from {from} failed: {error}");
                 (AppendResult::IoError, term, prev_log_index)
             }

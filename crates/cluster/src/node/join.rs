@@ -231,8 +231,9 @@ impl Inner {
             .instance()
             .map_or_else(Servers::new, |instance| instance.members());
         self.wire.peers.set_members(&members, &remotes);
-        let known: BTreeSet<_> = remotes.iter().collect();
-        tracing::trace!(db = self.db(), "known cluster addresses: {known:?}");
+        let known: BTreeSet<&str> = remotes.iter().map(String::as_str).collect();
+        let known = Vec::from_iter(known).join(", ");
+        tracing::trace!(db = self.db(), "known cluster addresses: {known}");
     }
 
     /// Reports an issue in the status. It replaces an earlier issue with the same subject.

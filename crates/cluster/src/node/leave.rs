@@ -37,7 +37,11 @@ impl Inner {
         reply: &RemoveServerReply,
     ) {
         let term = instance.store.term();
-        tracing::debug!(db = self.db(), "{reply:?} in term {term}");
+        let outcome = if reply.success { "success" } else { "failure" };
+        tracing::debug!(
+            db = self.db(),
+            "term {term}: remove_server_reply from {from}: {outcome}"
+        );
         // Without a target, the reply is about its receiver.
         let is_this_server = reply
             .target_server

@@ -201,7 +201,7 @@ impl Inner {
         let snapshot = match instance.raft.get_snapshot().await {
             Ok(Some(snapshot)) => snapshot.snapshot,
             Ok(None) => return Err(failed("there is no snapshot to send".to_owned())),
-            Err(error) => return Err(failed(error.to_string())),
+            Err(error) => return Err(failed(crate::raft::error_text(&error))),
         };
         // A server that does not reply keeps its permit until the timeout.
         let Ok(_permit) = self.catching_up.acquire().await else {
@@ -333,7 +333,7 @@ async fn change_membership(
         Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
             ChangeMembershipError::InProgress(_),
         ))) => Err(ReconfigureError::InProgress),
-        Err(error) => Err(failed(&error)),
+        Err(error) => Err(failed(&crate::raft::error_text(&error))),
     }
 }
 

@@ -11,6 +11,7 @@ mod counters;
 mod elections;
 mod event_loop;
 mod failure_injection;
+mod failure_log;
 mod foreign_members;
 mod health_issues;
 mod inbound;
@@ -28,6 +29,7 @@ mod rpc;
 mod shutdown;
 mod snapshots;
 mod start;
+mod transfer_request;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
 //! Status of a member: its leadership for clients, and a report for administrators.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -28,6 +28,8 @@ pub(super) struct Diagnostics {
     pub(super) remotes: Vec<String>,
     /// Reason for which the file cannot be used. `None` while it is in use.
     pub(super) failure: Option<String>,
+    /// Time of the file's last failure. `None` if there was none, or if the file has recovered.
+    pub(super) last_failure: Option<Instant>,
     /// Issues that an administrator should know about.
     pub(super) troubles: HealthIssues,
     /// Decision that an administrator must make. `None` if there is none.
@@ -148,7 +150,9 @@ impl Inner {
             (Some(_), None) => tracing::info!(db, "term {term}: stepped down as leader"),
             _ => {}
         }
-        if current.leader.is_some() && current.leader != previous.leader {
+        // A member whose file keeps failing finds the same leader and quorum every second.
+        let is_failing = self.report.lock().last_failure.is_some();
+        if current.leader.is_some() && current.leader != previous.leader && !is_failing {
             let leader = current.leader.unwrap_or_default();
             tracing::info!(db, "server {leader} is leader for term {term}");
         }
@@ -164,7 +168,9 @@ impl Inner {
             tracing::warn!(db, "disconnected from the cluster: no quorum");
         } else if !previous.connected && current.connected {
             self.report.lock().was_connected = true;
-            tracing::info!(db, "connected to the cluster: quorum available");
+            if !is_failing {
+                tracing::info!(db, "connected to the cluster: quorum available");
+            }
         }
     }
 }

@@ -95,7 +95,7 @@ impl RaftInstance {
         // openraft's task inherits the current span, so its log lines name the database.
         let raft = Raft::new(own, config, NetworkFactory(wire), log, machine)
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| crate::raft::error_text(&error))?;
         Ok(RaftInstance {
             store,
             shared,

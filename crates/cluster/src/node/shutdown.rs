@@ -108,11 +108,15 @@ impl Node {
         }
     }
 
-    /// Transfers the leadership to the member `to`, or to the one with the newest data. Does nothing if this server is
-    /// not the leader, or if that member cannot take over.
+    /// Transfers the leadership to the member `to`, or to the one with the newest data. A follower asks its leader for
+    /// that if `to` is given. Does nothing if that member cannot take over.
     pub async fn transfer_leadership(&self, to: Option<ServerId>) {
-        if let Some(instance) = self.inner.instance() {
-            self.inner.transfer_and_stay(&instance, to).await;
+        let Some(instance) = self.inner.instance() else {
+            return;
+        };
+        match to {
+            Some(to) if !instance.is_leader() => self.inner.ask_to_transfer(&instance, to),
+            _ => self.inner.transfer_and_stay(&instance, to).await,
         }
     }
 

@@ -124,7 +124,9 @@ impl Inner {
         };
         let snapshot = snapshot_of(Arc::new(snapshot), None).map_err(|error| error.to_string())?;
         let installed = instance.raft.install_full_snapshot(vote, snapshot).await;
-        installed.map(|_| ()).map_err(|error| error.to_string())
+        installed
+            .map(|_| ())
+            .map_err(|error| crate::raft::error_text(&error))
     }
 }
 

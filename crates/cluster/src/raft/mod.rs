@@ -1,10 +1,12 @@
 //! Storage and types for openraft.
 
+mod error_text;
 mod leader_id;
 mod log_store;
 pub mod state_machine;
 mod types;
 
+pub use error_text::error_text;
 pub use leader_id::LeaderId;
 pub use log_store::{LogStore, Vote};
 pub use state_machine::StateMachine;

@@ -35,7 +35,7 @@ impl openraft::RaftTypeConfig for TypeConfig {
     where
         T: openraft::OptionalSend + 'static;
     type AsyncRuntime = openraft::impls::TokioRuntime;
-    type ErrorSource = openraft::impls::BoxedErrorSource;
+    type ErrorSource = super::error_text::StorageCause;
 }
 
 /// Callback for the result of a proposal. It is not called if the member stops before the result is known.

@@ -129,7 +129,11 @@ impl Store {
         match known.filter(|_| same_term) {
             Some(known) if Some(known) != server => {
                 return invalid(
-                    format!("{record:?} contradicts {known}, which was saved for that term"),
+                    format!(
+                        "server {} contradicts {known}, which was saved for term {}",
+                        server.unwrap_or_default(),
+                        record.term()
+                    ),
                     done,
                 );
             }
