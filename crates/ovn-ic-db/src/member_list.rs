@@ -79,7 +79,7 @@ impl MemberList {
         let mut parts = Vec::new();
         if !unlisted.is_empty() {
             parts.push(format!(
-                "{} of {} members not in NODE_IPS: {}; remove it with cluster/kick, or correct NODE_IPS",
+                "{} of {} members not in NODE_IPS: {}; remove it with `ovn-ic-db cluster remove HOST`, or correct NODE_IPS",
                 unlisted.len(),
                 members.len(),
                 NodeNames(&unlisted)

@@ -10,13 +10,15 @@ use std::sync::Arc;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_control::Commands;
 use ovsdb_sockets::address::Address;
+use ovsdb_tls::Files;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// The control command that makes the member rename its file to a backup and join the other cluster. It replies with
 /// the path of the backup.
 pub const JOIN_OTHER: &str = "cluster/join-other";
-/// The control command that replies with the path of the local file and the client addresses of the other cluster.
+/// The control command that replies with the path of the local file and the client addresses of the other cluster,
+/// in a line each. With TLS, lines with the paths of the key, the certificate and the CA certificate follow.
 pub const OTHER_SERVERS: &str = "cluster/other-servers";
 
 /// A decision that a member waits for.
@@ -66,7 +68,14 @@ impl Decisions {
 }
 
 /// Registers the control commands. They are only listed while a decision is pending.
-pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>) {
+pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option<&Files>) {
+    let paths = tls
+        .into_iter()
+        .flat_map(|files| [&files.key, &files.certificate, &files.authorities]);
+    let paths = paths.filter_map(|path| std::path::absolute(path).ok());
+    let key_lines: String = paths
+        .map(|path| path.display().to_string() + "\n")
+        .collect();
     let all = Arc::clone(decisions);
     commands.register(JOIN_OTHER, Some("DB"), 1, 1, move |names| {
         let pending = all.get(names.first().map_or("", String::as_str));
@@ -85,7 +94,11 @@ pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>) {
         let pending = all.get(names.first().map_or("", String::as_str));
         std::future::ready(pending.map(|pending| {
             let servers: Vec<String> = pending.servers.iter().map(Address::to_string).collect();
-            format!("{}\n{}\n", pending.file.display(), servers.join(","))
+            format!(
+                "{}\n{}\n{key_lines}",
+                pending.file.display(),
+                servers.join(",")
+            )
         }))
     });
     for name in [JOIN_OTHER, OTHER_SERVERS] {

@@ -142,7 +142,8 @@ async fn serve(
             stop: stop.clone(),
         };
         let server = DatabaseServer::open(resources, options, |context, commands| {
-            pending_decisions::register(commands, decisions);
+            let key_files = settings.tls.as_ref().map(|tls| &tls.files);
+            pending_decisions::register(commands, decisions, key_files);
             leadership_transfer::register(commands, database, &context.members);
         })?;
         // `ovn-ctl` also listens on the remotes that `set-connection` writes to the database.

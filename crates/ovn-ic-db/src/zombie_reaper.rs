@@ -36,7 +36,11 @@ fn reap_all() {
     loop {
         match wait(WaitOptions::NOHANG) {
             Ok(Some((pid, status))) => {
-                tracing::debug!("reaped process {pid:?}: {status:?}");
+                tracing::debug!(
+                    "reaped process {}, wait status {}",
+                    pid.as_raw_nonzero(),
+                    status.as_raw()
+                );
             }
             Err(Errno::INTR) => {}
             // No child has exited, or there is none.

@@ -116,23 +116,13 @@ fn backup_and_restore_find_the_leader() -> Result<()> {
             );
             ensure!(rows(cluster)? == *before);
 
-            // The address of a follower alone is an error, unless `--without-leader` permits its data.
-            let servers = ["--only=nb", "--timeout=2", "--nb", &all[first], "--sb", &sb];
+            // The address of any member is enough.
+            let servers = ["--only=nb", "--nb", &all[first], "--sb", &sb];
             let folder = backup.with_file_name(format!("alone-{first}"));
-            if first == leading {
-                run_ok(&[&["restore"], &servers[..]].concat(), backup)?;
-                run_ok(&[&["backup"], &servers[..]].concat(), &folder)?;
-            } else {
-                let words = "is not the leader";
-                let text = run_failing(&[&["backup"], &servers[..]].concat(), &folder)?;
-                ensure!(text.contains(words), "{text}");
-                let text = run_failing(&[&["restore"], &servers[..]].concat(), backup)?;
-                ensure!(text.contains(words), "{text}");
-                run_ok(
-                    &[&["backup", "--without-leader"], &servers[..]].concat(),
-                    &folder,
-                )?;
-            }
+            add_wrong_switch(cluster, before)?;
+            run_ok(&[&["restore"], &servers[..]].concat(), backup)?;
+            ensure!(rows(cluster)? == *before);
+            run_ok(&[&["backup"], &servers[..]].concat(), &folder)?;
             let nb = cluster.remotes(SIDE);
             let dry = [
                 "restore",

@@ -127,6 +127,18 @@ pub struct Member {
     pub program: String,
 }
 
+impl Member {
+    /// The note of a member whose disk is full.
+    pub(crate) const DISK_FULL: &str = "disk full";
+    /// The note of a member that cannot write a file for another reason.
+    pub(crate) const DISK_FAILURE: &str = "disk failure";
+
+    /// Returns whether the member reports that it cannot write a database file.
+    pub fn has_disk_failure(&self) -> bool {
+        [Member::DISK_FULL, Member::DISK_FAILURE].contains(&self.note.as_str())
+    }
+}
+
 /// A transit switch or router.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

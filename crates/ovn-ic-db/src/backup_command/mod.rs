@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 use ovsdb_engine::Version;
 use ovsdb_sockets::address::Address;
 
-use crate::client::{LeaderRequirement, ServerAddresses, ServerConnection, fetch};
+use crate::client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
 use crate::command_line::{BackupFlags, DatabaseFilter};
 use crate::directories::Directories;
 use crate::progress::Progress;
@@ -23,8 +23,8 @@ pub use write::{OverwritePolicy, write, write_for_user};
 struct DatabaseExport {
     database: IcDatabase,
     remote: Address,
-    /// Whether the server is the leader or standalone.
-    leads: bool,
+    /// Whether the server is standalone or has a leader.
+    is_current: bool,
     version: Version,
 }
 
@@ -78,7 +78,7 @@ fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
         let size = write_for_user(&path, &export.version, &comment, policy);
         let size = size.with_context(|| written.describe())?;
         written.add(&path);
-        let stale = match export.leads {
+        let stale = match export.is_current {
             true => "",
             false => ", which has no leader: the last writes may be missing",
         };
@@ -137,7 +137,7 @@ async fn export(
     Ok(DatabaseExport {
         database,
         remote: leader.remote,
-        leads: leader.leads,
+        is_current: leader.access != LeaderAccess::None,
         version: fetched.version,
     })
 }

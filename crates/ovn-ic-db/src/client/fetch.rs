@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ovsdb::json::{Document, Json, write};
-use ovsdb::{Schema, Uuid, atom};
+use ovsdb::{Schema, TableSchema, Uuid, atom};
 use ovsdb_client::{Client, quoted};
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
+use serde_json::json;
 
-use super::leader::{ServerConnection, schema_of, server_row};
+use super::leader::{LeaderAccess, ServerConnection, forwarding_operation, schema_of, server_row};
 
 /// Maximum length of the reply with all rows, in bytes.
 const MAX_REPLY: usize = 1 << 30;
@@ -55,6 +56,71 @@ pub async fn fetch(
     )
 }
 
+/// Fetches all rows like [`fetch`], with versions that are valid in a transaction that writes.
+///
+/// A follower forwards such a transaction, so the versions must be its leader's. They are fetched before the rows: if
+/// they are still the same when the transaction is executed, no row has changed while the follower's were read.
+///
+/// # Errors
+/// As [`fetch`].
+pub async fn fetch_for_update(
+    server: &mut ServerConnection,
+    on_progress: impl Fn(usize) + Send + 'static,
+) -> anyhow::Result<Fetched> {
+    if server.access != LeaderAccess::Forwarded {
+        return fetch(server, on_progress).await;
+    }
+    server.client.set_max_message(MAX_REPLY);
+    let schema = Arc::clone(&server.schema);
+    let row_versions = versions_at_leader(&mut server.client, &schema).await;
+    let row_versions = row_versions.with_context(|| server.remote.to_string())?;
+    let Fetched { version, .. } = fetch(server, on_progress).await?;
+    if *version.schema() != schema {
+        bail!(
+            "{}: the schema was converted meanwhile; try again",
+            server.remote
+        );
+    }
+    Ok(Fetched {
+        version,
+        row_versions,
+    })
+}
+
+async fn versions_at_leader(
+    client: &mut Client,
+    schema: &Schema,
+) -> anyhow::Result<Vec<Vec<(Uuid, Uuid)>>> {
+    let mut params = vec![json!(&*schema.name)];
+    params.extend(schema.tables.iter().map(|table| {
+        json!({"op": "select", "table": &*table.name, "where": [], "columns": ["_uuid", "_version"]})
+    }));
+    params.push(forwarding_operation(schema));
+    let reply = client.call("transact", &json!(params).to_string()).await?;
+    let reply = Document::parse(reply)?;
+    let of_table = |(position, table): (usize, &TableSchema)| {
+        let rows = rows_of(reply.root(), position, table)?.elements();
+        rows.map(|row| Ok((id(row, "_uuid")?, id(row, "_version")?)))
+            .collect()
+    };
+    schema.tables.iter().enumerate().map(of_table).collect()
+}
+
+/// Returns the rows in the result of the `select` operation at a position.
+fn rows_of<'a>(
+    results: Json<'a>,
+    position: usize,
+    table: &TableSchema,
+) -> anyhow::Result<Json<'a>> {
+    let result = results.element(position);
+    result
+        .and_then(|result| result.member("rows"))
+        .with_context(|| {
+            let error = result.map_or("no result".into(), |r| String::from_utf8_lossy(r.source()));
+            format!("{}: {error}", table.name)
+        })
+}
+
 async fn select_all(client: &mut Client, schema: &Schema) -> anyhow::Result<Vec<u8>> {
     let mut params = format!("[{}", quoted(&schema.name));
     for table in &schema.tables {
@@ -72,12 +138,7 @@ fn read(text: Vec<u8>, schema: &Arc<Schema>) -> anyhow::Result<Fetched> {
     let mut record = b"{\"_is_diff\":true".to_vec();
     let mut row_versions = Vec::with_capacity(schema.tables.len());
     for (position, table) in schema.tables.iter().enumerate() {
-        let result = reply.root().element(position);
-        let rows = result.and_then(|result| result.member("rows"));
-        let Some(rows) = rows else {
-            let error = result.map_or("no result".into(), |r| String::from_utf8_lossy(r.source()));
-            bail!("{}: {error}", table.name);
-        };
+        let rows = rows_of(reply.root(), position, table)?;
         record.push(b',');
         write::string(&mut record, &table.name);
         record.push(b':');

@@ -1,16 +1,22 @@
-//! Finds the server of a database that accepts writes: the cluster's leader, or a standalone server.
+//! Finds a server of a database that has all data and accepts writes: a standalone server, the cluster's leader, or
+//! else a follower, which forwards writes to its leader.
+//!
+//! So a command on a member needs nothing but that member's Unix socket: no addresses, ports or keys of the others.
 
+use std::cmp::Reverse;
 use std::fmt::Write as _;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb::Schema;
+use ovsdb::{Schema, Uuid};
 use ovsdb_client::{CallError, Client};
 use ovsdb_sockets::address::Address;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
+
+use super::transaction_outcome::{TransactionOutcome, read_results};
 
 /// Pause before all servers are queried again, as the cluster may be electing a leader.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,7 +28,7 @@ const RESTART_GRACE: Duration = Duration::from_secs(1);
 /// Which servers are acceptable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LeaderRequirement {
-    /// Only a leader or a standalone server.
+    /// Only a standalone server, a leader, or a follower that reaches its leader.
     Leader,
     /// If there is no leader, the server with the highest log index.
     Any,
@@ -37,8 +43,19 @@ pub struct ServerConnection {
     pub remote: Address,
     /// The database's schema.
     pub schema: Arc<Schema>,
-    /// Whether the server accepts writes: it is the leader or standalone.
-    pub leads: bool,
+    /// How the server is related to the leader.
+    pub access: LeaderAccess,
+}
+
+/// How a server is related to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderAccess {
+    /// It is the leader, or standalone.
+    Direct,
+    /// It is a follower that has applied all that its leader had committed when the connection was made.
+    Forwarded,
+    /// It has no leader, so it may lack the last writes.
+    None,
 }
 
 /// A server that serves the database.
@@ -46,6 +63,8 @@ struct Candidate {
     client: Client,
     schema: Schema,
     leads: bool,
+    /// Whether the server is a member that is connected to its cluster.
+    is_connected_member: bool,
     /// The last applied log index, or 0 for a standalone server.
     index: u64,
 }
@@ -63,25 +82,22 @@ impl ServerConnection {
     ) -> anyhow::Result<ServerConnection> {
         let start = Instant::now();
         let deadline = start + limit;
+        let reply_limit = limit.min(REPLY_TIMEOUT);
         loop {
             let mut failures = String::new();
             let mut all_unreachable = remotes
                 .iter()
                 .all(|remote| matches!(remote, Address::Unix(_)));
-            let mut best: Option<(Candidate, Address)> = None;
-            for (remote, query) in query_all(remotes, database, limit.min(REPLY_TIMEOUT)) {
+            let mut others: Vec<(Candidate, Address)> = Vec::new();
+            for (remote, query) in query_all(remotes, database, reply_limit) {
                 let failure = match query.await {
                     Ok(Ok(candidate)) if candidate.leads => {
-                        return Ok(candidate.into_connection(remote));
+                        return Ok(candidate.into_connection(remote, LeaderAccess::Direct));
                     }
                     Ok(Ok(candidate)) => {
                         all_unreachable = false;
-                        let is_ahead =
-                            |(best, _): &(Candidate, Address)| best.index >= candidate.index;
-                        if !best.as_ref().is_some_and(is_ahead) {
-                            best = Some((candidate, remote.clone()));
-                        }
-                        "is not the leader, or has no quorum".to_owned()
+                        others.push((candidate, remote.clone()));
+                        "is not the leader, and does not reach one".to_owned()
                     }
                     Ok(Err(error)) => {
                         all_unreachable &= is_unreachable(&error);
@@ -90,6 +106,23 @@ impl ServerConnection {
                     Err(error) => error.to_string(),
                 };
                 let _ = write!(failures, "\n  {remote}: {failure}");
+            }
+            others.sort_by_key(|(candidate, _)| Reverse(candidate.index));
+            let mut best = None;
+            for (mut candidate, remote) in others {
+                if candidate.is_connected_member {
+                    match timeout(reply_limit, candidate.catch_up()).await {
+                        Ok(true) => {
+                            return Ok(candidate.into_connection(remote, LeaderAccess::Forwarded));
+                        }
+                        // Reads on the old connection would wait for the unanswered transaction.
+                        _ => match timeout(reply_limit, query(&remote, database)).await {
+                            Ok(Ok(again)) => candidate = again,
+                            _ => continue,
+                        },
+                    }
+                }
+                best.get_or_insert((candidate, remote));
             }
             if all_unreachable && start.elapsed() >= RESTART_GRACE.min(limit) {
                 anyhow::bail!("{database}: no server reachable{failures}");
@@ -100,7 +133,7 @@ impl ServerConnection {
             }
             return match best {
                 Some((candidate, remote)) if requirement == LeaderRequirement::Any => {
-                    Ok(candidate.into_connection(remote))
+                    Ok(candidate.into_connection(remote, LeaderAccess::None))
                 }
                 _ => Err(anyhow::anyhow!(
                     "{database}: no leader found within {} s{failures}",
@@ -111,13 +144,33 @@ impl ServerConnection {
     }
 }
 
+/// Returns an operation that changes nothing, but makes a follower forward its transaction. All operations of that
+/// transaction then see the leader's rows and their `_version`, which differs between servers. The follower replies
+/// when it has applied all that the leader had. With an `ovsdb-server` on either side, the follower executes all
+/// transactions itself, and the leader rejects changes that were made on outdated rows.
+pub fn forwarding_operation(schema: &Schema) -> Value {
+    let table = schema.tables.first().map_or("", |table| &*table.name);
+    let nil = Uuid::nil().to_string();
+    json!({"op": "delete", "table": table, "where": [["_uuid", "==", ["uuid", nil]]]})
+}
+
 impl Candidate {
-    fn into_connection(self, remote: Address) -> ServerConnection {
+    /// Waits until a follower has applied all that its leader has committed. Returns whether it has.
+    async fn catch_up(&mut self) -> bool {
+        let params = json!([&*self.schema.name, forwarding_operation(&self.schema)]);
+        let reply = self.client.call("transact", &params.to_string()).await;
+        let results = reply
+            .ok()
+            .and_then(|reply| serde_json::from_slice::<Vec<Value>>(&reply).ok());
+        results.is_some_and(|results| read_results(&results, 0) == TransactionOutcome::Done)
+    }
+
+    fn into_connection(self, remote: Address, access: LeaderAccess) -> ServerConnection {
         ServerConnection {
             client: self.client,
             remote,
             schema: Arc::new(self.schema),
-            leads: self.leads,
+            access,
         }
     }
 }
@@ -166,6 +219,7 @@ async fn query(remote: &Address, database: &str) -> Result<Candidate, CallError>
     Ok(Candidate {
         client,
         leads: flag("leader") && flag("connected"),
+        is_connected_member: row["model"] == "clustered" && flag("connected"),
         index: row["index"].as_u64().unwrap_or(0),
         schema,
     })

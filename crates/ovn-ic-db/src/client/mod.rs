@@ -7,8 +7,8 @@ mod nodes;
 mod remotes;
 mod transaction_outcome;
 
-pub use fetch::{Fetched, fetch};
-pub use leader::{LeaderRequirement, ServerConnection};
+pub use fetch::{Fetched, fetch, fetch_for_update};
+pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
 pub use membership::{Membership, query_membership};
 pub use ovsdb_client::keys::share as share_keys;
 pub use ovsdb_client::{CallError, Client, quoted};

@@ -86,22 +86,21 @@ impl ServerAddresses {
         })
     }
 
-    /// Uses the same addresses for both databases. Loads the TLS files that `environment` names if an address uses TLS.
+    /// Uses the same addresses for both databases. Loads the TLS files if an address uses TLS.
     ///
     /// # Errors
     /// If the TLS files cannot be used.
     pub fn from_addresses(
         addresses: Vec<Address>,
+        keys: &KeyFlags,
         environment: &Environment<'_>,
     ) -> Result<ServerAddresses, RemotesError> {
-        if addresses.iter().any(uses_tls) {
-            let files = settings::key_files(&KeyFlags::default(), environment)?;
-            keys::load(files).map_err(|error| RemotesError::Keys(error.to_string()))?;
-        }
-        Ok(ServerAddresses {
+        let servers = ServerAddresses {
             northbound: addresses.clone(),
             southbound: addresses,
-        })
+        };
+        servers.load_keys(keys, environment)?;
+        Ok(servers)
     }
 
     /// Returns the servers that the flags select. `environment` supplies the run directory for commands without such

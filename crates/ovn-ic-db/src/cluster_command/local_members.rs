@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ovn_ic_interconnection::view::View;
+use ovn_ic_interconnection::view::{Member, View};
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_cluster::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseReport};
@@ -58,6 +58,12 @@ impl LocalMembers {
     pub async fn announce(&self, event: &str, contains_change: impl Fn(&View) -> bool) {
         record(&self.view.servers, event).await;
         self.view.wait(contains_change).await;
+    }
+
+    /// Returns the members in the view of the interconnection, or none if there is no view.
+    pub async fn reports(&self) -> Vec<Member> {
+        let reply = self.view.view(None).await;
+        reply.map(|reply| reply.view.members).unwrap_or_default()
     }
 
     /// Returns the status of the members of all selected databases.

@@ -1,6 +1,7 @@
 //! `ovn-ic-db cluster members`, `remove` and `transfer-leader`.
 
 mod local_members;
+mod quorum;
 mod remove;
 mod transfer_leader;
 

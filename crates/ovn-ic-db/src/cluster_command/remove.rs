@@ -1,6 +1,7 @@
 //! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ovn_ic_schemas::IcDatabase;
@@ -8,11 +9,20 @@ use ovsdb_cluster::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
-use super::{print_step, run_change};
+use super::{print_step, quorum, run_change};
 use crate::command_line::RemoveMemberFlags;
 
 /// The control command that removes a member.
 const KICK: &str = "cluster/kick";
+
+/// The removal of the member from the cluster of one database.
+struct Removal {
+    database: IcDatabase,
+    /// The member's Raft address.
+    address: String,
+    /// The time after which it is certain that the other members answer. `None` if the quorum does not depend on it.
+    detection_time: Option<Duration>,
+}
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RemoveMemberFlags) -> ExitCode {
@@ -21,27 +31,21 @@ pub fn main(flags: &RemoveMemberFlags) -> ExitCode {
 
 async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
     let host = &flags.host;
-    let members = local.all(flags.local.only).await?;
-    // The server may have been removed from one of the clusters before. Nothing is changed if it cannot be removed from
-    // the other one.
-    let (mut found, mut missing) = (Vec::new(), None);
-    for (database, status) in &members {
-        match find_member(status, host) {
-            Ok(member) => {
-                check(status).context(database.database())?;
-                found.push((*database, member.address.clone()));
-            }
-            Err(error) => missing = Some(error),
-        }
-    }
-    if let (true, Some(error)) = (found.is_empty(), missing) {
-        return Err(error);
+    let mut found = plan(local, flags).await?;
+    // Another member may have failed a moment ago. That only matters if the one to remove is part of the quorum.
+    let doubts = found.iter().filter_map(|removal| removal.detection_time);
+    if let Some(time) = doubts.max() {
+        tokio::time::sleep(time).await;
+        found = plan(local, flags).await?;
     }
     let names: Vec<_> = found
         .iter()
-        .map(|(database, _)| database.database())
+        .map(|removal| removal.database.database())
         .collect();
-    for (database, address) in found {
+    for Removal {
+        database, address, ..
+    } in found
+    {
         let name = database.database();
         remove_from(local, database, &address).await.context(name)?;
         print_step(
@@ -61,6 +65,40 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
         })
         .await;
     Ok(json!({"removed": host, "databases": names}))
+}
+
+/// Returns the removal from each cluster that has the member: it may have been removed from one of them before.
+///
+/// # Errors
+/// If it cannot be removed from one of the clusters, or is in none.
+async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Vec<Removal>> {
+    let reports = local.reports().await;
+    let (mut found, mut missing) = (Vec::new(), None);
+    for (database, status) in local.all(flags.local.only).await? {
+        let member = match find_member(&status, &flags.host) {
+            Ok(member) => member,
+            Err(error) => {
+                missing = Some(error);
+                continue;
+            }
+        };
+        check(&status).context(database.database())?;
+        if !flags.force {
+            quorum::check_without(&status, &reports, member.id).with_context(|| {
+                format!("{}: {} was not removed", database.database(), flags.host)
+            })?;
+        }
+        let may_be_needed = !flags.force && quorum::is_answering(&status, &reports, member);
+        found.push(Removal {
+            database,
+            address: member.address.clone(),
+            detection_time: may_be_needed.then(|| quorum::detection_time(&status)),
+        });
+    }
+    match missing {
+        Some(error) if found.is_empty() => Err(error),
+        _ => Ok(found),
+    }
 }
 
 /// Checks that the cluster can be changed.

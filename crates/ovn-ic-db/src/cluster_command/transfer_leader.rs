@@ -84,7 +84,6 @@ fn plan(status: &MemberStatus, host: Option<&str>) -> anyhow::Result<Transfer> {
     let leads = status.role == Role::Leader;
     match successor {
         Some(successor) if Some(successor.id) == status.leader => Ok(Transfer::Done(leader)),
-        Some(_) if !leads => bail!("the leader is {leader}; run this command there"),
         None if !leads => Ok(Transfer::Done(leader)),
         _ if status.servers.len() == 1 => bail!("this is the only member"),
         successor => Ok(Transfer::To(successor.map(|s| s.address.clone()))),
@@ -97,13 +96,20 @@ async fn transfer_one(
     database: IcDatabase,
     address: Option<&str>,
 ) -> anyhow::Result<String> {
+    let before = local.status(database).await?;
     let arguments: Vec<&str> = address.into_iter().collect();
     let command = local.execute(database, TRANSFER_LEADERSHIP, &arguments);
     command.await?;
     let has_new_leader =
-        |status: &MemberStatus| status.role != Role::Leader && leader_host(status).is_some();
-    let what = "no other member became the leader";
-    let status = local.wait(database, what, has_new_leader).await?;
+        |status: &MemberStatus| leader_host(status).is_some() && status.leader != before.leader;
+    let what = match leader_host(&before).filter(|_| before.role != Role::Leader) {
+        // An `ovsdb-server` or an older version ignores the request of a follower.
+        Some(leader) => {
+            format!("the leader {leader} was asked, but no other member became the leader")
+        }
+        None => "no other member became the leader".to_owned(),
+    };
+    let status = local.wait(database, &what, has_new_leader).await?;
     Ok(leader_host(&status).unwrap_or_default())
 }
 
@@ -113,7 +119,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_leader_transfers_its_leadership() {
+    fn follower_transfers_only_to_a_named_member() {
         let plan = |leader, host| {
             let plan = plan(&status(leader), host);
             plan.map_err(|error| error.to_string())
@@ -131,7 +137,7 @@ mod tests {
         assert_eq!(plan(Some(2), Some("10.0.0.2")), done("10.0.0.2"));
         assert_eq!(
             plan(Some(2), Some("fd00::3")),
-            error("the leader is 10.0.0.2; run this command there")
+            to(Some("tcp:[fd00::3]:6647"))
         );
         assert_eq!(plan(None, None), error("no quorum, so there is no leader"));
     }

@@ -14,11 +14,11 @@ pub enum ClusterCommand {
     Members(QueryFlags),
     /// Remove a member from the clusters of both databases
     ///
-    /// Run this on any other member, while there is a quorum.
+    /// Run this on any member, while there is a quorum. It is refused if too few of the remaining members answer.
     Remove(RemoveMemberFlags),
     /// Transfer the leadership of both databases to another member
     ///
-    /// Run this on the leader.
+    /// Run this on any member. Without HOST, it moves the leadership away from this machine.
     TransferLeader(TransferLeaderFlags),
     /// Create a new cluster from the files of one server, if the old cluster has lost its quorum permanently
     ///
@@ -57,6 +57,9 @@ pub struct RemoveMemberFlags {
     /// Host of the member, as `cluster members` shows it
     #[arg(value_name = "HOST")]
     pub host: String,
+    /// Remove the member even if the cluster loses its quorum by that
+    #[arg(long)]
+    pub force: bool,
     /// The member that is asked.
     #[command(flatten)]
     pub local: LocalMemberFlags,

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::backup_command;
 use crate::backup_copy;
 use crate::client::{CallError, Client, ServerAddresses, quoted};
-use crate::command_line::{DatabaseFilter, DecisionFlags};
+use crate::command_line::{DatabaseFilter, DecisionFlags, KeyFlags};
 use crate::directories::Directories;
 use crate::inspection::inspect;
 use crate::pending_decisions::{JOIN_OTHER, OTHER_SERVERS};
@@ -41,6 +41,8 @@ struct UndecidedDatabase {
     file: PathBuf,
     /// The client addresses of the other cluster's servers.
     servers: Vec<Address>,
+    /// The TLS files of this server, as the shell may not have its variables.
+    keys: KeyFlags,
 }
 
 /// Runs the command. Returns its exit status.
@@ -88,7 +90,9 @@ async fn record_decision(undecided: &UndecidedDatabase, decision: Decision) {
         Decision::JoinOther => format!("made a server with other data join, for {name}"),
     };
     let servers = undecided.servers.clone();
-    if let Ok(servers) = ServerAddresses::from_addresses(servers, &Environment::of_process()) {
+    if let Ok(servers) =
+        ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
+    {
         record(&servers, &event).await;
     }
 }
@@ -117,7 +121,7 @@ async fn wait_for_undecided(
     }
 }
 
-/// Parses the reply to [`OTHER_SERVERS`]: a line with this server's file, and one with the other cluster's servers.
+/// Parses the reply to [`OTHER_SERVERS`].
 fn parse_reply(database: IcDatabase, reply: &str) -> anyhow::Result<UndecidedDatabase> {
     let mut lines = reply.lines();
     let (Some(file), Some(servers)) = (lines.next(), lines.next()) else {
@@ -128,6 +132,11 @@ fn parse_reply(database: IcDatabase, reply: &str) -> anyhow::Result<UndecidedDat
         database,
         file: file.into(),
         servers: servers.collect::<Result<_, _>>()?,
+        keys: KeyFlags {
+            private_key: lines.next().map(Into::into),
+            certificate: lines.next().map(Into::into),
+            ca_cert: lines.next().map(Into::into),
+        },
     })
 }
 
@@ -149,8 +158,11 @@ async fn keep_this(
     limit: Duration,
 ) -> anyhow::Result<String> {
     let UndecidedDatabase { database, file, .. } = undecided;
-    let remotes =
-        ServerAddresses::from_addresses(undecided.servers.clone(), &Environment::of_process())?;
+    let remotes = ServerAddresses::from_addresses(
+        undecided.servers.clone(),
+        &undecided.keys,
+        &Environment::of_process(),
+    )?;
     // Detects most errors before anything is changed.
     let backup = read_file(*database, file).context("nothing was changed")?;
     RestoreTarget::prepare(backup, &remotes, limit).await?;

@@ -9,11 +9,12 @@ use serde_json::Value;
 use super::backup_file::BackupFile;
 use super::convert::convert_losslessly;
 use super::difference::Difference;
-use super::size;
 use super::transaction::params;
+use super::tunnel_keys::{self, KeyChange};
+use super::{live_values, size};
 use crate::client::{
     CallError, Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
-    fetch, read_results,
+    fetch_for_update, read_results,
 };
 use crate::progress::Progress;
 use crate::status_command::units;
@@ -32,6 +33,7 @@ pub struct RestoreTarget {
     leader: ServerConnection,
     present: Fetched,
     difference: Difference,
+    key_changes: Vec<KeyChange>,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
     transaction: (String, usize),
 }
@@ -53,13 +55,15 @@ impl RestoreTarget {
             ServerConnection::find(remotes, name, LeaderRequirement::Leader, limit).await?;
         let progress = Progress::stream(name);
         let shown = progress.clone();
-        let present = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
+        let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
         let present = tokio::time::timeout(limit, present).await;
         progress.clear();
         let present = present.with_context(|| {
             format!("{}: no answer within {} s", leader.remote, limit.as_secs())
         })??;
-        let wanted = convert_losslessly(&backup.version, present.version.schema())
+        // The transaction fails if a live value changes meanwhile, and all of this is done again.
+        let (wanted, key_changes) = convert_losslessly(&backup.version, present.version.schema())
+            .and_then(|wanted| live_values::keep(&present.version, wanted))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let difference = Difference::between(&present.version, &wanted);
         let transaction = params(&present, &difference);
@@ -72,6 +76,7 @@ impl RestoreTarget {
             leader,
             present,
             difference,
+            key_changes,
             transaction,
         })
     }
@@ -83,7 +88,8 @@ impl RestoreTarget {
 
     /// Returns a text with the changes. `done` says whether they have been made.
     pub fn describe(&self, done: bool) -> String {
-        self.difference.describe(&self.present.version, done)
+        let rows = self.difference.describe(&self.present.version, done);
+        rows + &tunnel_keys::describe(&self.key_changes, done)
     }
 
     /// Sends the transaction and waits for its results.

@@ -4,8 +4,10 @@ mod backup_file;
 mod convert;
 mod difference;
 mod into_server;
+mod live_values;
 mod size;
 mod transaction;
+mod tunnel_keys;
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -102,6 +104,12 @@ fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> anyhow:
             if dry_run { " would be written to" } else { ":" },
             path.display()
         ));
+        if live_values::has_tunnel_keys(&backup.version) {
+            program::print(&format!(
+                "  The tunnel keys are those of the backup. If zones use others by now, start the server, and {}.\n",
+                tunnel_keys::RECOMPUTE
+            ));
+        }
     }
     Ok(())
 }

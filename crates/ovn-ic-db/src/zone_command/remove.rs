@@ -16,7 +16,7 @@ use super::find_zone;
 use super::transaction;
 use crate::client::{
     CallError, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
-    read_results,
+    forwarding_operation, read_results,
 };
 use crate::command_line::{OutputFormat, RemoveZoneFlags};
 use crate::screen_output::{plain, print_json, print_screen};
@@ -129,7 +129,10 @@ async fn delete_rows(query: &ViewQuery, name: &str) -> anyhow::Result<bool> {
     let zone = zone.filter(|zone| !zone.is_null());
     let zone = zone.context("was removed by another client")?;
     let rows = transaction::rows_of_zone(&leader.schema, name, zone);
-    let versions = transact(&mut leader, transaction::selects(&rows)).await;
+    let mut selects = transaction::selects(&rows);
+    // The versions must be those of the server that executes the deletion.
+    selects.push(forwarding_operation(&leader.schema));
+    let versions = transact(&mut leader, selects).await;
     let deletes = transaction::deletes(&rows, &versions.context("not removed")?);
     let results = transact(&mut leader, deletes).await;
     let results = results.context("outcome unknown: run ovn-ic-db zone list to see it")?;

@@ -1,22 +1,25 @@
-//! Tests of `cluster members`, `cluster transfer-leader` and `cluster remove` on a cluster of three nodes.
+//! Tests of commands on the members of a cluster of three nodes.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::process::{free_port, wait_for};
+use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
 use crate::program::{DEADLINE, Program};
 
 const NODES: [&str; 3] = ["127.21.14.1", "127.21.14.2", "127.21.14.3"];
 
 /// Three nodes with ports of their own. Commands have the environment of their node, as in a container.
-struct Cluster {
-    nodes: Vec<Program>,
+pub struct Cluster {
+    /// The nodes.
+    pub nodes: Vec<Program>,
     variables: Vec<(String, String)>,
 }
 
 impl Cluster {
-    fn start() -> Result<Cluster> {
+    /// Starts the nodes, and waits until both clusters have three members.
+    pub fn start() -> Result<Cluster> {
         let mut variables = vec![
             ("NODE_IPS".to_owned(), NODES.join(",")),
             ("ENABLE_BIND_LOCAL_IP".to_owned(), "true".to_owned()),
@@ -38,13 +41,29 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Starts a cluster whose commands have no variables of the nodes, as with the package. The first node leads.
+    pub fn start_for_plain_shell() -> Result<Cluster> {
+        let mut cluster = Cluster::start()?;
+        cluster.variables.clear();
+        for node in 0..3 {
+            cluster.wait(node, "cluster members", "Quorum: 3 of 3 members.")?;
+        }
+        cluster.wait(
+            1,
+            &format!("cluster transfer-leader {}", NODES[0]),
+            NODES[0],
+        )?;
+        Ok(cluster)
+    }
+
     /// Runs a command on a node. Returns its exit status and everything that it prints.
-    fn run(&self, node: usize, line: &str) -> Result<(i32, String)> {
+    pub fn run(&self, node: usize, line: &str) -> Result<(i32, String)> {
+        let own = (!self.variables.is_empty()).then_some(("LOCAL_IP", NODES[node]));
         let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
             .args(line.split(' '))
             .env_clear()
             .envs(self.variables.iter().cloned())
-            .env("LOCAL_IP", NODES[node])
+            .envs(own)
             .env("OVN_RUNDIR", self.nodes[node].path("run"))
             .output()?;
         let said = [output.stdout, output.stderr].concat();
@@ -73,7 +92,7 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
         ensure!(shown.contains(node), "{shown}");
     }
 
-    // Only the leader can transfer its leadership. Others name it.
+    // A follower asks the leader.
     let to = |node: usize| format!("cluster transfer-leader --only nb {}", NODES[node]);
     let leader = "OVN_IC_Northbound: the leader is ";
     let (status, shown) = cluster.run(0, "cluster transfer-leader --only nb")?;
@@ -84,9 +103,6 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
     let first = first.with_context(|| shown.clone())?;
     let (second, third) = ((first + 1) % 3, (first + 2) % 3);
     let (status, shown) = cluster.run(second, &to(third))?;
-    let expected = format!("the leader is {}; run this command there", NODES[first]);
-    ensure!(status == 1 && shown.contains(&expected), "{shown}");
-    let (status, shown) = cluster.run(first, &to(third))?;
     let expected = format!("{leader}{}\n", NODES[third]);
     ensure!(status == 0 && shown == expected, "{status}: {shown}");
     let (_, shown) = cluster.run(third, &(to(third) + " --format json"))?;
@@ -153,6 +169,99 @@ fn standalone_server_has_no_members_to_change() -> Result<()> {
     ensure!(
         status == Some(0) && shown.starts_with("Standalone"),
         "{shown}"
+    );
+    Ok(())
+}
+
+#[test]
+fn data_is_saved_and_changed_on_a_follower() -> Result<()> {
+    let cluster = Cluster::start_for_plain_shell()?;
+    let (leader, directory) = (&cluster.nodes[0], cluster.nodes[2].path("backup"));
+    let directory = directory.display();
+    let succeeds = |line: &str, words: &str| {
+        let (status, shown) = cluster.run(2, line)?;
+        ensure!(status == 0 && shown.contains(words), "{line}: {shown}");
+        Ok(())
+    };
+    let add_zone = |name| {
+        leader.ctl(
+            "sb",
+            &["--no-leader-only", "create", "Availability_Zone", name],
+        )
+    };
+    add_zone("name=az1")?;
+    add_zone("name=az2")?;
+    succeeds(
+        &format!("backup {directory}"),
+        "Southbound: schema 2.7.0, 3 rows",
+    )?;
+    cluster.wait(2, "zone list", "az1")?;
+    succeeds("zone remove --force az1", "az1")?;
+    succeeds(
+        &format!("restore --dry-run {directory}"),
+        "1 rows would be inserted",
+    )?;
+    succeeds(&format!("restore {directory}"), "1 rows inserted")?;
+    let zones = leader.ctl("sb", &["--no-leader-only", "show"])?;
+    ensure!(zones.contains("az1") && zones.contains("az2"), "{zones}");
+    Ok(())
+}
+
+#[test]
+fn removal_that_loses_the_quorum_needs_force() -> Result<()> {
+    let mut cluster = Cluster::start_for_plain_shell()?;
+    let is_refused = |cluster: &Cluster, node: usize, removed: usize| {
+        let (status, shown) = cluster.run(node, &format!("cluster remove {}", NODES[removed]))?;
+        ensure!(
+            status == 1 && shown.contains("would lose its quorum"),
+            "{shown}"
+        );
+        Ok(())
+    };
+    // A stopped process keeps its connections, and a follower does not notice that at once.
+    cluster.nodes[2].signal(Signal::STOP)?;
+    is_refused(&cluster, 1, 0)?;
+    cluster.nodes[2].signal(Signal::KILL)?;
+    cluster.nodes[2].end()?;
+    for (node, removed) in [(0, 0), (0, 1), (1, 1)] {
+        is_refused(&cluster, node, removed)?;
+    }
+    cluster.nodes[1].ctl("nb", &["--no-leader-only", "ts-add", "after"])?;
+    let (status, shown) =
+        cluster.run(0, &format!("cluster remove --force --only nb {}", NODES[1]))?;
+    ensure!(
+        status == 0 && shown.contains("is not a member any more"),
+        "{shown}"
+    );
+    Ok(())
+}
+
+#[test]
+fn failing_file_is_logged_once_in_plain_words() -> Result<()> {
+    let mut cluster = Cluster::start_for_plain_shell()?;
+    let add = |node: &Program, name: &str| node.ctl("nb", &["--no-leader-only", "ts-add", name]);
+    // The limit applies to all files of the process, so the database must be the largest one.
+    add(&cluster.nodes[2], &"x".repeat(100_000))?;
+    let pid = cluster.nodes[2]
+        .pid()
+        .and_then(|pid| Pid::from_raw(pid.try_into().ok()?));
+    let limit = Rlimit {
+        current: Some(cluster.nodes[2].database("nb")?.metadata()?.len()),
+        maximum: None,
+    };
+    prlimit(Some(pid.context("a process")?), Resource::Fsize, limit)?;
+    cluster.nodes[2].control("nb", &["vlog/set", "raft:file:dbg"])?;
+    add(&cluster.nodes[0], "next")?;
+    cluster.nodes[2].wait("a second failure", |node| {
+        let log = std::fs::read_to_string(node.path("log/ovsdb-server-ic-nb.log"))?;
+        Ok(log.contains("the log has failed again").then_some(()))
+    })?;
+    let said = cluster.nodes[2].wait_for_output("entering failure mode")?;
+    let file = cluster.nodes[2].database("nb")?;
+    let expected = format!("entering failure mode: {}: cannot ", file.display());
+    ensure!(
+        said.contains(&expected) && said.matches("entering failure").count() == 1,
+        "{said}"
     );
     Ok(())
 }

@@ -245,8 +245,8 @@ impl Members {
         let failure = server.and_then(|server| server.failure.as_deref());
         let note = match report {
             Some(report) if report.disk_failure.is_some() => match is_disk_full(report) {
-                true => "disk full",
-                false => "disk failure",
+                true => Member::DISK_FULL,
+                false => Member::DISK_FAILURE,
             },
             _ if !votes && northbound.is_some() => "no vote yet",
             _ => failure.unwrap_or_default(),

@@ -1,0 +1,137 @@
+//! Decides which members answer, and whether the cluster keeps its quorum without one of them.
+
+use std::time::Duration;
+
+use anyhow::bail;
+use ovn_ic_interconnection::view::Member;
+use ovsdb_cluster::entry::ServerId;
+use ovsdb_cluster::status::{MemberStatus, Role, ServerStatus};
+use ovsdb_server::service::client_host;
+
+use super::local_members::canonical;
+
+/// Time without a message after which a leader counts a member as absent, in election timers.
+const MAX_SILENCE_TIMERS: u64 = 2;
+
+/// Returns the time within which the status of any member shows that another one has stopped answering: a connection is
+/// probed after an election timer and a second, and closed after the same time again.
+pub fn detection_time(status: &MemberStatus) -> Duration {
+    (Duration::from_millis(status.election_timer) + Duration::from_millis(1250)) * 2
+}
+
+/// Returns whether a member takes part in its cluster, by the status of this machine's member. `reports` has the members
+/// in the view of the interconnection, which is empty if there is none.
+pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerStatus) -> bool {
+    let max_silence = status.election_timer.saturating_mul(MAX_SILENCE_TIMERS);
+    let host = canonical(&client_host(&server.address));
+    let report = reports
+        .iter()
+        .find(|report| canonical(&report.host) == host);
+    // A member that cannot write its file still sends messages, but confirms no entry.
+    if report.is_some_and(Member::has_disk_failure) {
+        return false;
+    }
+    if server.id == status.server_id {
+        return true;
+    }
+    // The kernel accepts connections for a stopped process, so only one that the member has opened counts.
+    let mut connections = status.connections.iter();
+    let has_connected =
+        connections.any(|link| link.connected && !link.dialled && link.server == Some(server.id));
+    let is_heard = match status.role == Role::Leader || Some(server.id) == status.leader {
+        true => server.last_message.is_some_and(|age| age < max_silence),
+        // Followers send each other nothing. The view has the leader's knowledge if it has the member's lag.
+        false => report
+            .filter(|report| report.lag.is_some())
+            .and_then(|report| report.last_message)
+            .is_none_or(|age| age < max_silence),
+    };
+    has_connected && is_heard
+}
+
+/// Checks that most members other than `removed` answer.
+///
+/// # Errors
+/// If they do not.
+pub fn check_without(
+    status: &MemberStatus,
+    reports: &[Member],
+    removed: ServerId,
+) -> anyhow::Result<()> {
+    let remaining = status.servers.iter().filter(|server| server.id != removed);
+    let (answering, absent): (Vec<_>, Vec<_>) =
+        remaining.partition(|server| is_answering(status, reports, server));
+    if answering.len() > absent.len() {
+        return Ok(());
+    }
+    let hosts: Vec<String> = absent
+        .iter()
+        .map(|server| client_host(&server.address))
+        .collect();
+    bail!(
+        "the cluster would lose its quorum: only {} of the {} remaining members would work, as {} does not answer or \
+         cannot write; start or remove that member first, or pass --force",
+        answering.len(),
+        answering.len() + absent.len(),
+        hosts.join(" and ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use ovsdb::Uuid;
+    use ovsdb_cluster::status::ConnectionStatus;
+
+    use super::super::local_members::tests::status;
+    use super::*;
+
+    /// Returns the status of the first of three members, which all answer.
+    fn healthy(leader: u128) -> MemberStatus {
+        let mut status = status(Some(leader));
+        for server in &mut status.servers[1..] {
+            server.last_message = Some(100);
+            status.connections.push(ConnectionStatus {
+                server: Some(server.id),
+                address: server.address.clone(),
+                dialled: false,
+                connected: true,
+                waiting: 0,
+            });
+        }
+        status
+    }
+
+    fn removable(status: &MemberStatus, reports: &[Member]) -> Vec<u128> {
+        let may_go =
+            |number: &u128| check_without(status, reports, Uuid::from_u128(*number)).is_ok();
+        (1..=3).filter(may_go).collect()
+    }
+
+    #[test]
+    fn only_the_absent_one_of_three_members_can_be_removed() {
+        let third = Member {
+            host: "fd00::3".to_owned(),
+            ..Member::default()
+        };
+        for leader in [1, 2] {
+            assert_eq!(removable(&healthy(leader), &[]), [1, 2, 3]);
+            let mut stopped = healthy(leader);
+            stopped.connections[1].dialled = true;
+            assert_eq!(removable(&stopped, &[]), [3]);
+            let full = Member {
+                note: "disk full".to_owned(),
+                ..third.clone()
+            };
+            assert_eq!(removable(&healthy(leader), &[full]), [3]);
+        }
+        let mut silent = healthy(1);
+        silent.servers[2].last_message = Some(2000);
+        assert_eq!(removable(&silent, &[]), [3]);
+        let cut_off_from_leader = Member {
+            lag: Some(0),
+            last_message: Some(2000),
+            ..third
+        };
+        assert_eq!(removable(&healthy(2), &[cut_off_from_leader]), [3]);
+    }
+}

@@ -1,0 +1,186 @@
+//! Keeps those values of a running southbound or northbound database that zones depend on: tunnel keys and counters.
+//!
+//! They are not configuration: `ovn-ic` has chosen them, and older values do harm. With another tunnel key on a port in
+//! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows.
+
+use std::collections::HashMap;
+
+use ovsdb::json::Document;
+use ovsdb::{Atom, Uuid};
+use ovsdb_engine::record::{self, Strictness};
+use ovsdb_engine::{Row, Version};
+use serde_json::{Map, Value, json};
+
+use super::tunnel_keys::{self, Binding, KeyChange, Kind};
+
+const NB_GLOBAL: &str = "IC_NB_Global";
+const SB_GLOBAL: &str = "IC_SB_Global";
+const ZONES: &str = "Availability_Zone";
+const DATAPATHS: &str = "Datapath_Binding";
+const PORTS: &str = "Port_Binding";
+/// The counter of `ovn-ic-nbctl --wait=sb`.
+const COUNTER: &str = "nb_ic_cfg";
+
+/// Returns the data of a backup with the live values, and the keys that change nevertheless. Both versions must have the
+/// same schema. Tables and columns that it lacks are skipped.
+///
+/// # Errors
+/// If no tunnel key is left for a row.
+pub fn keep(live: &Version, backup: Version) -> anyhow::Result<(Version, Vec<KeyChange>)> {
+    let mut edits = Edits::default();
+    let mut changes = Vec::new();
+    for (kind, table) in [(Kind::Datapath, DATAPATHS), (Kind::Port, PORTS)] {
+        let wanted = bindings(&backup, kind, table);
+        let (keys, changed) = tunnel_keys::assign(kind, &bindings(live, kind, table), &wanted)?;
+        for (binding, key) in wanted
+            .iter()
+            .zip(keys)
+            .filter(|(binding, key)| binding.key != *key)
+        {
+            edits.set(table, binding.uuid, "tunnel_key", key);
+        }
+        changes.extend(changed);
+    }
+    keep_counters(live, &backup, &mut edits);
+    let record = Document::parse(Value::Object(edits.0).to_string())?;
+    let (version, _) = record::replay(backup, record.root(), Strictness::Exact, &mut Uuid::new_v4)?;
+    Ok((version, changes))
+}
+
+/// Returns whether a backup has tunnel keys.
+pub fn has_tunnel_keys(backup: &Version) -> bool {
+    [DATAPATHS, PORTS]
+        .iter()
+        .any(|table| rows(backup, table).next().is_some())
+}
+
+/// Keeps the counters. An `ovn-ic` increments the counter of its zone until it equals the northbound one, so it never
+/// stops if it is above. So the northbound counter must not fall, and no southbound one may rise above it. That must
+/// also hold if only one database is restored.
+fn keep_counters(live: &Version, backup: &Version, edits: &mut Edits) {
+    let global = |version, table| rows(version, table).next();
+    for (table, column) in [
+        (NB_GLOBAL, COUNTER),
+        (NB_GLOBAL, "sb_ic_cfg"),
+        (SB_GLOBAL, COUNTER),
+    ] {
+        let restored = global(backup, table);
+        let Some(present) = global(live, table) else {
+            if let Some(row) =
+                restored.filter(|row| table == SB_GLOBAL && row.integer(column).is_some())
+            {
+                edits.set(table, row.uuid(), column, 0);
+            }
+            continue;
+        };
+        // If the backup has no such row, one with only the counters stays.
+        if let Some(value) = present
+            .integer(column)
+            .filter(|value| *value != 0 || restored.is_some())
+        {
+            edits.set(table, restored.unwrap_or(present).uuid(), column, value);
+        }
+    }
+    // All zones have reached this value, so a zone that returns does not hold up the others.
+    let reached = global(live, SB_GLOBAL).and_then(|row| row.integer(COUNTER));
+    let zones =
+        rows(live, ZONES).filter_map(|zone| Some((zone.text("name"), zone.integer(COUNTER)?)));
+    let zones: HashMap<String, i64> = zones.collect();
+    for zone in rows(backup, ZONES).filter(|zone| zone.integer(COUNTER).is_some()) {
+        let value = zones.get(&zone.text("name")).copied().or(reached);
+        edits.set(ZONES, zone.uuid(), COUNTER, value.unwrap_or(0));
+    }
+}
+
+/// Returns the rows of a table with tunnel keys.
+fn bindings(version: &Version, kind: Kind, table: &str) -> Vec<Binding> {
+    // The datapath of a transit router has no name. Its ports have the router's name and its northbound UUID.
+    let names =
+        rows(version, PORTS).map(|port| (port.text("nb_ic_uuid"), port.text("transit_switch")));
+    let router_names: HashMap<String, String> = match kind {
+        Kind::Datapath => names.collect(),
+        Kind::Port => HashMap::new(),
+    };
+    let binding = |row: NamedRow<'_>| {
+        let (switch, northbound) = (row.text("transit_switch"), row.text("nb_ic_uuid"));
+        let (name, alias, scope) = match kind {
+            Kind::Port => (format!("port {}", row.text("logical_port")), None, switch),
+            Kind::Datapath if row.text("type") == "transit-router" => {
+                let name = router_names.get(&northbound).unwrap_or(&northbound);
+                (
+                    format!("transit router {name}"),
+                    Some(northbound),
+                    String::new(),
+                )
+            }
+            Kind::Datapath => (format!("transit switch {switch}"), None, String::new()),
+        };
+        Some(Binding {
+            uuid: row.uuid(),
+            name,
+            alias,
+            scope,
+            key: row.integer("tunnel_key")?,
+        })
+    };
+    let mut bindings: Vec<Binding> = rows(version, table).filter_map(binding).collect();
+    // `--dry-run` must choose the same keys as the restore after it.
+    bindings.sort_by_key(|binding| (binding.key, binding.uuid));
+    bindings
+}
+
+/// A record that sets columns.
+#[derive(Default)]
+struct Edits(Map<String, Value>);
+
+impl Edits {
+    fn set(&mut self, table: &str, row: Uuid, column: &str, value: i64) {
+        let rows = self.0.entry(table).or_insert_with(|| json!({}));
+        rows[row.to_string()][column] = json!(value);
+    }
+}
+
+/// A row whose columns are read by name.
+#[derive(Clone, Copy)]
+struct NamedRow<'a> {
+    table: &'a ovsdb::TableSchema,
+    row: &'a Row,
+}
+
+/// Returns the rows of a table, or none if the schema lacks it.
+fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = NamedRow<'a>> + use<'a> {
+    let schema = version.schema();
+    schema.find(table).into_iter().flat_map(move |id| {
+        let table = schema.table(id);
+        version
+            .table(id)
+            .rows()
+            .map(move |row| NamedRow { table, row })
+    })
+}
+
+impl NamedRow<'_> {
+    fn uuid(&self) -> Uuid {
+        self.row.uuid()
+    }
+
+    fn atom(&self, column: &str) -> Option<&Atom> {
+        self.row.get(self.table.find(column)?).atoms().first()
+    }
+
+    fn integer(&self, column: &str) -> Option<i64> {
+        match self.atom(column)? {
+            Atom::Integer(value) => Some(*value),
+            _ => None,
+        }
+    }
+
+    /// Returns a string or a UUID as text, which is empty if the column is missing or empty.
+    fn text(&self, column: &str) -> String {
+        match self.atom(column) {
+            Some(Atom::String(text)) => text.to_string(),
+            Some(Atom::Uuid(uuid)) => uuid.to_string(),
+            _ => String::new(),
+        }
+    }
+}

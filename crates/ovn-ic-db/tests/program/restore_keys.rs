@@ -1,0 +1,155 @@
+//! Tests of the values that `ovn-ic-db restore` keeps: tunnel keys and counters.
+
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::program::Program;
+
+const NB: &str = "OVN_IC_Northbound";
+const SB: &str = "OVN_IC_Southbound";
+
+fn run(program: &Program, words: &[&str]) -> Result<String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
+        .args(words)
+        .arg(program.path("backup"))
+        .env("OVN_RUNDIR", program.path("run"))
+        .output()?;
+    ensure!(output.status.success(), "{output:?}");
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+fn write(program: &Program, db: &str, operations: &[Value]) -> Result<()> {
+    let name = if db == "nb" { NB } else { SB };
+    let results = json!(program.client(db)?.transact(name, operations)?).to_string();
+    ensure!(!results.contains("error"), "{results}");
+    Ok(())
+}
+
+fn insert(table: &str, row: Value) -> Value {
+    let mut operation = json!({"op": "insert", "table": table});
+    operation["row"] = row;
+    operation
+}
+
+fn clear(table: &str) -> Value {
+    json!({"op": "delete", "table": table, "where": []})
+}
+
+/// Replaces the zone, the datapath and the ports by new rows, as after a zone has registered again.
+fn register(program: &Program, datapath: i64, ports: &[(&str, i64)]) -> Result<()> {
+    let mut operations = ["Port_Binding", "Datapath_Binding", "Availability_Zone"]
+        .map(clear)
+        .to_vec();
+    operations.push(json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": "az1"}}));
+    operations.push(insert(
+        "Datapath_Binding",
+        json!({"transit_switch": "ts", "tunnel_key": datapath}),
+    ));
+    operations.extend(ports.iter().map(|(name, key)| {
+        let zone = ["named-uuid", "z"];
+        let row = json!({"logical_port": name, "transit_switch": "ts", "availability_zone": zone, "tunnel_key": key});
+        insert("Port_Binding", row)
+    }));
+    write(program, "sb", &operations)
+}
+
+fn list(program: &Program, db: &str, table: &str, columns: &str) -> Result<String> {
+    let columns = format!("--columns={columns}");
+    let text = program.ctl(db, &["-f", "csv", "--no-headings", &columns, "list", table])?;
+    let mut lines: Vec<&str> = text.lines().collect();
+    lines.sort_unstable();
+    Ok(lines.join(" "))
+}
+
+#[test]
+fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
+    for upgrade in ["true", "false"] {
+        let mut program = Program::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", upgrade);
+        program.start()?;
+        program.ctl("sb", &["init"])?;
+        register(&program, 16_711_681, &[("a", 1), ("b", 2), ("gone", 3)])?;
+        run(&program, &["backup"])?;
+        register(&program, 16_711_682, &[("a", 3), ("b", 1), ("new", 2)])?;
+        for (words, verb) in [
+            (&["restore", "--dry-run"][..], "would change"),
+            (&["restore"], "has changed"),
+        ] {
+            let said = run(&program, words)?;
+            let change = format!("port gone: tunnel key {verb} from 3 to 4");
+            for words in [
+                &change,
+                "port new: not in the backup",
+                "ovn-controller recompute",
+            ] {
+                ensure!(said.contains(words), "{words}: {said}");
+            }
+        }
+        assert_eq!(
+            list(&program, "sb", "Port_Binding", "logical_port,tunnel_key")?,
+            "a,3 b,1 gone,4"
+        );
+        assert_eq!(
+            list(&program, "sb", "Datapath_Binding", "tunnel_key")?,
+            "16711682"
+        );
+        let said = run(&program, &["restore"])?;
+        ensure!(
+            said.matches("already identical").count() == 2 && !said.contains("recompute"),
+            "{said}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn live_counters_are_kept() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    let count = |value: i64, zones: &[(&str, i64)]| {
+        let global = insert(
+            "IC_NB_Global",
+            json!({"nb_ic_cfg": value, "sb_ic_cfg": value - 1}),
+        );
+        write(&program, "nb", &[clear("IC_NB_Global"), global])?;
+        let global = insert("IC_SB_Global", json!({"nb_ic_cfg": value - 1}));
+        let mut operations = vec![clear("IC_SB_Global"), clear("Availability_Zone"), global];
+        let zone = |(name, value): &(&str, i64)| {
+            insert(
+                "Availability_Zone",
+                json!({"name": name, "nb_ic_cfg": value}),
+            )
+        };
+        operations.extend(zones.iter().map(zone));
+        write(&program, "sb", &operations)
+    };
+    count(20, &[("az1", 20), ("az2", 19)])?;
+    run(&program, &["backup"])?;
+    count(7, &[("az1", 7)])?;
+    run(&program, &["restore"])?;
+    let select = |table, columns: &[&str]| json!({"op": "select", "table": table, "where": [], "columns": columns});
+    let north = program
+        .client("nb")?
+        .transact(NB, &[select("IC_NB_Global", &["nb_ic_cfg", "sb_ic_cfg"])])?;
+    assert_eq!(north[0]["rows"], json!([{"nb_ic_cfg": 7, "sb_ic_cfg": 6}]));
+    let selects = [
+        select("IC_SB_Global", &["nb_ic_cfg"]),
+        select("Availability_Zone", &["name", "nb_ic_cfg"]),
+    ];
+    let south = program.client("sb")?.transact(SB, &selects)?;
+    assert_eq!(south[0]["rows"], json!([{"nb_ic_cfg": 6}]));
+    for zone in [
+        json!({"name": "az1", "nb_ic_cfg": 7}),
+        json!({"name": "az2", "nb_ic_cfg": 6}),
+    ] {
+        ensure!(
+            south[1]["rows"]
+                .as_array()
+                .is_some_and(|rows| rows.contains(&zone)),
+            "{}",
+            south[1]
+        );
+    }
+    Ok(())
+}
