@@ -13,8 +13,9 @@
 mod bootstrap;
 pub mod certificate;
 pub mod chain;
+pub mod error_words;
 mod expiry;
-pub mod key_set;
+mod key_set;
 mod parameters;
 mod pem_text;
 mod pending_connections;

@@ -18,6 +18,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use crate::bootstrap::{self, BootstrapError};
 use crate::certificate::Certificate;
+use crate::error_words::{describe, words};
 use crate::key_set::{Files, KeySet, LoadError};
 use crate::parameters::TlsParameters;
 use crate::rejection::CertificateRejection;
@@ -44,7 +45,7 @@ pub enum HandshakeError {
     #[error("it does not speak TLS")]
     NotTls,
     /// The peer has rejected this side with a TLS alert.
-    #[error("it refuses this side's certificate or settings (TLS alert {0})")]
+    #[error("it refuses this side's certificate or settings (TLS alert: {0})")]
     Alert(String),
     /// The peer has closed the connection, possibly as it does not use TLS.
     #[error("it closed the connection during the TLS handshake (perhaps it does not speak TLS)")]
@@ -85,7 +86,8 @@ pub fn peer_refuses(error: &io::Error) -> Option<String> {
     let inner = error.get_ref()?;
     match inner.downcast_ref::<Error>()? {
         Error::AlertReceived(alert) => Some(format!(
-            "refuses this side's certificate or settings (TLS alert {alert:?})"
+            "refuses this side's certificate or settings (TLS alert: {})",
+            words(alert)
         )),
         _ => None,
     }
@@ -99,7 +101,7 @@ pub(crate) fn classify_error(error: io::Error) -> HandshakeError {
         Some(Error::InvalidMessage(_) | Error::InappropriateMessage { .. }) => {
             HandshakeError::NotTls
         }
-        Some(Error::AlertReceived(alert)) => HandshakeError::Alert(format!("{alert:?}")),
+        Some(Error::AlertReceived(alert)) => HandshakeError::Alert(words(alert)),
         _ if matches!(
             error.kind(),
             io::ErrorKind::UnexpectedEof
@@ -109,7 +111,10 @@ pub(crate) fn classify_error(error: io::Error) -> HandshakeError {
         {
             HandshakeError::Closed
         }
-        _ => HandshakeError::Other(error),
+        _ => match inner.and_then(describe) {
+            Some(text) => HandshakeError::Other(io::Error::new(error.kind(), text)),
+            None => HandshakeError::Other(error),
+        },
     }
 }
 
