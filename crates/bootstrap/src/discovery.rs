@@ -4,6 +4,7 @@
 //! request to be added. It is sent to all nodes repeatedly, and its comment contains the report.
 
 use std::collections::VecDeque;
+use std::convert::Infallible;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -139,23 +140,47 @@ impl Discovery {
     }
 
     /// Waits until there is a cluster to join, or this node has to create it. `report` gets each decision before that.
-    pub async fn run(mut self, report: impl Fn(&Decision)) -> DiscoveryResult {
+    pub async fn run(self, report: impl Fn(&Decision)) -> DiscoveryResult {
+        let Ok(result) = self
+            .run_until(report, std::future::pending::<Infallible>())
+            .await;
+        result
+    }
+
+    /// Does the same as [`Discovery::run`], unless `cancel` completes first.
+    ///
+    /// # Errors
+    /// Returns the output of `cancel`. The node's address for members is free then.
+    pub async fn run_until<T>(
+        mut self,
+        report: impl Fn(&Decision),
+        cancel: impl Future<Output = T>,
+    ) -> Result<DiscoveryResult, T> {
+        let mut cancel = std::pin::pin!(cancel);
         loop {
-            match self.next().await {
+            let step = tokio::select! {
+                biased;
+                output = &mut cancel => {
+                    self.peers.stop().await;
+                    return Err(output);
+                }
+                step = self.next() => step,
+            };
+            match step {
                 DiscoveryStep::Decided(Decision::CreateCluster) => {
                     // The new member will listen at the same address.
                     self.peers.stop().await;
-                    return DiscoveryResult::CreateCluster;
+                    return Ok(DiscoveryResult::CreateCluster);
                 }
                 DiscoveryStep::Decided(decision) => report(&decision),
                 DiscoveryStep::Added { cluster, event } => {
                     let db = &*self.config.db;
                     tracing::info!(db, "cluster {cluster}: the leader is adding this server");
-                    return DiscoveryResult::Join(JoinConnections {
+                    return Ok(DiscoveryResult::Join(JoinConnections {
                         peers: self.peers,
                         events: self.events,
                         first: vec![event],
-                    });
+                    }));
                 }
             }
         }

@@ -169,6 +169,7 @@ mod tests {
                 servers: (1..4).map(server).collect(),
                 troubles: Vec::new(),
                 decision: None,
+                damage: None,
             }
         }
 

@@ -170,6 +170,10 @@ pub struct DatabaseReport {
     pub raft: Option<RaftReport>,
     /// What an operator has to decide, with the commands. `None` if there is nothing.
     pub decision: Option<String>,
+    /// Why its file cannot be read, with the file's name. `None` if it can.
+    pub damage: Option<String>,
+    /// The command that lets it continue with the readable part of a damaged file. `None` if there is none.
+    pub repair: Option<String>,
 }
 
 /// What a member knows of its cluster.

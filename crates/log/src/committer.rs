@@ -198,6 +198,8 @@ impl Committer {
         let start = self.appender.len();
         let mut waiting = VecDeque::with_capacity(batches.len());
         let mut panicked = false;
+        self.buffer.follows_sync = self.appender.synced() == start;
+        self.buffer.is_acknowledged_early = self.policy == SyncPolicy::OnRequest;
         for Batch {
             encode,
             durable,
@@ -205,6 +207,7 @@ impl Committer {
             ..
         } in batches
         {
+            self.buffer.is_acknowledged_early &= !durable;
             panicked =
                 panicked || catch_unwind(AssertUnwindSafe(|| encode(&mut self.buffer))).is_err();
             waiting.push_back((start + self.buffer.len() as u64, durable, done));

@@ -35,6 +35,7 @@ mod deferred_task;
 mod disk;
 mod error;
 mod file_system;
+mod hole;
 mod lock;
 mod log;
 mod probe;

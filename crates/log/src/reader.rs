@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::file_system::read_full_at;
+use crate::hole::{self, MARK};
 use crate::record::{HEADER_PREFIX, MAX_HEADER_LENGTH, describe_foreign_file, parse_header, sha1};
 use crate::tail_scan::{TailScan, find_intact_record};
 use crate::{Access, FileSystem, Lock, LogError, LogFile, Magic, TornRecord};
@@ -152,11 +153,10 @@ impl Reader {
                 }
                 let start = usize::try_from(at - self.window_at).unwrap_or(usize::MAX);
                 let json = &self.window[start + header..start + header + data];
+                let text = json.strip_suffix(MARK).or(json.strip_suffix(b"\n"));
                 Ok(Some(Record {
                     offset: at,
-                    json: self
-                        .window
-                        .slice_ref(json.strip_suffix(b"\n").unwrap_or(json)),
+                    json: self.window.slice_ref(text.unwrap_or(json)),
                 }))
             }
             Err(reason) => self.classify_invalid(at, reason).map(|()| None),
@@ -298,15 +298,25 @@ impl Reader {
             return Err(LogError::damaged(&self.path, 0, reason));
         }
         // The search begins at `at` itself: an intact record of the other kind is damage, too.
-        let rest = find_intact_record(&*self.file, at, self.end.file_len)
-            .map_err(|e| LogError::io(&self.path, format!("cannot read after offset {at}"), e))?;
+        let unreadable = |e| LogError::io(&self.path, format!("cannot read after offset {at}"), e);
+        let file = &*self.file;
+        let rest = find_intact_record(file, at, self.end.file_len).map_err(unreadable)?;
+        let torn = |reason| TornRecord {
+            offset: at,
+            length: self.end.file_len - at,
+            reason,
+        };
         match rest {
             TailScan::NoRecord => {
-                self.end.torn = Some(TornRecord {
-                    offset: at,
-                    length: self.end.file_len - at,
-                    reason,
-                });
+                self.end.torn = Some(torn(reason));
+                Ok(())
+            }
+            TailScan::Intact(other)
+                if hole::is_unsynced(file, at, other).map_err(unreadable)? =>
+            {
+                let reason =
+                    "zeros of an interrupted write; the records after them were never synced";
+                self.end.torn = Some(torn(reason.to_owned()));
                 Ok(())
             }
             TailScan::Intact(other) => {

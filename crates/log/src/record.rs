@@ -3,6 +3,8 @@
 
 use sha1::{Digest, Sha1};
 
+use crate::hole::MARK;
+
 /// The maximum length of a header line, in bytes with its newline. `ovsdb-server` reads lines of at
 /// most 127 bytes; real ones have about 60.
 pub const MAX_HEADER_LENGTH: usize = 127;
@@ -120,6 +122,10 @@ pub struct RecordBuffer {
     output: Vec<u8>,
     text: Vec<u8>,
     records: u64,
+    /// Whether the first record gets the [`MARK`], as everything before it is synced.
+    pub(crate) follows_sync: bool,
+    /// Whether the next records get the [`MARK`], as they are acknowledged without a sync.
+    pub(crate) is_acknowledged_early: bool,
 }
 
 /// The memory that a cleared buffer keeps per vector, in bytes. Without a limit, one huge record
@@ -134,6 +140,8 @@ impl RecordBuffer {
             output: Vec::new(),
             text: Vec::new(),
             records: 0,
+            follows_sync: false,
+            is_acknowledged_early: false,
         }
     }
 
@@ -154,7 +162,10 @@ impl RecordBuffer {
     }
 
     fn finish_record(&mut self) {
-        self.text.push(b'\n');
+        match self.is_acknowledged_early || (self.follows_sync && self.records == 0) {
+            true => self.text.extend_from_slice(MARK),
+            false => self.text.push(b'\n'),
+        }
         self.push_header();
         self.output.extend_from_slice(&self.text);
         self.records += 1;

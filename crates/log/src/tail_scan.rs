@@ -6,9 +6,8 @@
 //! was acknowledged. So an invalid record without an intact one after it is an incomplete write,
 //! and can be removed.
 //!
-//! An intact record after an invalid one is treated as damage. A file system that writes pages out
-//! of order can also leave that after a crash. But removing those records could lose acknowledged
-//! transactions, while an error only requires a decision by the operator.
+//! An intact record after an invalid one is damage, as removing it could lose an acknowledged
+//! transaction. `hole.rs` has the one exception.
 
 use std::io;
 

@@ -27,6 +27,7 @@ use crate::membership::{self, BackupReason, FileBuilder, LocalFile};
 use crate::other_clusters::{ConflictContext, MembershipReply};
 use crate::own_contents::cluster_data;
 use crate::pending_decisions::{Decisions, RenamedFile};
+use crate::repair::{self, DamagedMember};
 use crate::schema_upgrader::SchemaUpgrader;
 use crate::settings::{ClusterSettings, Settings};
 use crate::switch_reconciler::SwitchReconciler;
@@ -221,24 +222,43 @@ impl ClusterMember {
         let cluster = self.cluster.clone().context("no cluster is set")?;
         let database = self.database;
         let server = discovery.server();
-        let unjoined = Arc::new(UnjoinedMember::new(database, server, &cluster));
+        let damaged = match &local_file {
+            LocalFile::Damaged(file) => {
+                Some(DamagedMember::new(file, self.conflict_context()).await?)
+            }
+            _ => None,
+        };
+        let damage = damaged.as_ref().map(DamagedMember::report);
+        let unjoined = Arc::new(UnjoinedMember::new(database, server, &cluster, damage));
         unjoined.register(&self.context);
         let builder = FileBuilderArgs {
             database,
             cluster,
             schemas: self.schemas,
         };
-        let (file, connections) = match discovery
-            .run(|decision| unjoined.set_decision(decision))
+        let may_continue = async {
+            match &damaged {
+                Some(damaged) => damaged.wait_for_turn().await,
+                None => std::future::pending().await,
+            }
+        };
+        let found = discovery
+            .run_until(|decision| unjoined.set_decision(decision), may_continue)
             .await
-        {
-            DiscoveryResult::CreateCluster => {
+            .ok();
+        let offset = damaged.as_ref().and_then(DamagedMember::withdraw_request);
+        let (file, connections) = match found {
+            None => {
+                let cut = move || repair::cut_member_file(database, local_file, offset);
+                (self.create_file(cut).await?, None)
+            }
+            Some(DiscoveryResult::CreateCluster) => {
                 let create = move || {
                     membership::create_cluster(builder.at_current_time(), local_file, server)
                 };
                 (self.create_file(create).await?, None)
             }
-            DiscoveryResult::Join(connections) => {
+            Some(DiscoveryResult::Join(connections)) => {
                 let create =
                     move || membership::join_cluster(builder.at_current_time(), local_file, server);
                 (self.create_file(create).await?, Some(connections))

@@ -68,6 +68,10 @@ pub enum Command {
     Compact(CompactFlags),
     /// Check OVSDB files of any kind: records, schema, every transaction
     Check(CheckFlags),
+    /// Keep the part of a damaged database file before the damage, and save the whole file as FILE.damaged-DATE
+    ///
+    /// The file of a cluster's member is repaired by its server, as soon as no other node can have newer data.
+    Repair(RepairFlags),
     /// Show and change the members of the cluster, or recover a cluster that has lost its quorum
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -297,6 +301,14 @@ pub struct CompactFlags {
 #[derive(Debug, Clone, Args)]
 pub struct CheckFlags {
     /// The files, which may be in use by a running server
+    #[arg(value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+}
+
+/// The flags of `repair`.
+#[derive(Debug, Clone, Args)]
+pub struct RepairFlags {
+    /// The damaged files
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
 }

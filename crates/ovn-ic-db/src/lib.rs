@@ -31,6 +31,7 @@ mod pki_command;
 mod pod_labels;
 mod progress;
 mod recover_command;
+mod repair;
 mod restore_command;
 mod run;
 mod schema_upgrader;
@@ -98,6 +99,7 @@ fn command() -> ExitCode {
         Some(Command::Backup(flags)) => backup_command::main(&flags),
         Some(Command::Restore(flags)) => restore_command::main(&flags),
         Some(Command::Compact(flags)) => compact_command::main(&flags),
+        Some(Command::Repair(flags)) => repair::main(&flags),
         Some(Command::Check(flags)) => check_command::main(&flags),
         Some(Command::Cluster(ClusterCommand::Members(flags))) => cluster_command::members(&flags),
         Some(Command::Cluster(ClusterCommand::Remove(flags))) => cluster_command::remove(&flags),

@@ -428,7 +428,7 @@ impl ConflictContext {
     }
 
     /// Returns the client address of the server on a node.
-    fn server(&self, ip: IpAddr, tls: bool) -> Address {
+    pub fn server(&self, ip: IpAddr, tls: bool) -> Address {
         Address::Network {
             transport: match tls {
                 true => Transport::Ssl,

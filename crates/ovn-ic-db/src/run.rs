@@ -32,6 +32,7 @@ use crate::membership::{self, LocalFile};
 use crate::open_standalone;
 use crate::pending_decisions::{self, Decisions};
 use crate::pod_labels::PodLabels;
+use crate::repair;
 use crate::settings::{self, ClusterSettings, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
 use crate::switch_reconciler::SwitchReconciler;
@@ -268,6 +269,17 @@ async fn load(
     let [northbound, southbound] = IcDatabase::BOTH
         .map(|database| open_file(database, directories.database(database), cluster.clone()));
     let (northbound, southbound) = tokio::join!(northbound, southbound);
+    for (database, opened) in IcDatabase::BOTH.into_iter().zip([&northbound, &southbound]) {
+        let error = match opened {
+            Ok(LocalFile::Damaged(file)) if cluster.is_none() => Some(&file.error),
+            other => other.as_ref().err(),
+        };
+        repair::note_start(
+            directories,
+            database,
+            error.is_some_and(hints::is_repairable),
+        );
+    }
     if let (Err(_), Err(error)) = (&northbound, &southbound) {
         // The program exits with the first error, so the second one is logged here.
         let span = ovsdb_logging::of_database(IcDatabase::Southbound);

@@ -6,7 +6,7 @@ use ovsdb_bootstrap::Decision;
 use ovsdb_cluster::admin::{AdminError, MemberAdmin};
 use ovsdb_cluster::entry::ServerId;
 use ovsdb_cluster::failure_test::FailureTest;
-use ovsdb_cluster::status::MemberStatus;
+use ovsdb_cluster::status::{FileDamage, MemberStatus};
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_server::server_database::{Model, Status};
 
@@ -27,8 +27,10 @@ impl UnjoinedMember {
         database: IcDatabase,
         server: ServerId,
         cluster: &ClusterSettings,
+        damage: Option<FileDamage>,
     ) -> UnjoinedMember {
         let status = MemberStatus {
+            damage,
             remotes: cluster.other_addresses(database),
             election_timer: u64::try_from(cluster.election_timer.as_millis()).unwrap_or(u64::MAX),
             ..MemberStatus::joining(database.database(), server, cluster.local_address(database))
@@ -66,7 +68,11 @@ impl UnjoinedMember {
         let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
         let text = decision.to_string();
         status.decision = decision.needs_person().then(|| text.clone());
-        status.troubles = vec![text];
+        let damage = status.damage.iter().map(|damage| match &damage.command {
+            Some(command) => format!("{}; without a quorum, run `{command}`", damage.error),
+            None => damage.error.clone(),
+        });
+        status.troubles = [text].into_iter().chain(damage).collect();
     }
 }
 

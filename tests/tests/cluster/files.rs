@@ -197,18 +197,17 @@ fn command(log_text: &str, begin: &str) -> Result<String> {
         .to_owned())
 }
 
-/// Runs a command from the log with the program under test. `--yes` confirms its question.
+/// Runs a command from the log with the program under test.
 fn run_command(line: &str) -> Result<()> {
     let program = executable(Program::OvnIcDb)?.display().to_string();
-    let tested = format!("'{program}' cluster found-from --yes");
-    let line = line.replacen("ovn-ic-db cluster found-from", &tested, 1);
+    let line = line.replacen("ovn-ic-db repair", &format!("'{program}' repair"), 1);
     let output = Command::new("sh").args(["-c", &line]).output()?;
     ensure!(output.status.success(), "{line}: {output:?}");
     Ok(())
 }
 
-/// All nodes have lost the same part of their files. Each logs the damage, and none creates an empty cluster. The
-/// entries that precede the damage become a new cluster.
+/// All nodes have lost the same part of their files. Each logs the damage, and none creates an empty cluster. After
+/// the commands from the logs, the cluster continues with the entries that precede the damage.
 fn damage_all(cluster: &mut Cluster) -> Result<()> {
     cluster.wait_until_even()?;
     for node in 0..3 {
@@ -231,16 +230,16 @@ fn damage_all(cluster: &mut Cluster) -> Result<()> {
                 .find(|line| line.contains("|ERR|") && line.contains("damaged at offset"));
             Ok(line.map(str::to_owned))
         })?;
-        commands.push(command(&damage_line, "ovn-ic-db cluster found-from ")?);
+        commands.push(command(&damage_line, "ovn-ic-db repair ")?);
         // The log line is written before the control socket knows the command.
         let status = wait_for("its status", TIMEOUT, || {
             Ok(cluster.status(node, SIDE).ok())
         })?;
         ensure!(status.role != "leader", "node {node}: {status:?}");
     }
-    cluster.node_mut(0).kill9()?;
-    run_command(&commands[0])?;
-    cluster.start(0)?;
+    for command in &commands {
+        run_command(command)?;
+    }
     cluster.wait_until_whole()?;
     cluster.wait_for_servers(3)?;
     ensure!(converged(cluster, SIDE)?.len() == 15);

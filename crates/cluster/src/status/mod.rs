@@ -60,6 +60,31 @@ pub struct MemberStatus {
     /// `None` if there is none.
     #[serde(default)]
     pub decision: Option<String>,
+    /// Damage that keeps the server from using its file. `None` if there is none.
+    #[serde(default)]
+    pub damage: Option<FileDamage>,
+}
+
+/// Damage of a member's file.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileDamage {
+    /// The error, with the file and the offset.
+    pub error: String,
+    /// The command that lets the member continue with the readable part. `None` if it cannot.
+    pub command: Option<String>,
+    /// The end of the log in the readable part. `None` if the member cannot continue with it.
+    pub readable: Option<ReadableLog>,
+}
+
+/// The end of the log in the readable part of a damaged file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReadableLog {
+    /// ID of the cluster.
+    pub cluster_id: ClusterId,
+    /// Term of the last entry.
+    pub term: Term,
+    /// Index of the last entry.
+    pub index: Index,
 }
 
 /// State of a server in its cluster.
@@ -213,6 +238,7 @@ impl MemberStatus {
             servers: Vec::new(),
             troubles: Vec::new(),
             decision: None,
+            damage: None,
         }
     }
 

@@ -253,6 +253,7 @@ mod tests {
             servers: vec![own, other],
             troubles: vec!["not shown".to_owned()],
             decision: Some("not shown".to_owned()),
+            damage: None,
         }
     }
 

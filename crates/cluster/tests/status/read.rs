@@ -221,6 +221,7 @@ pub fn read(text: &str, ids: &BTreeMap<String, ServerId>) -> MemberStatus {
         disconnections,
         servers,
         decision: None,
+        damage: None,
         troubles: Vec::new(),
     }
 }

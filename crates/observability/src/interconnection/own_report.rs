@@ -146,7 +146,10 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
     let version = served.map(|served| served.committed().version.schema().version.clone());
     let changes = server.service.load(name).map(|load| load.changes.minute);
     let member = server.members.get(name).map(|member| member.status());
+    let damage = member.as_ref().and_then(|member| member.damage.clone());
     DatabaseReport {
+        repair: damage.as_ref().and_then(|damage| damage.command.clone()),
+        damage: damage.map(|damage| damage.error),
         name: name.to_owned(),
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
@@ -192,12 +195,9 @@ fn raft_report(member: &MemberStatus) -> RaftReport {
     }
 }
 
-/// Returns whether a server has a vote already, or still.
+/// Returns whether a server has a vote. It loses it as soon as its removal is in the log, committed or not.
 fn has_vote(server: &ServerStatus) -> bool {
-    match server.phase {
-        Phase::Stable | Phase::Removing => true,
-        Phase::CatchingUp | Phase::CaughtUp | Phase::Committing => false,
-    }
+    server.phase == Phase::Stable
 }
 
 /// Returns whether a member has a Raft connection with a server.

@@ -8,7 +8,7 @@ use ovsdb_engine::Version;
 use ovsdb_log::Holder;
 
 use crate::inspection::{Inspected, Recovered};
-use crate::shell_word::shell_word;
+use crate::repair;
 
 /// The hint for an incomplete last record in a file that no server uses.
 pub const TORN_HINT: &str = "  a server that starts with this file drops the incomplete record and saves it as FILE.torn-OFFSET; a backup with such an end is truncated or damaged: use another one\n";
@@ -20,17 +20,17 @@ pub fn may_be_writing(holder: &Holder) -> String {
 
 /// Returns what can be recovered from a damaged file, and how. The text is empty if the file is not damaged any more.
 pub fn recoverable(path: &Path, recovered: &Recovered) -> String {
-    let (Some(damage), file) = (&recovered.damage, shell_word(path)) else {
+    let Some(damage) = &recovered.damage else {
         return String::new();
     };
-    let how = match (&recovered.file.member, damage.fault.location) {
-        (Some(_), _) => {
-            format!("`ovn-ic-db cluster found-from {file}` creates a new cluster from it")
-        }
-        (None, Some(location)) => {
-            format!("`head -c {} {file} >COPY` extracts it", location.offset)
-        }
-        (None, None) => return String::new(),
+    let servers = recovered.file.member.as_ref().and_then(Replayed::servers);
+    let how = match servers.is_some_and(|servers| servers.len() > 1) {
+        true => format!(
+            "its server gets the data from the other members; if they have no quorum, `{}` {}",
+            repair::command_for(path),
+            repair::EFFECT
+        ),
+        false => repair::advice(path),
     };
     let (file, last) = (&recovered.file, recovered.file.last.date_text());
     let rows = file.version.as_ref().map_or(0, Version::row_count);

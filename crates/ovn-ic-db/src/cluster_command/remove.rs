@@ -55,7 +55,9 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
     }
     print_step(
         &flags.local,
-        &format!("If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again.\n"),
+        &format!(
+            "If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again while there is a quorum.\n"
+        ),
     );
     let event = format!("removed member {host}");
     let host = canonical(host);

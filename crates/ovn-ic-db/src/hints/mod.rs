@@ -16,7 +16,7 @@ use ovsdb_process::pid_file::PidFileError;
 use ovsdb_server::standalone::OpenError;
 use rustix::io::Errno;
 
-use crate::membership::is_clustered;
+use crate::repair;
 use crate::shell_word::shell_word;
 use ownership::ownership_hint;
 
@@ -55,7 +55,9 @@ fn hint_for(error: &(dyn Error + 'static)) -> Option<String> {
         return addresses::raft_port_hint(error);
     }
     let log = match (error.downcast_ref(), error.downcast_ref()) {
-        (Some(OpenError::Record { path, .. }), _) => return Some(damage_hint(path)),
+        (Some(OpenError::Record { path, offset, .. }), _) => {
+            return Some(damage_hint(path, *offset));
+        }
         (Some(OpenError::Log(log)), _) | (_, Some(StartError::Log(log))) => log,
         _ => error.downcast_ref()?,
     };
@@ -73,7 +75,8 @@ fn listen_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a io::Error> {
 fn log_hint(error: &LogError) -> Option<String> {
     Some(match error {
         LogError::Io { file, error, .. } => disk_hint(file, error, DATABASE_DIR_SETTINGS),
-        LogError::Damaged { file, .. } | LogError::NotOvsdb { file, .. } => damage_hint(file),
+        LogError::Damaged { file, offset, .. } => damage_hint(file, *offset),
+        LogError::NotOvsdb { file, .. } => damage_hint(file, 0),
         LogError::Empty { file } => format!(
             "restore a backup, or remove {} to start with an empty database",
             file.display()
@@ -86,19 +89,27 @@ fn log_hint(error: &LogError) -> Option<String> {
     })
 }
 
-/// Returns the hint for a damaged file.
-fn damage_hint(file: &Path) -> String {
-    let name = shell_word(file);
-    let recovery = match is_clustered(file) {
-        true => format!(
-            " If no other member is left, `ovn-ic-db cluster found-from {name}` creates a new cluster from that data."
-        ),
-        false => String::new(),
-    };
-    format!(
-        "the file was not changed; `ovn-ic-db check {name}` shows the readable data.{recovery} Restore a backup \
-         (docs/operations.md: `ovn-ic-db restore DIR --to`), or rename the file to start with an empty database"
+/// Returns whether the error is about a damaged file with readable records.
+pub fn is_repairable(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(
+            OpenError::Record { offset: 1.., .. }
+                | OpenError::Log(LogError::Damaged { offset: 1.., .. })
+        )
     )
+}
+
+/// Returns the hint for a file that is damaged at `offset`.
+fn damage_hint(file: &Path, offset: u64) -> String {
+    match offset {
+        0 => format!(
+            "the file was not changed; `ovn-ic-db check {}` shows the error. Without its first record nothing can be \
+             recovered: rename the file, and restore a backup with `ovn-ic-db restore --to`",
+            shell_word(file)
+        ),
+        _ => format!("the file was not changed; {}", repair::advice(file)),
+    }
 }
 
 fn lock_hint(holder: Holder) -> String {
@@ -216,10 +227,10 @@ mod tests {
         let file = Path::new("/etc/ovn/a.db");
         let damaged = text_of(LogError::damaged(file, 7, "x"));
         assert!(
-            damaged.contains("`ovn-ic-db check /etc/ovn/a.db`"),
+            damaged.contains("`ovn-ic-db repair /etc/ovn/a.db`"),
             "{damaged}"
         );
-        ends(&damaged, "to start with an empty database");
+        ends(&damaged, "a copy of the whole file");
         let locked = text_of(LogError::Locked {
             file: file.to_owned(),
             lock_file: "/etc/ovn/.a.db.~lock~".into(),

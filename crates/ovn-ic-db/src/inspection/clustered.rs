@@ -1,6 +1,7 @@
 //! Checks a clustered file: its records by the rules of Raft, and its data by applying the log entries.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use ovsdb::json::Document;
 use ovsdb_cluster::database_snapshot::{self, DatabaseSnapshot, apply};
@@ -50,6 +51,38 @@ pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replay
         return Err(location.fault(reason));
     }
     Ok((applied.version, replayed))
+}
+
+/// Replays a member's file as its server does at startup, up to the first record that it rejects. Returns the state, and
+/// the offset of that record, or `None` if there is none. Blocks.
+///
+/// # Errors
+/// If the first record is not the header of a clustered file, or the file cannot be read.
+pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
+    let mut records = Records::open(path, &|_| {})?;
+    let (start, header) = records
+        .next()?
+        .unwrap_or((RecordLocation::START, Default::default()));
+    let header = Document::parse(header).map_err(|error| start.fault(error.to_string()))?;
+    let header = Header::parse(header.root()).map_err(|error| start.fault(error.summary()))?;
+    let mut replay = Replay::new(header);
+    let damage = loop {
+        let (location, text) = match records.next() {
+            Ok(Some(record)) => record,
+            Ok(None) => break None,
+            Err(Problem::Fault(Fault {
+                location: Some(location),
+                ..
+            })) => break Some(location.offset),
+            Err(problem) => return Err(problem),
+        };
+        let document = Document::parse(text).ok();
+        let record = document.and_then(|document| Record::parse(document.root()).ok());
+        if record.is_none_or(|record| replay.apply(record).is_err()) {
+            break Some(location.offset);
+        }
+    };
+    Ok((replay.finish(), damage))
 }
 
 /// The data after applying the log entries.

@@ -14,6 +14,7 @@ use ovsdb_cluster::file::Replayed;
 use ovsdb_engine::Version;
 use ovsdb_log::{Disk, LogError, Magic, Reader, TornRecord};
 
+pub use clustered::readable_log;
 pub use recovery::{Recovered, recover};
 pub use transaction::TransactionFacts;
 

@@ -10,6 +10,7 @@ use ovsdb_bootstrap::LocalFileState;
 use ovsdb_cluster::entry::ServerId;
 use ovsdb_cluster::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
 use ovsdb_log::{Disk, FileSystem, Lock, LogError, Magic, Reader};
+use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 
 use crate::settings::ClusterSettings;
@@ -95,20 +96,10 @@ fn check_damage(
         OpenError::Record { .. }
         | OpenError::Log(
             LogError::Damaged { .. } | LogError::Empty { .. } | LogError::NotOvsdb { .. },
-        ) => {
-            // If the files of all nodes are damaged, no node creates a cluster. Only this line explains why.
-            if cluster.is_some() {
-                let file = shell_word(lock.file());
-                tracing::error!(
-                    "{error}; waiting for a cluster of the other nodes, which has the data. If there is none left, \
-                     stop this server: `ovn-ic-db cluster found-from {file}` creates a new cluster from the readable data"
-                );
-            }
-            Ok(LocalFile::Damaged(DamagedFile {
-                lock,
-                error: error.into(),
-            }))
-        }
+        ) => Ok(LocalFile::Damaged(DamagedFile {
+            lock,
+            error: error.into(),
+        })),
         OpenError::Log(_) => Err(error.into()),
     }
 }
@@ -212,10 +203,10 @@ fn moved_file_hint(database: IcDatabase, file: &ClusterFile, address: &str) -> S
         Some(_) => format!(
             "if other members are running, rename it (`mv {path} {path}.old`) and start again, so that this node joins them as a \
              new server; if no server has the old address any longer, first remove that member on one of them \
-             (`ovn-appctl -t /var/run/ovn/ovn_ic_{}_db.ctl cluster/kick {} {old}`). If all others are lost permanently, \
+             (`ovn-ic-db cluster remove --only={} {}`). If all others are lost permanently, \
              {command} creates a new cluster from the data of this one",
             database.short(),
-            database.database()
+            client_host(old)
         ),
     }
 }

@@ -10,5 +10,5 @@ mod prepare;
 mod tests;
 
 pub use backup_name::keep;
-pub use local_file::{LocalFile, is_clustered, open};
+pub use local_file::{DamagedFile, LocalFile, is_clustered, open};
 pub use prepare::{BackupReason, FileBuilder, create_cluster, join_cluster, replace_with_joining};

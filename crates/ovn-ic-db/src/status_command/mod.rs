@@ -7,6 +7,7 @@ mod table;
 pub mod units;
 mod watch;
 
+use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use serde::Serialize;
 
 use crate::client::ServerAddresses;
 use crate::command_line::{OutputFormat, QueryFlags, StatusFlags};
+use crate::repair::describe_failed_start;
 use crate::screen_output::{print_json, print_screen};
 use crate::server_status::reply::ServerReply;
 use crate::server_status::{Summary, query};
@@ -118,5 +120,8 @@ fn show_servers(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
             print_json(&statuses.chain(others).collect::<Vec<_>>())
         }
     };
+    for server in servers.of(IcDatabase::Southbound) {
+        let _ = std::io::stderr().write_all(describe_failed_start(server).as_bytes());
+    }
     Ok(exit_status(summaries.iter().all(|summary| summary.served)))
 }

@@ -8,6 +8,7 @@ use std::process::ExitCode;
 use ovn_ic_interconnection::terminal;
 use ovsdb_sockets::address::Address;
 
+use crate::repair::describe_failed_start;
 use crate::screen_output::plain;
 
 /// A server that has not replied.
@@ -37,7 +38,14 @@ impl NoReply {
     /// Prints the message, and returns the exit status. The message has no program name before it, as it replaces the
     /// output.
     pub fn print(&self) -> ExitCode {
-        let text = plain(&self.screen());
+        let mut text = plain(&self.screen());
+        if let NoReply::Servers(failures) = self {
+            text.extend(
+                failures
+                    .iter()
+                    .map(|failure| describe_failed_start(&failure.server)),
+            );
+        }
         let _ = std::io::stderr().write_all(text.as_bytes());
         ExitCode::FAILURE
     }

@@ -96,6 +96,7 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         changes: u32::try_from(changes).map_or(f64::INFINITY, f64::from) / 1000.0,
         raft: summary.cluster.is_some().then_some(raft),
         decision: line.decision.clone(),
+        ..DatabaseReport::default()
     }
 }
 

@@ -243,9 +243,9 @@ fn check_suggests_a_working_recovery_command() -> Result<()> {
     let said = String::from_utf8(output.stdout)?;
     ensure!(output.status.code() == Some(1), "{said}");
     ensure!(said.contains("recoverable: 4 rows"), "{said}");
-    // The suggested command works as it is. `--yes` only skips the confirmation.
+    // The suggested command works as it is.
     let command = said.split('`').nth(1).context("a command")?;
-    let command = command.replacen("ovn-ic-db ", &format!("{OURS} "), 1) + " --yes";
+    let command = command.replacen("ovn-ic-db ", &format!("{OURS} "), 1);
     let output = Command::new("sh").args(["-c", &command]).output()?;
     ensure!(output.status.success(), "{command}: {output:?}");
     ensure!(log.switches(&file)?.matches("name").count() == 4);

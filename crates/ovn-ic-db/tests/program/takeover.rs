@@ -79,8 +79,12 @@ fn old_schemas_are_converted_after_a_backup() -> Result<()> {
     program.start()?;
     assert!(!program.said().contains("converted"), "{}", program.said());
     assert!(program.ctl("nb", &["show"])?.contains("Transit_Switch old"));
+    // The file with the hosts of zones appears a moment after the start.
+    let files = fs::read_dir(program.path("db"))?.flatten();
     assert_eq!(
-        fs::read_dir(program.path("db"))?.count(),
+        files
+            .filter(|file| file.file_name().to_string_lossy().contains("_db.db"))
+            .count(),
         2 * 3,
         "file, lock, copy"
     );

@@ -92,6 +92,7 @@ impl MemberAdmin for ClusteredDatabase {
                 .cloned()
                 .collect(),
             decision: status.decision.clone(),
+            damage: None,
         }
     }
 

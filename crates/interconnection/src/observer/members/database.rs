@@ -37,7 +37,8 @@ impl Members {
         let (mut all, mut connected) = (0, 0);
         for voter in voters {
             all += 1;
-            connected += u32::from(self.is_connected(now, leader, seen, &voter.host));
+            let is_apart = leader.is_none() && self.is_apart(now, &own.name, &voter.host);
+            connected += u32::from(!is_apart && self.is_connected(now, leader, seen, &voter.host));
         }
         database.voters = all;
         database.connected = connected;
@@ -48,6 +49,24 @@ impl Members {
             database.leaderless_since = Some(since.copied().unwrap_or(now));
         }
         database
+    }
+
+    /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has
+    /// begun to remove this member.
+    fn is_apart(&self, now: Timestamp, name: &str, host: &str) -> bool {
+        let mut databases = self
+            .fresh(now, host)
+            .into_iter()
+            .flat_map(|report| &report.databases);
+        databases
+            .find(|database| database.name == name)
+            .is_some_and(|database| {
+                let own = database
+                    .raft
+                    .as_ref()
+                    .and_then(|raft| raft_member(raft, &self.own));
+                database.damage.is_some() || (host != self.own && own.is_some_and(|own| !own.votes))
+            })
     }
 
     /// Returns whether a voter is connected: the leader hears of it. Without a leader, or if only a follower reports,

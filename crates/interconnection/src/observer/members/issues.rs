@@ -39,6 +39,12 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         if is_gone && unserved.is_none() {
             issues.push(gone(members, member, &databases));
         }
+        issues.extend(super::damage::issues(
+            members,
+            now,
+            member,
+            unserved.is_none(),
+        ));
         issues.extend(disk(members, now, member, &databases));
         if !is_gone {
             issues.extend(behind(members, member));
@@ -63,7 +69,7 @@ impl Members {
     }
 }
 
-fn issue(
+pub(super) fn issue(
     kind: FindingKind,
     severity: Severity,
     about: &str,
@@ -79,7 +85,7 @@ fn issue(
     issue
 }
 
-fn command(host: &str, line: &str) -> Command {
+pub(super) fn command(host: &str, line: &str) -> Command {
     Command {
         at: host.to_owned(),
         line: line.to_owned(),
@@ -120,10 +126,16 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let lacking = (database.voters / 2 + 1).saturating_sub(database.connected) as usize;
     let (what, remedy) = if gone.is_empty() || lacking == 0 {
         let what = Text::new().plain(format!("{} has no leader", database.name));
-        let remedy = format!(
-            "See whether the members reach each other on ports {}.",
-            members.ports()
-        );
+        let mut reports = members
+            .fresh_reports(now)
+            .flat_map(|report| &report.databases);
+        let remedy = match reports.any(|report| report.damage.is_some()) {
+            true => "Repair the damaged files.".to_owned(),
+            false => format!(
+                "See whether the members reach each other on ports {}.",
+                members.ports()
+            ),
+        };
         (what, Text::new().plain(remedy))
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };

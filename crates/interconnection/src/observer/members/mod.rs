@@ -1,6 +1,7 @@
 //! The members of the cluster, from their reports and from what they know of each other.
 
 mod checks;
+mod damage;
 mod database;
 mod differences;
 mod issues;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use super::*;
-use crate::input::DatabaseReport;
+use crate::input::{DatabaseReport, RaftMember, RaftReport};
 
 #[test]
 fn scripts_have_the_expected_events_and_views() {
@@ -135,4 +135,39 @@ fn sessions_of_a_member_end_with_its_reports() {
     assert_eq!(peers.sightings().count(), 1);
     peers.expire(members::MAX_REPORT_AGE + 1);
     assert_eq!(peers.sightings().count(), 0);
+}
+
+#[test]
+fn damaged_and_removing_members_do_not_count_for_a_quorum() {
+    let report = |host: &str, own_votes: bool, damage: Option<&str>| {
+        let member = |host: &str| RaftMember {
+            host: host.to_owned(),
+            votes: own_votes || host != "a",
+            ..RaftMember::default()
+        };
+        let database = DatabaseReport {
+            raft: Some(RaftReport {
+                members: ["a", "b", "c"].map(member).to_vec(),
+                ..RaftReport::default()
+            }),
+            damage: damage.map(str::to_owned),
+            ..DatabaseReport::default()
+        };
+        MemberReport {
+            host: host.to_owned(),
+            databases: vec![database],
+            ..MemberReport::default()
+        }
+    };
+    for (other, connected) in [
+        (report("b", true, None), 2),
+        (report("b", false, None), 1),
+        (report("b", true, Some("f.db: damaged")), 1),
+    ] {
+        let mut observer = Observer::new("a".to_owned());
+        observer.report(1, report("a", true, None));
+        observer.report(1, other);
+        observer.tick(1);
+        assert_eq!(observer.view(1).databases[0].connected, connected);
+    }
 }

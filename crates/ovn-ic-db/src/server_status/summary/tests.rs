@@ -74,6 +74,7 @@ fn member(n: u8, applied: u64) -> MemberStatus {
         servers: (1..4).map(server).collect(),
         troubles: Vec::new(),
         decision: None,
+        damage: None,
     }
 }
 

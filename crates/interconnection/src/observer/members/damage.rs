@@ -1,0 +1,55 @@
+//! Members that wait for their cluster with a damaged file.
+
+use super::issues::{command, issue};
+use super::{Members, RESTART_TIME};
+use crate::finding::Issue;
+use crate::input::DatabaseReport;
+use crate::text::Text;
+use crate::view::{FindingKind, Member, Severity, Timestamp};
+
+/// Returns an issue for each damaged file of a member. `has_quorum` says whether both databases are served.
+pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bool) -> Vec<Issue> {
+    let host = &member.host;
+    let of_database = |(about, database): (&str, &DatabaseReport)| {
+        let damage = database.damage.as_deref()?;
+        let what = Text::from("Member ")
+            .address(host)
+            .plain(format!(" cannot read {damage}"));
+        let remedy = match &database.repair {
+            // The command comes first, so that a terminal has it in one line.
+            Some(repair) => Text::from("Type ")
+                .code(repair)
+                .plain(" on it if there is no quorum while all nodes run."),
+            None => Text::from("Start the other nodes. If there is no quorum then, see its log."),
+        };
+        let severity = if has_quorum {
+            Severity::Warning
+        } else {
+            Severity::Critical
+        };
+        let mut issue = issue(
+            FindingKind::DecisionNeeded,
+            severity,
+            about,
+            host,
+            what,
+            remedy,
+        );
+        issue.effect =
+            Text::from("It gets the data from the other members as soon as they have a quorum.");
+        issue.commands = database
+            .repair
+            .iter()
+            .map(|repair| command(host, repair))
+            .collect();
+        // With a quorum, the member replaces the file by itself.
+        issue.grace = if has_quorum { RESTART_TIME } else { 0 };
+        Some(issue)
+    };
+    let databases = members
+        .fresh(now, host)
+        .into_iter()
+        .flat_map(|report| &report.databases);
+    let named = ["damage-nb", "damage-sb"].into_iter().zip(databases);
+    named.filter_map(of_database).collect()
+}
