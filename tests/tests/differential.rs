@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use ovn_ic_db_tests::differential::run;
 use ovn_ic_db_tests::differential::shrink::shrink;
+use ovn_ic_db_tests::differential::{pipelined, run};
 use ovn_ic_db_tests::process::{Options, Program, Server, Source};
 use serde_json::json;
 
@@ -93,4 +93,14 @@ fn servers_reply_alike() -> Result<()> {
         "ovsdb-server exited {ovsdb_server_exits} times"
     );
     Ok(())
+}
+
+/// `ovsdb-server` runs too, which shows that the invariants are those of the protocol. `DIFFERENTIAL_ROUNDS` is the
+/// number of rounds for ovn-ic-db.
+#[test]
+fn pipelined_clients_see_invariants_kept() -> Result<()> {
+    let seed = setting("DIFFERENTIAL_SEED", 1);
+    let rounds = setting("DIFFERENTIAL_ROUNDS", 600);
+    pipelined::run(Program::OvsdbServer, seed, rounds.div_ceil(6))?;
+    pipelined::run(Program::OvnIcDb, seed, rounds)
 }

@@ -108,7 +108,7 @@ impl Harness {
             b's' => self.forward(),
             b'i' => {
                 if let Some(number) = number() {
-                    self.follower.seen(job_id(number));
+                    self.follower.seen(job_id(number), &version(), &version());
                 }
             }
             b'n' => {
@@ -118,16 +118,16 @@ impl Harness {
             b't' => {
                 if let Some(term) = number() {
                     self.term = self.term.max(term);
-                    let resolutions = self.follower.term_ended(term);
+                    let resolutions = self.follower.term_ended(term, 0, &version());
                     self.resolve(resolutions);
                 }
             }
             b'f' => self.rejects_next = true,
-            b'c' => self.follower.send_again(),
-            b'l' => {
-                let resolutions = self.follower.data_replaced();
-                self.resolve(resolutions);
+            b'c' => {
+                self.follower.leader_disconnected();
+                self.follower.send_again();
             }
+            b'l' => self.follower.data_replaced(),
             b'w' => {
                 if let Some((id, schema)) = read_conversion_request(&data) {
                     assert_eq!(
@@ -276,9 +276,7 @@ impl Harness {
     /// Checks that each of these transactions ends for the first time.
     fn resolve(&mut self, resolutions: Vec<ForwardResolution>) {
         for resolution in resolutions {
-            let (ForwardResolution::Done(job, _)
-            | ForwardResolution::Again(job)
-            | ForwardResolution::Unknown(job)) = resolution;
+            let job = resolution.job();
             assert!(self.ended.insert(job.order), "a transaction ended twice");
         }
     }

@@ -2,15 +2,16 @@
 //! number, by which the checks find it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use ovsdb::json::Document;
-use ovsdb::{Atom, Uuid};
-use ovsdb_engine::{Transaction, Version};
+use ovsdb::{Atom, Datum, Uuid};
+use ovsdb_engine::{Row, Transaction, Version};
 use ovsdb_server::database::Database;
 use ovsdb_server::job::{Job, JobCallbacks, JobKey};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::checks::promises::Promises;
 use crate::member::Process;
@@ -78,10 +79,50 @@ struct Client {
     clients: Clients,
     member: usize,
     lifetime: ProcessLifetime,
+    database: Weak<Database>,
+    session: u64,
     number: i64,
 }
 
 impl Client {
+    fn fault(&self, what: &str) {
+        let (number, member) = (self.number, self.member);
+        let trace = &self.clients.trace;
+        trace.fault(format!("client {number} at member {member}: {what}"));
+    }
+
+    /// Returns whether a row of the table `Row` is that of this transaction.
+    fn is_own(&self, row: &Row, version: &Version) -> bool {
+        let schema = version.schema();
+        let column = schema
+            .find("Row")
+            .and_then(|it| schema.table(it).find("number"));
+        let value = column.and_then(|column| row.columns().get(column.index()));
+        value == Some(&Datum::One(Atom::Integer(self.number)))
+    }
+
+    /// Returns whether the last result is the UUID that the transaction's row has at this member.
+    fn names_own_row(&self, results: &str) -> Option<bool> {
+        let results: Vec<Value> = serde_json::from_str(results).ok()?;
+        let uuid: Uuid = results.last()?["uuid"][1].as_str()?.parse().ok()?;
+        let version = &self.database.upgrade()?.committed().version;
+        let row = version.row(version.schema().find("Row")?, &uuid)?;
+        Some(self.is_own(row, version))
+    }
+
+    /// Returns whether the member has applied the transaction's entry, and has recognized it as its client's.
+    fn is_applied(&self) -> Option<bool> {
+        let database = self.database.upgrade()?;
+        let version = &database.committed().version;
+        let table = version.schema().find("Row")?;
+        Some(database.with_history(|history| {
+            let commits = history.iter().filter(|it| it.session == Some(self.session));
+            let tables = commits.filter_map(|commit| commit.changes.table(table));
+            let mut rows = tables.flat_map(|it| &it.rows).flat_map(|it| &it.new);
+            rows.any(|row| self.is_own(row, version))
+        }))
+    }
+
     fn note(&self, what: &str) {
         // Replies of a process that has ended do not reach the client.
         if !self.lifetime.has_ended() {
@@ -106,6 +147,9 @@ impl JobCallbacks for Client {
         if self.lifetime.has_ended() || results.contains("\"error\"") {
             return;
         }
+        if self.names_own_row(&results) != Some(true) {
+            self.fault("the results do not have the UUID of the row");
+        }
         let known = &self.clients.known;
         known.lock().acknowledged.insert(self.number);
         let promises = &self.clients.promises;
@@ -125,6 +169,10 @@ impl JobCallbacks for Client {
 
     fn unknown(&self) {
         self.note("unknown");
+        // The client would send the transaction again.
+        if !self.lifetime.has_ended() && self.is_applied() == Some(true) {
+            self.fault("no results although the member has applied the transaction");
+        }
         self.ended_without_result();
     }
 
@@ -139,7 +187,7 @@ impl Clients {
         &self,
         member: usize,
         process: &Process,
-        database: &Database,
+        database: &Arc<Database>,
         work: TransactionKind,
         numbers: std::ops::Range<i64>,
     ) {
@@ -168,6 +216,8 @@ impl Clients {
                 clients: self.clone(),
                 member,
                 lifetime: process.lifetime.clone(),
+                database: Arc::downgrade(database),
+                session,
                 number,
             };
             database.submit(Job {

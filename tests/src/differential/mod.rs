@@ -9,11 +9,14 @@
 //!
 //! [`known`] lists the differences that are accepted, with reasons. [`shrink`] removes the actions that a difference
 //! does not need.
+//!
+//! [`pipelined`] has clients that do not take turns. Their replies cannot be compared, so invariants judge them.
 
 pub mod compare;
 pub mod damage;
 pub mod known;
 pub mod operations;
+pub mod pipelined;
 pub mod player;
 pub mod replica;
 pub mod requests;

@@ -11,6 +11,7 @@ mod files;
 mod five;
 mod founding;
 mod ipv6;
+mod lost_reply;
 mod membership;
 mod partitions;
 mod pod_labels;

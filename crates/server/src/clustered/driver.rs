@@ -8,6 +8,7 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use ovsdb::Uuid;
+use ovsdb_engine::Reply;
 use ovsdb_runtime::blocking::{self, block_if_many_rows, run_blocking};
 use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
@@ -21,6 +22,7 @@ use super::core::proposals::{InFlightProposal, PushResult};
 use super::core::role::DatabaseRole;
 use super::event::Event;
 use super::log_data::ProposalContent;
+use super::lost_results;
 use crate::commit_log::LossKind;
 
 /// Delay before transactions are sent again to a leader that has not accepted them.
@@ -169,6 +171,7 @@ impl ClusteredDatabase {
             Some(DatabaseRole::Suspended) => database.suspend(),
             None => {}
         }
+        self.resolve_all(core.take_orphaned());
     }
 
     /// Makes this server execute transactions as the leader. Those that waited for another leader come first.
@@ -192,22 +195,30 @@ impl ClusteredDatabase {
     pub(super) fn resolve_all(&self, resolutions: Vec<ForwardResolution>) {
         let mut has_requeued = false;
         for resolution in resolutions {
+            let resolution = lost_results::recover(resolution);
+            self.forwarded.remove(resolution.job().key.session);
             match resolution {
-                ForwardResolution::Done(job, results) => {
-                    self.forwarded.remove(job.key.session);
-                    job.answer.done_by_leader(results);
+                ForwardResolution::Done(job, results) => job.answer.done_by_leader(results),
+                ForwardResolution::Refused(job, error) => {
+                    self.warn_limited(|| format!("forwarding failed: {}", error.summary()));
+                    let mut reply = Reply::new();
+                    reply.error(&error);
+                    job.answer.done_by_leader(reply.finish());
                 }
                 ForwardResolution::Again(job) => {
-                    self.forwarded.remove(job.key.session);
                     if let Some(database) = self.database.get() {
                         database.requeue(job);
                         has_requeued = true;
                     }
                 }
-                ForwardResolution::Unknown(job) => {
-                    self.forwarded.remove(job.key.session);
+                ForwardResolution::ResultsLost(job, _) => {
+                    self.warn_limited(|| {
+                        "disconnecting a client: the results of its committed transaction were lost with the leader"
+                            .to_owned()
+                    });
                     job.answer.unknown();
                 }
+                ForwardResolution::Unknown(job) => job.answer.unknown(),
             }
         }
         if has_requeued && let Some(database) = self.database.get() {

@@ -19,8 +19,10 @@ mod forward;
 mod forwarded_sessions;
 mod legacy_leader;
 mod log_data;
+mod lost_results;
 mod protocol;
 mod replica;
+mod row_uuids;
 mod serve_followers;
 mod server_row;
 #[cfg(feature = "testing")]

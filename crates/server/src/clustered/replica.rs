@@ -28,6 +28,7 @@ impl Replica for ClusteredDatabase {
         }
         let applied = self.applied.load(Ordering::Acquire);
         self.resolve_all(core.forwarding.applied(applied));
+        self.resolve_all(core.take_orphaned());
         self.continue_work(&core);
         Ok(())
     }
@@ -48,7 +49,7 @@ impl Replica for ClusteredDatabase {
                     let version = &database.committed().version;
                     self.service.schema_changed(version.schema().clone());
                 }
-                self.resolve_all(core.forwarding.data_replaced());
+                core.forwarding.data_replaced();
                 // A snapshot does not show whether the transaction in flight is in the log.
                 let unknown = core.legacy.take_in_flight();
                 unknown.into_iter().for_each(|job| job.answer.unknown());
@@ -89,11 +90,8 @@ impl Replica for ClusteredDatabase {
 
     fn disconnected(&self, from: ServerId) {
         let mut core = self.core();
-        if core.role.leader().is_some_and(|(leader, _)| leader == from) {
-            core.forwarding.send_again();
-            core.legacy.send_again();
-            self.continue_work(&core);
-        }
+        core.disconnected(from);
+        self.continue_work(&core);
     }
 
     fn command(&self, from: ServerId, request: ExecuteCommandRequest) {
@@ -122,10 +120,7 @@ impl ClusteredDatabase {
                         database.catch_up();
                     }
                 }
-                None => {
-                    self.apply_foreign(core, *eid, data)?;
-                    core.forwarding.seen(*eid);
-                }
+                None => self.apply_foreign(core, *eid, data)?,
             }
             if let Some((job, results)) = core.legacy.applied(*eid) {
                 job.answer.done(results);
@@ -137,7 +132,7 @@ impl ClusteredDatabase {
     }
 
     /// Applies a transaction of another server.
-    fn apply_foreign(&self, core: &Core, id: Uuid, data: &bytes::Bytes) -> Result<(), Error> {
+    fn apply_foreign(&self, core: &mut Core, id: Uuid, data: &bytes::Bytes) -> Result<(), Error> {
         let Some(database) = self.database.get() else {
             return Ok(());
         };
@@ -151,6 +146,7 @@ impl ClusteredDatabase {
                 };
                 let session = core.forwarding.session_of(id);
                 let session = session.or_else(|| core.legacy.session_of(id));
+                core.forwarding.seen(id, &committed.version, &version);
                 database.apply_remote(version, changes, session);
             }
             ApplyOutcome::Replaced(version) => {
@@ -168,7 +164,10 @@ impl ClusteredDatabase {
         if core.role.entry_applied(term) {
             let proposals = core.proposals.term_ended(term);
             self.report_losses(core, proposals, LossKind::NotKept);
-            self.resolve_all(core.forwarding.term_ended(term));
+            if let Some(database) = self.database.get() {
+                let (index, now) = (self.applied.load(Ordering::Acquire), database.committed());
+                self.resolve_all(core.forwarding.term_ended(term, index, &now.version));
+            }
         }
     }
 

@@ -24,6 +24,7 @@ use super::event::{Event, FollowerResult};
 use super::protocol::{
     ANSWERS, ForwardOutcome, ForwardReply, ForwardRequest, ForwardResult, ForwardedTransaction,
 };
+use super::row_uuids;
 use crate::counters::{TransactionEnd, error_of};
 use crate::database::{CommitOutcome, ExecutedTransaction};
 use crate::job::{Job, JobKey};
@@ -222,7 +223,8 @@ impl ClusteredDatabase {
             return Err(callbacks);
         };
         let schema = database.committed().version.schema().clone();
-        let transaction = Transaction::parse(document.root(), &schema, Uuid::new_v4);
+        let uuids = row_uuids::derived(forwarded.id, callbacks.term);
+        let transaction = Transaction::parse(document.root(), &schema, uuids);
         let now = Instant::now();
         let arrived = now.checked_sub(Duration::from_millis(forwarded.elapsed));
         Ok(Job {

@@ -4,7 +4,7 @@
 pub use super::conversion_protocol::{
     read_conversion_reply, read_conversion_request, write_conversion_request,
 };
-pub use super::core::forwarding::{ForwardQueue, ForwardResolution};
+pub use super::core::forwarding::{ForwardQueue, ForwardResolution, LoggedExecution};
 pub use super::core::requests::FollowerRequests;
 pub use super::protocol::{
     ClientPermissions, ForwardOutcome, ForwardReply, ForwardRequest, ForwardResult,

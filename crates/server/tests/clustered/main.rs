@@ -110,8 +110,7 @@ async fn writes_during_leadership_transfer_are_applied_exactly_once() {
         replies.extend(more);
         for reply in replies {
             let reply = reply.get().await;
-            // "unknown": a follower sees in the log that the transaction was executed, but has no results.
-            assert!(reply.contains("uuid") || reply == "unknown", "{reply}");
+            assert!(reply.contains("uuid"), "{reply}");
         }
     }
     let expected: Vec<i64> = (0..ROUNDS * WRITES).collect();

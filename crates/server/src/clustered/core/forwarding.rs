@@ -12,10 +12,11 @@
 //!    result for each transaction, and the log index up to which the follower must apply the log first.
 //! 3. A reply without results means that the receiver does not accept transactions now. The follower sends all
 //!    unanswered ones again after a delay. After a lost connection it sends them again on the next one.
-//! 4. After a change of leader, the follower searches the log for the IDs. The first applied entry of the new term
-//!    decides: a transaction that is not in the log by then was not executed, and is sent again under a new number.
+//! 4. After a change of leader, the log decides: see `leader_change`.
 //!
 //! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
+
+mod leader_change;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -24,9 +25,12 @@ use std::time::Instant;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_cluster::wire::transport::ConnectionId;
 
+use self::leader_change::{Attempts, LogEvidence};
 use super::super::protocol::{ClientPermissions, ForwardRequest, ForwardedTransaction};
 use crate::job::Job;
 use crate::locks::SessionId;
+
+pub use self::leader_change::LoggedExecution;
 
 /// Maximum number of transactions in a request. Further ones are in the next request.
 const MAX_REQUEST_TRANSACTIONS: usize = 512;
@@ -41,18 +45,11 @@ struct QueuedForward {
     id: Uuid,
     /// Term in which the transaction was sent, and its number. `None` if it is to be sent under a new number.
     sent: Option<(u64, u64)>,
-    /// Whether the applied part of the log has the transaction.
-    in_log: bool,
+    evidence: LogEvidence,
+    attempts: Attempts,
     /// Index up to which the log must be applied before the result is valid, and the results. The results are `None`
     /// if the leader has not executed the transaction.
     answer: Option<(u64, Option<Vec<u8>>)>,
-}
-
-impl QueuedForward {
-    /// Returns whether the transaction was committed, but its results have not arrived.
-    fn has_lost_results(&self) -> bool {
-        self.in_log && !matches!(self.answer, Some((_, Some(_))))
-    }
 }
 
 /// Outcome of a transaction that has left the queue.
@@ -61,8 +58,25 @@ pub enum ForwardResolution {
     Done(Job, Vec<u8>),
     /// The transaction was not executed. The database must try it again.
     Again(Job),
-    /// The transaction was executed but its results are lost, or it cannot be executed in its order any more.
+    /// The leader has executed the transaction, but its results were lost. They must be computed again.
+    ResultsLost(Job, Box<LoggedExecution>),
+    /// The transaction was not executed and never will be, for this reason.
+    Refused(Job, Error),
+    /// This server cannot know whether the transaction was executed, or an earlier one of its session.
     Unknown(Job),
+}
+
+impl ForwardResolution {
+    /// Returns the transaction's job.
+    pub fn job(&self) -> &Job {
+        match self {
+            ForwardResolution::Done(job, _)
+            | ForwardResolution::Again(job)
+            | ForwardResolution::ResultsLost(job, _)
+            | ForwardResolution::Refused(job, _)
+            | ForwardResolution::Unknown(job) => job,
+        }
+    }
 }
 
 /// A follower's transactions for the leader.
@@ -82,6 +96,10 @@ pub struct ForwardQueue {
     answered: BTreeSet<(u64, JobOrder)>,
     /// Term in which the transactions of `numbers` were sent. None are sent in another term before these have ended.
     sent_term: u64,
+    /// Highest number that the applied part of the log has, or 0.
+    last_seen: u64,
+    /// Whether the connection to the leader of `sent_term` was lost after its last result.
+    is_leader_gone: bool,
     /// Highest term of an applied entry. Leaders of earlier terms receive no new transactions.
     applied_term: u64,
     /// Whether the leader has rejected a request since the last [`retry_rejected`](Self::retry_rejected).
@@ -103,6 +121,8 @@ impl ForwardQueue {
             resend: BTreeSet::new(),
             answered: BTreeSet::new(),
             sent_term: 0,
+            last_seen: 0,
+            is_leader_gone: false,
             applied_term: 0,
             rejected: false,
             connection: None,
@@ -118,7 +138,8 @@ impl ForwardQueue {
             job,
             id,
             sent: None,
-            in_log: false,
+            evidence: LogEvidence::None,
+            attempts: Attempts::default(),
             answer: None,
         };
         self.entries.insert(order, entry);
@@ -218,6 +239,7 @@ impl ForwardQueue {
             self.next_number += 1;
             entry.sent = Some((term, number));
             self.numbers.insert(number, order);
+            self.is_leader_gone &= self.sent_term == term;
             self.sent_term = term;
             bytes += entry.job.text.len();
             request.all.push(forwarded_transaction(entry, number, now));
@@ -234,10 +256,7 @@ impl ForwardQueue {
         for transaction in &message.all {
             let order = self.numbers.get(&transaction.number).copied();
             if let Some(entry) = order.and_then(|order| self.remove(order)) {
-                let mut results = b"[".to_vec();
-                error.write_json(&mut results);
-                results.push(b']');
-                resolutions.push(ForwardResolution::Done(entry.job, results));
+                resolutions.push(ForwardResolution::Refused(entry.job, error.clone()));
             }
         }
         resolutions
@@ -289,15 +308,7 @@ impl ForwardQueue {
             entry.answer = Some((index, results));
             self.answered.insert((index, *order));
             self.resend.remove(&number);
-        }
-    }
-
-    /// Records that an applied entry has this transaction ID.
-    pub fn seen(&mut self, id: Uuid) {
-        if let Some(order) = self.ids.get(&id)
-            && let Some(entry) = self.entries.get_mut(order)
-        {
-            entry.in_log = true;
+            self.is_leader_gone = false;
         }
     }
 
@@ -345,70 +356,6 @@ impl ForwardQueue {
         resolutions
     }
 
-    /// Decides on the transactions that were sent in earlier terms, after an entry of `term` was applied. The log gets
-    /// no more entries of earlier terms, so a transaction that is not in the log was not executed. It is sent again.
-    ///
-    /// If a transaction is in the log but its results have not arrived, the results are lost. The outcome is then
-    /// unknown for that transaction and for all others of its session that are not in the log: they could only be
-    /// executed after it, and so perhaps out of order.
-    pub fn term_ended(&mut self, term: u64) -> Vec<ForwardResolution> {
-        self.applied_term = self.applied_term.max(term);
-        if !self.has_sent() || self.sent_term >= term {
-            return Vec::new();
-        }
-        let is_over = |entry: &QueuedForward| entry.sent.is_some_and(|(sent, _)| sent < term);
-        let over = self.entries.iter().filter(|(_, entry)| is_over(entry));
-        let over: Vec<JobOrder> = over.map(|(order, _)| *order).collect();
-        let lost = over.iter().filter_map(|order| self.entries.get(order));
-        let lost = lost.filter(|entry| entry.has_lost_results());
-        let lost: BTreeSet<SessionId> = lost.map(|entry| entry.job.key.session).collect();
-        let mut resolutions = self.end_sessions(&lost);
-        for order in over {
-            match self.entries.get(&order) {
-                Some(entry) if entry.in_log => {
-                    if let Some(entry) = self.remove(order)
-                        && let Some((_, Some(results))) = entry.answer
-                    {
-                        resolutions.push(ForwardResolution::Done(entry.job, results));
-                    }
-                }
-                // A result of the earlier leader, if any, is based on entries that were not committed.
-                Some(_) => {
-                    self.clear_sent(order);
-                    self.unsent.insert(order);
-                }
-                None => {}
-            }
-        }
-        resolutions
-    }
-
-    /// Removes the transactions of these sessions as unknown, except those that are in the log and have results.
-    fn end_sessions(&mut self, sessions: &BTreeSet<SessionId>) -> Vec<ForwardResolution> {
-        if sessions.is_empty() {
-            return Vec::new();
-        }
-        let is_unknown = |entry: &QueuedForward| {
-            let has_results = entry.in_log && !entry.has_lost_results();
-            sessions.contains(&entry.job.key.session) && !has_results
-        };
-        let unknown = self.entries.iter().filter(|(_, entry)| is_unknown(entry));
-        let unknown: Vec<JobOrder> = unknown.map(|(order, _)| *order).collect();
-        let removed = unknown.into_iter().filter_map(|order| self.remove(order));
-        removed
-            .map(|entry| ForwardResolution::Unknown(entry.job))
-            .collect()
-    }
-
-    /// Removes the transactions whose outcome is unknown after a snapshot has replaced the data. A snapshot does not
-    /// show which transactions were executed. So this ends all sessions with a sent but unanswered transaction.
-    pub fn data_replaced(&mut self) -> Vec<ForwardResolution> {
-        let unanswered = |entry: &&QueuedForward| entry.sent.is_some() && entry.answer.is_none();
-        let sessions = self.entries.values().filter(unanswered);
-        let sessions = sessions.map(|entry| entry.job.key.session).collect();
-        self.end_sessions(&sessions)
-    }
-
     /// Removes and returns the transactions that were not sent, because another way is open to them.
     pub fn take_unsent(&mut self) -> Vec<Job> {
         let unsent: Vec<JobOrder> = self.unsent.iter().copied().collect();
@@ -418,13 +365,9 @@ impl ForwardQueue {
 
     /// Removes and returns all transactions, because this server stops and will not receive their results.
     pub fn take_all(&mut self) -> Vec<ForwardResolution> {
-        let all: Vec<JobOrder> = self.entries.keys().copied().collect();
-        let removed = all.into_iter().filter_map(|order| self.remove(order));
-        let resolve = |entry: QueuedForward| match (entry.answer, entry.in_log) {
-            (Some((_, Some(results))), true) => ForwardResolution::Done(entry.job, results),
-            _ => ForwardResolution::Unknown(entry.job),
-        };
-        removed.map(resolve).collect()
+        let mut resolutions = self.take_executed();
+        resolutions.extend(self.take_as_unknown(|_| true));
+        resolutions
     }
 }
 

@@ -27,7 +27,7 @@ use ovsdb::Uuid;
 use ovsdb_cluster::replica::Leadership;
 
 use self::conversion::Conversions;
-use self::forwarding::ForwardQueue;
+use self::forwarding::{ForwardQueue, ForwardResolution};
 use self::legacy::LegacyQueue;
 use self::proposals::InFlightProposals;
 use self::requests::FollowerRequests;
@@ -42,6 +42,8 @@ pub(super) struct Core {
     pub(super) legacy: LegacyQueue,
     pub(super) requests: FollowerRequests,
     pub(super) conversions: Conversions,
+    /// The leader that has received the last forwarded transactions, if any.
+    forwarded_to: Option<Uuid>,
 }
 
 impl Core {
@@ -54,6 +56,7 @@ impl Core {
             legacy: LegacyQueue::default(),
             requests: FollowerRequests::default(),
             conversions: Conversions::default(),
+            forwarded_to: None,
         }
     }
 
@@ -65,6 +68,24 @@ impl Core {
         let leader = leadership.leader.map(|leader| (leader, leadership.term));
         self.legacy.send_again();
         self.role.update(leading, leader)
+    }
+
+    /// Handles the loss of the connection to another server.
+    pub(super) fn disconnected(&mut self, server: Uuid) {
+        // The role may have no leader any more, for the same reason.
+        if self.forwarded_to == Some(server) {
+            self.forwarding.leader_disconnected();
+        }
+        if self.role.leader().is_some_and(|(it, _)| it == server) {
+            self.forwarding.send_again();
+            self.legacy.send_again();
+        }
+    }
+
+    /// Removes and returns the forwarded transactions that were executed by a server that no longer leads.
+    pub(super) fn take_orphaned(&mut self) -> Vec<ForwardResolution> {
+        let leader_term = self.role.leader().map(|(_, term)| term);
+        self.forwarding.take_orphaned(leader_term)
     }
 
     /// Removes and returns all transactions that wait for a leader, as this server becomes the leader.

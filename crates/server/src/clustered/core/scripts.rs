@@ -11,7 +11,8 @@ use ovsdb::json::Document;
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_cluster::replica::Leadership;
 use ovsdb_cluster::wire::transport::ConnectionId;
-use ovsdb_engine::Transaction;
+use ovsdb_engine::record::{self, Strictness};
+use ovsdb_engine::{Transaction, Version};
 use ovsdb_scripts::{Line, check_directory};
 
 use super::super::protocol::ForwardRequest;
@@ -43,7 +44,7 @@ fn decisions_match_scripts() {
 struct Server {
     core: Core,
     leader: LeaderConnection,
-    schema: Arc<Schema>,
+    data: Version,
     owns_lock: Arc<AtomicBool>,
     conversion: Conversion,
     start: Instant,
@@ -59,7 +60,7 @@ impl Server {
                 is_legacy: false,
                 link: Some(ConnectionId(1)),
             },
-            schema: Arc::new(Schema::from_text(SCHEMA).expect("a schema")),
+            data: thousand_rows(),
             owns_lock: Arc::new(AtomicBool::new(true)),
             conversion: Conversion::new(start),
             start,
@@ -89,6 +90,7 @@ impl Server {
             }
             "connected" => self.leader.link = Some(ConnectionId(line.number(1))),
             "disconnected" => self.leader.link = None,
+            "leader-exits" => core.disconnected(LEADER),
             "lock-lost" => self.owns_lock.store(false, Ordering::Relaxed),
             "transaction" => {
                 let job = self.job(line);
@@ -106,23 +108,25 @@ impl Server {
             }
             "rejected" => core.forwarding.reply_rejected(INCARNATION),
             "retry" => core.retry_rejected(),
-            "snapshot" => resolutions = core.forwarding.data_replaced(),
+            "snapshot" => core.forwarding.data_replaced(),
             "stop" => resolutions = core.forwarding.take_all(),
             "applied" => {
+                let (term, index) = (value("term"), value("index"));
                 if let Some(id) = line.value("transaction").map(id) {
-                    core.forwarding.seen(id);
+                    core.forwarding.seen(id, &self.data, &self.data);
                     resolutions.extend(
                         core.legacy
                             .applied(id)
                             .map(|(job, results)| ForwardResolution::Done(job, results)),
                     );
                 }
-                resolutions.extend(core.forwarding.term_ended(value("term")));
-                resolutions.extend(core.forwarding.applied(value("index")));
+                resolutions.extend(core.forwarding.term_ended(term, index, &self.data));
+                resolutions.extend(core.forwarding.applied(index));
             }
             "conversion" => self.convert(line),
             other => panic!("unknown event {other}"),
         }
+        resolutions.extend(self.core.take_orphaned());
         self.resolve(resolutions);
     }
 
@@ -134,13 +138,15 @@ impl Server {
         } else {
             ""
         };
-        let text = format!(r#"["D",{{"op":"comment","comment":"{comment}"}}{lock}]"#);
+        let scans = r#",{"op":"select","table":"T","where":[]}"#;
+        let scans = scans.repeat(line.value("scans").unwrap_or(0) as usize);
+        let text = format!(r#"["D",{{"op":"comment","comment":"{comment}"}}{lock}{scans}]"#);
         let document = Document::parse(text.clone()).expect("JSON");
         let (owns_lock, mailbox) = (self.owns_lock.clone(), Arc::default());
         Job {
             key: JobKey { session, number },
             order: number,
-            transaction: Transaction::parse(document.root(), &self.schema, Uuid::new_v4),
+            transaction: Transaction::parse(document.root(), self.data.schema(), Uuid::new_v4),
             read_only: false,
             role: None,
             arrived: self.start,
@@ -162,7 +168,7 @@ impl Server {
         loop {
             match self
                 .core
-                .next_send_step(self.leader, &self.schema, self.start)
+                .next_send_step(self.leader, self.data.schema(), self.start)
             {
                 SendStep::QueueForLegacy(jobs) => {
                     jobs.into_iter().for_each(|job| self.core.legacy.push(job))
@@ -222,6 +228,13 @@ impl Server {
                     String::from_utf8_lossy(&results)
                 ),
                 ForwardResolution::Again(job) => format!("t{}: back to the database", job.order),
+                ForwardResolution::ResultsLost(job, execution) => match execution.after {
+                    Some(_) => format!("t{}: compute the results of its entry", job.order),
+                    None => format!("t{}: compute the results without changes", job.order),
+                },
+                ForwardResolution::Refused(job, error) => {
+                    format!("t{}: {}", job.order, error.summary())
+                }
                 ForwardResolution::Unknown(job) => format!("t{}: disconnect the client", job.order),
             });
         }
@@ -260,4 +273,12 @@ impl Server {
 
 fn id(number: u64) -> Uuid {
     Uuid::from_u128(number.into())
+}
+
+fn thousand_rows() -> Version {
+    let empty = Version::empty(Arc::new(Schema::from_text(SCHEMA).expect("a schema")));
+    let rows: Vec<_> = (1..=1000).map(|n| format!(r#""{}":{{}}"#, id(n))).collect();
+    let record = Document::parse(format!(r#"{{"T":{{{}}}}}"#, rows.join(","))).expect("JSON");
+    let applied = record::apply(&empty, record.root(), Strictness::Exact, &mut Uuid::new_v4);
+    applied.expect("a valid record").0
 }

@@ -50,7 +50,7 @@ impl Core {
         schema: &Arc<Schema>,
         now: Instant,
     ) -> SendStep {
-        let Some((_, term)) = self.role.leader() else {
+        let Some((server, term)) = self.role.leader() else {
             return SendStep::Wait;
         };
         if self.has_rejected() {
@@ -88,7 +88,12 @@ impl Core {
         self.forwarding.use_connection(link);
         match self.forwarding.next_message(term, schema, now) {
             (None, resolutions) if resolutions.is_empty() => SendStep::Wait,
-            (request, resolutions) => SendStep::Forward(link, request, resolutions),
+            (request, resolutions) => {
+                if request.is_some() {
+                    self.forwarded_to = Some(server);
+                }
+                SendStep::Forward(link, request, resolutions)
+            }
         }
     }
 }
