@@ -98,7 +98,8 @@ fn run(policy: SyncPolicy) {
         assert_eq!(receiver.recv_timeout(WAIT).unwrap(), (n, true), "in order");
     }
     let report = compaction.recv_timeout(WAIT).unwrap().unwrap();
-    assert_eq!(report.new_size, report.old_size);
+    // Some of the old records end with a space.
+    assert!((1..=200).contains(&(report.old_size - report.new_size)));
     assert!(
         Command::new("ovsdb-tool")
             .arg("compact")
@@ -285,5 +286,46 @@ fn file_locked_by_ovsdb_server_is_rejected_with_its_pid() {
     match Lock::acquire(&path) {
         Err(LogError::Locked { holder, .. }) => assert_eq!(holder, Holder::Process(server.0.id())),
         other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn hole_in_the_last_write_is_dropped_unless_it_was_acknowledged_without_a_sync() {
+    for (sync, is_dropped) in [(SyncPolicy::Always, true), (SyncPolicy::OnRequest, false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.db");
+        let appender = create(&path);
+        let start = usize::try_from(appender.len()).unwrap();
+        let log = Log::start(
+            appender,
+            Options {
+                sync,
+                ..Options::default()
+            },
+        )
+        .unwrap();
+        let write = Batch {
+            size_hint: 0,
+            encode: Box::new(|buffer| {
+                (0..20).for_each(|n| buffer.record(|out| out.extend(transaction(n).bytes())));
+            }),
+            durable: false,
+            done: Box::new(|_| {}),
+        };
+        log.try_submit(write).unwrap();
+        log.close().unwrap();
+        let whole = std::fs::read(&path).unwrap();
+        for (hole, is_old_sector) in [
+            (start..512, true),
+            (start..1024, true),
+            (start..600, false),
+            (512..1024, false),
+        ] {
+            let mut bytes = whole.clone();
+            bytes[hole.clone()].fill(0);
+            std::fs::write(&path, bytes).unwrap();
+            let expected = (is_dropped && is_old_sector).then(|| vec![SCHEMA.to_owned()]);
+            assert_eq!(read(&path).ok(), expected, "{sync:?}, {hole:?}");
+        }
     }
 }

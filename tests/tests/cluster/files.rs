@@ -230,7 +230,10 @@ fn damage_all(cluster: &mut Cluster) -> Result<()> {
                 .find(|line| line.contains("|ERR|") && line.contains("damaged at offset"));
             Ok(line.map(str::to_owned))
         })?;
-        commands.push(command(&damage_line, "ovn-ic-db repair ")?);
+        // A node that has joined later has that entry in its first record, so nothing of its file is usable.
+        if !damage_line.contains("damaged at offset 0:") {
+            commands.push(command(&damage_line, "ovn-ic-db repair ")?);
+        }
         // The log line is written before the control socket knows the command.
         let status = wait_for("its status", TIMEOUT, || {
             Ok(cluster.status(node, SIDE).ok())
