@@ -16,10 +16,8 @@ use tracing::{Instrument as _, Span};
 use crate::Commands;
 use crate::format::ReplyFormat;
 
-/// Maximum size of a request, in bytes. The connection of a client that exceeds it is closed.
+/// Maximum size of a request and its index, in bytes. The connection of a client that exceeds it is closed.
 pub const MAX_REQUEST: usize = 1 << 20;
-/// Maximum number of clients. Further connections are closed at once.
-const MAX_CLIENTS: usize = 256;
 /// Maximum time to finish commands and replies when the server stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -32,14 +30,16 @@ pub async fn serve(
 ) -> io::Result<()> {
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
+    // Further connections are closed at once.
+    let max_clients = ovsdb_runtime::descriptors::shares().control;
     tokio::pin!(shutdown);
     let result = loop {
         tokio::select! {
             () = &mut shutdown => break Ok(()),
             Some(_) = clients.join_next() => {}
             accepted = listener.accept() => match accepted {
-                Ok(Connection { peer, .. }) if clients.len() >= MAX_CLIENTS => {
-                    tracing::warn!("{peer}: rejected: limit of {MAX_CLIENTS} control connections reached");
+                Ok(Connection { peer, .. }) if clients.len() >= max_clients => {
+                    tracing::warn!("{peer}: rejected: limit of {max_clients} control connections reached");
                 }
                 Ok(connection) => {
                     let client = serve_client(connection, commands.clone(), stopped.clone());
@@ -109,7 +109,7 @@ async fn next_text(
                 None => Err("request cannot be read".to_owned()),
             };
         }
-        if input.len() >= MAX_REQUEST {
+        if input.len() + scanner.memory() >= MAX_REQUEST {
             return Err(format!("request longer than {MAX_REQUEST} bytes"));
         }
         match stream.read_buf(input).await {

@@ -65,6 +65,18 @@ impl Changes {
             .sum()
     }
 
+    /// Returns the size of the old rows and values in bytes. They stay in memory as long as the changes or an older
+    /// version do.
+    pub fn replaced_size(&self) -> usize {
+        let mut size = 0;
+        for change in self.tables.iter().flat_map(|table| &table.rows) {
+            if let Some(old) = &change.old {
+                size += old.size_beside(change.new.as_deref());
+            }
+        }
+        size
+    }
+
     /// Returns the changes of one table, or `None` if it has not changed.
     pub fn table(&self, id: TableId) -> Option<&TableChanges> {
         self.tables

@@ -35,6 +35,7 @@ fn finish(
     let Draft {
         mut version,
         touched,
+        ..
     } = draft;
     let rows = touched.into_iter().map(|((table, uuid), mut change)| {
         // Without this reference to it, the row is modified in place.

@@ -46,6 +46,17 @@ pub fn convert(
     Ok(converted.with_sequence(version.sequence()))
 }
 
+/// Returns the approximate size of the rows after a conversion in bytes, without the values that they share with the
+/// old ones. A schema can add any number of columns to each row.
+pub fn converted_size(version: &Version, schema: &Schema) -> usize {
+    let sizes = version.schema().all_tables().filter_map(|(id, table)| {
+        let table = schema.table(schema.find(&table.name)?);
+        let row = Row::base_size(table.columns.len() + 2 * table.indexes.len());
+        Some(version.table(id).len().saturating_mul(row))
+    });
+    sizes.fold(0, usize::saturating_add)
+}
+
 fn convert_value(value: &Datum, old: &Column, new: &Column) -> Result<Datum, Error> {
     if old.column_type == new.column_type {
         return Ok(value.clone());

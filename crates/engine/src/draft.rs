@@ -9,20 +9,37 @@ use crate::changes::RowChange;
 use crate::row::Row;
 use crate::version::Version;
 
+/// Memory for each changed row in `touched` and in the resulting changes, in bytes.
+const CHANGE_SIZE: usize = 112;
+
 /// A version that a transaction modifies. Dropping the draft rolls the transaction back.
 #[derive(Debug, Clone)]
 pub(crate) struct Draft {
     pub(crate) version: Version,
     /// The modified rows, before the transaction and now.
     pub(crate) touched: BTreeMap<(TableId, Uuid), RowChange>,
+    /// Size of the version before the transaction, in bytes.
+    old_size: usize,
+    /// Size of the copies of modified rows without their values, in bytes.
+    copied: usize,
 }
 
 impl Draft {
     pub(crate) fn new(version: Version) -> Self {
         Draft {
+            old_size: version.size(),
             version,
             touched: BTreeMap::new(),
+            copied: 0,
         }
+    }
+
+    /// Returns the approximate memory that the changes use in bytes. `request` is the size of the parsed request, whose
+    /// values the rows share. What exceeds it is either new or repeated in many rows, and counts in both cases: a
+    /// server that reads the record has a copy for each row.
+    pub(crate) fn memory(&self, request: usize) -> usize {
+        let growth = self.version.size().saturating_sub(self.old_size);
+        self.touched.len() * CHANGE_SIZE + self.copied + growth.saturating_sub(request)
     }
 
     pub(crate) fn row(&self, table: TableId, uuid: &Uuid) -> Option<&Arc<Row>> {
@@ -53,13 +70,18 @@ impl Draft {
     fn set(&mut self, table: TableId, uuid: Uuid, new: Option<Arc<Row>>) {
         let old = self.version.set_row(table, uuid, new.as_ref());
         let change = self.touched.entry((table, uuid));
-        change
-            .or_insert(RowChange {
+        let first_change = || {
+            if let (Some(_), Some(new)) = (&old, &new) {
+                self.copied += Row::base_size(new.columns().len());
+            }
+            RowChange {
                 uuid,
                 old,
                 new: None,
-            })
-            .new = new;
+            }
+        };
+        let change = change.or_insert_with(first_change);
+        change.new = new;
     }
 
     /// Removes rows from `touched` that are equal to their state before the transaction.

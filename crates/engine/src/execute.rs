@@ -10,8 +10,10 @@ use ovsdb::{ColumnId, Condition, Datum, Error, Mutation, TableId, Tag, Uuid};
 use crate::changes::Changes;
 use crate::commit::commit;
 use crate::draft::Draft;
+use crate::meter::{Demand, Meter, large_text_size};
 use crate::operation::{Operation, Values};
 use crate::query;
+use crate::record;
 use crate::reply::Reply;
 use crate::roles::RowAction;
 use crate::row::Row;
@@ -32,24 +34,38 @@ impl From<Error> for AbortReason {
 }
 
 /// The state of a transaction during its execution.
-struct Execution<'a, 'b> {
+struct Execution<'a, 'b, 'c> {
     draft: Draft,
     context: &'a mut ExecutionContext<'b>,
+    meter: &'a mut Meter<'c>,
+    /// Size of the parsed transaction in bytes.
+    request_size: usize,
     reply: Reply,
     durable: bool,
-    comment: Option<String>,
 }
 
 impl Transaction {
     /// Executes the transaction on a version, which must have the schema that was used for parsing.
     pub fn execute(&self, version: &Version, context: &mut ExecutionContext<'_>) -> Outcome {
+        self.execute_within(version, context, &mut Meter::unlimited())
+    }
+
+    /// Like [`Transaction::execute`]. If the meter refuses the memory, the transaction fails at its first operation:
+    /// the results of the operations before the refusal are what has taken the memory.
+    pub fn execute_within(
+        &self,
+        version: &Version,
+        context: &mut ExecutionContext<'_>,
+        meter: &mut Meter<'_>,
+    ) -> Outcome {
         debug_assert!(Arc::ptr_eq(version.schema(), &self.schema));
         let mut execution = Execution {
             draft: Draft::new(version.clone()),
             context,
+            meter,
+            request_size: self.size(),
             reply: Reply::new(),
             durable: false,
-            comment: None,
         };
         let mut failed = None;
         for operation in &self.operations {
@@ -64,12 +80,15 @@ impl Transaction {
                 }
             }
         }
+        if failed.is_none() && self.error.is_none() {
+            failed = execution.require_record(self.comments()).err();
+        }
         let Execution {
             draft,
             context,
             mut reply,
             durable,
-            comment,
+            ..
         } = execution;
         let unchanged = |reply: Reply, error: &Error| Outcome::Done {
             version: version.clone(),
@@ -80,18 +99,21 @@ impl Transaction {
             comment: None,
         };
         if let Some(error) = failed.as_ref().or(self.error.as_ref()) {
+            if error.tag == Tag::ResourcesExhausted {
+                reply = Reply::new();
+            }
             reply.error(error);
             reply.fill(self.count);
             return unchanged(reply, error);
         }
         match commit(draft, context.new_uuid) {
             Ok((version, changes)) => Outcome::Done {
+                comment: (!changes.is_empty()).then(|| self.comment()).flatten(),
                 version,
                 changes,
                 reply,
                 failure: None,
                 durable,
-                comment,
             },
             Err(error) => {
                 reply.error(&error);
@@ -99,9 +121,31 @@ impl Transaction {
             }
         }
     }
+
+    fn comments(&self) -> impl Iterator<Item = &str> {
+        self.operations
+            .iter()
+            .filter_map(|operation| match operation {
+                Operation::Comment(text) => Some(&**text),
+                _ => None,
+            })
+    }
+
+    /// Returns all comments as lines of one text, or `None` if there are none.
+    fn comment(&self) -> Option<String> {
+        let mut all: Option<String> = None;
+        for text in self.comments() {
+            let all = all.get_or_insert_default();
+            if !all.is_empty() {
+                all.push('\n');
+            }
+            all.push_str(text);
+        }
+        all
+    }
 }
 
-impl Execution<'_, '_> {
+impl Execution<'_, '_, '_> {
     fn operation(&mut self, operation: &Operation) -> Result<(), AbortReason> {
         match operation {
             Operation::Insert {
@@ -115,7 +159,7 @@ impl Execution<'_, '_> {
                 condition,
                 columns,
                 sort,
-            } => self.select(*table, condition, columns, sort),
+            } => self.select(*table, condition, columns, sort)?,
             Operation::Update {
                 table,
                 condition,
@@ -135,7 +179,7 @@ impl Execution<'_, '_> {
                 rows,
                 timeout,
             } => {
-                let equal = self.rows_equal(*table, condition, columns, rows);
+                let equal = self.rows_equal(*table, condition, columns, rows)?;
                 if equal != *until_equal {
                     return Err(self.wait_failed(*timeout));
                 }
@@ -148,10 +192,7 @@ impl Execution<'_, '_> {
             Operation::Abort => {
                 return Err(Error::new(Tag::Aborted, "aborted by request").into());
             }
-            Operation::Comment(text) => {
-                self.add_comment(text);
-                self.empty_result();
-            }
+            Operation::Comment(_) => self.empty_result(),
             Operation::Assert { lock } => {
                 if !(self.context.owns_lock)(lock) {
                     let details = format!("Asserted lock {lock} not held.");
@@ -161,6 +202,37 @@ impl Execution<'_, '_> {
             }
         }
         self.check_writable(operation)?;
+        Ok(self.require(0)?)
+    }
+
+    /// Returns the memory of the changes and results so far.
+    fn demand(&self) -> Demand {
+        Demand {
+            data: self.draft.memory(self.request_size),
+            results: self.reply.length(),
+            record: 0,
+        }
+    }
+
+    /// Requires the memory used so far, and `temporary` bytes more.
+    fn require(&mut self, temporary: usize) -> Result<(), Error> {
+        let mut demand = self.demand();
+        demand.data += temporary;
+        self.meter.require(demand)
+    }
+
+    /// Requires the memory for the record. It can be far larger than the changes, whose rows share their values.
+    fn require_record<'a>(&mut self, comments: impl Iterator<Item = &'a str>) -> Result<(), Error> {
+        if self.draft.touched.is_empty() || !self.meter.is_limited() {
+            return Ok(());
+        }
+        let mut demand = self.demand();
+        demand.record = comments.map(write::string_length).sum();
+        for ((table, _), change) in &self.draft.touched {
+            let schema = self.draft.version.schema().table(*table);
+            demand.record += record::change_size(change, schema);
+            self.meter.require(demand)?;
+        }
         Ok(())
     }
 
@@ -194,14 +266,6 @@ impl Execution<'_, '_> {
         out.extend_from_slice(b"{\"count\":");
         write::integer(out, count as i64);
         out.push(b'}');
-    }
-
-    fn add_comment(&mut self, text: &str) {
-        let comment = self.comment.get_or_insert_default();
-        if !comment.is_empty() {
-            comment.push('\n');
-        }
-        comment.push_str(text);
     }
 
     fn insert(
@@ -239,11 +303,12 @@ impl Execution<'_, '_> {
         condition: &Condition,
         columns: &[ColumnId],
         sort: &[ColumnId],
-    ) {
+    ) -> Result<(), Error> {
         let schema = self.draft.version.schema().clone();
         let table_schema = schema.table(table);
         let mut rows = query::find_rows(&self.draft, table, condition);
         if !columns.contains(&ColumnId::UUID) {
+            self.require(projections_size(rows.len(), columns))?;
             let mut seen = HashSet::new();
             rows.retain(|row| seen.insert(project(row, columns)));
         }
@@ -255,9 +320,16 @@ impl Execution<'_, '_> {
                     .unwrap_or(std::cmp::Ordering::Equal)
             });
         }
+        let mut demand = self.demand();
+        demand.data += size_of_val(&rows[..]);
         let out = self.reply.begin_result();
-        out.extend_from_slice(b"{\"rows\":");
-        write::array(out, &rows, |out, row| {
+        out.extend_from_slice(b"{\"rows\":[");
+        for (position, row) in rows.iter().enumerate() {
+            demand.results = out.len() + row.values(columns).map(large_text_size).sum::<usize>();
+            self.meter.require(demand)?;
+            if position > 0 {
+                out.push(b',');
+            }
             let mut object = ObjectWriter::open(out);
             for id in columns {
                 let column = table_schema.column(*id);
@@ -266,8 +338,9 @@ impl Execution<'_, '_> {
                     .write_json(out, &column.column_type, RealFormat::Rounded);
             }
             object.close();
-        });
-        out.push(b'}');
+        }
+        out.extend_from_slice(b"]}");
+        Ok(())
     }
 
     fn update(
@@ -283,6 +356,7 @@ impl Execution<'_, '_> {
             if values.iter().any(|(id, value)| row.get(*id) != value) {
                 let new = Row::clone(row).with_values(values);
                 self.draft.put(table, Arc::new(new));
+                self.require(0)?;
             }
         }
         self.count_result(rows.len());
@@ -310,6 +384,7 @@ impl Execution<'_, '_> {
                     new.set(column, value);
                 }
                 self.draft.put(table, Arc::new(new));
+                self.require(0)?;
             }
         }
         self.count_result(rows.len());
@@ -343,17 +418,18 @@ impl Execution<'_, '_> {
     /// Returns whether the rows that satisfy the condition are equal to the rows of a `wait`. Only the given columns
     /// are compared. Both sides are sets, so duplicate rows do not matter.
     fn rows_equal(
-        &self,
+        &mut self,
         table: TableId,
         condition: &Condition,
         columns: &[ColumnId],
         rows: &[Values],
-    ) -> bool {
+    ) -> Result<bool, Error> {
+        let actual = query::find_rows(&self.draft, table, condition);
+        self.require(projections_size(actual.len() + rows.len(), columns))?;
         let table_schema = self.draft.version.schema().table(table);
         let row = |values| Row::with_defaults(table_schema, Uuid::nil()).with_values(values);
         let expected: HashSet<_> = rows.iter().map(|it| project(&row(it), columns)).collect();
-        let actual = query::find_rows(&self.draft, table, condition);
-        expected == actual.iter().map(|row| project(row, columns)).collect()
+        Ok(expected == actual.iter().map(|row| project(row, columns)).collect())
     }
 
     /// Returns the consequence of a `wait` whose condition is not true.
@@ -371,6 +447,11 @@ impl Execution<'_, '_> {
             _ => AbortReason::Blocked(timeout),
         }
     }
+}
+
+/// Returns the memory for a set of rows from [`project`] in bytes, with the spare capacity of a hash table.
+fn projections_size(rows: usize, columns: &[ColumnId]) -> usize {
+    rows * (3 * size_of::<Vec<Datum>>() + columns.len() * size_of::<Datum>())
 }
 
 /// Returns the values of some columns of a row.

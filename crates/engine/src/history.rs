@@ -42,17 +42,23 @@ pub struct History {
     commits: VecDeque<PastCommit>,
     /// Total weight of `commits`.
     weight: usize,
+    /// Total size of the rows and values that `commits` have replaced, in bytes.
+    replaced: usize,
 }
 
 /// Maximum number of commits. When full, the oldest one is dropped.
 const MAX_COMMITS: usize = 100;
 /// Minimum of the limit on values, which is otherwise the number of values in the database.
 const MIN_WEIGHT_LIMIT: usize = 10_000;
+/// Minimum of the limit on replaced rows and values in bytes, which is otherwise the size of the database. A single
+/// value can be as large as a message.
+const MIN_REPLACED_LIMIT: usize = 16 << 20;
 
 impl History {
     /// Adds the newest commit. `session` is as in [`PastCommit`]. Drops the oldest ones if a limit is exceeded.
     pub fn push(&mut self, commit: &Commit, session: Option<u64>) {
         self.weight += commit.changes.weight();
+        self.replaced += commit.changes.replaced_size();
         let values: usize = commit
             .version
             .tables()
@@ -64,9 +70,13 @@ impl History {
             changes: commit.changes.clone(),
             session,
         });
-        while self.commits.len() > MAX_COMMITS || self.weight > values.max(MIN_WEIGHT_LIMIT) {
+        while self.commits.len() > MAX_COMMITS
+            || self.weight > values.max(MIN_WEIGHT_LIMIT)
+            || self.replaced > commit.version.size().max(MIN_REPLACED_LIMIT)
+        {
             if let Some(oldest) = self.commits.pop_front() {
                 self.weight -= oldest.changes.weight();
+                self.replaced -= oldest.changes.replaced_size();
                 self.last_dropped = Some(oldest.id);
             }
         }

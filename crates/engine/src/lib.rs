@@ -15,6 +15,7 @@ mod draft;
 mod execute;
 pub mod history;
 mod index;
+pub mod meter;
 pub mod monitor;
 mod operation;
 mod query;
@@ -33,6 +34,7 @@ pub mod version;
 
 pub use changes::{Changes, RowChange, TableChanges};
 pub use history::{Commit, History, PastCommit};
+pub use meter::{Demand, Meter};
 pub use monitor::Monitor;
 pub use reply::Reply;
 pub use roles::RbacRole;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use ovsdb::datum_print::RealFormat;
 use ovsdb::json::write::{self, ObjectWriter};
 use ovsdb::json::{Json, JsonKind};
-use ovsdb::{Column, ColumnId, Datum, Error, NoNames, TableId, TableSchema, Tag, Uuid, atom};
+use ovsdb::{Atom, Column, ColumnId, Datum, Error, NoNames, TableId, TableSchema, Tag, Uuid, atom};
 
 use crate::changes::{Changes, RowChange};
 use crate::commit::commit;
@@ -75,6 +75,39 @@ pub fn write_changes_as(
         out.truncate(start);
     }
     has_rows
+}
+
+/// Returns the approximate length of a changed row in a record, in bytes.
+pub(crate) fn change_size(change: &RowChange, schema: &TableSchema) -> usize {
+    /// The row's UUID and punctuation.
+    const ROW: usize = 44;
+    let Some(new) = &change.new else {
+        return ROW;
+    };
+    let mut size = ROW;
+    for (id, column) in schema.own_columns() {
+        let new = new.get(id);
+        let old = change.old.as_ref().map_or(&Datum::Empty, |old| old.get(id));
+        if old == new {
+            continue;
+        }
+        size += column.name.len();
+        if old.is_empty() || !column.column_type.is_composite() {
+            size += new.text_size();
+            continue;
+        }
+        let text =
+            |key: &Atom, value: Option<&Atom>| key.text_size() + value.map_or(0, Atom::text_size);
+        let mut removed = 0;
+        Datum::compare(
+            old,
+            new,
+            |k, v| removed += text(k, v),
+            |k, v| size += text(k, v),
+        );
+        size += removed;
+    }
+    size
 }
 
 /// The format of modified columns.

@@ -32,6 +32,11 @@ impl Reply {
         &mut self.json
     }
 
+    /// Returns the length of the results so far in bytes.
+    pub(crate) fn length(&self) -> usize {
+        self.json.len()
+    }
+
     /// Returns the current end of the reply, for [`Reply::truncate`].
     pub(crate) fn mark(&self) -> (usize, usize) {
         (self.json.len(), self.results)

@@ -29,6 +29,8 @@ type RowKey = (u64, u64);
 #[derive(Debug, Clone, Default)]
 pub struct Table {
     rows: OrdMap<RowKey, Arc<Row>>,
+    /// Sum of the sizes of the rows in bytes.
+    size: usize,
     /// The unique indexes, in the order of the schema.
     pub(crate) indexes: Arc<[Index]>,
     /// The number of strong references from other rows to each row; rows without references are omitted.
@@ -72,6 +74,11 @@ impl Table {
     /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.rows.len()
+    }
+
+    /// Returns the approximate size of the rows in memory in bytes, as if they shared no values.
+    pub fn size(&self) -> usize {
+        self.size
     }
 
     /// Returns whether there are no rows.
@@ -136,6 +143,9 @@ impl Table {
             Some(new) => self.rows.insert(key, new.clone()),
             None => self.rows.remove(&key),
         };
+        let (before, after) = (old.as_deref(), new.map(|row| &**row));
+        self.size += after.map_or(0, |row| row.size_beside(before));
+        self.size -= before.map_or(0, |row| row.size_beside(after));
         for (number, columns) in schema.indexes.iter().enumerate() {
             if matches!((&old, new), (Some(old), Some(new)) if old.is_equal_in(columns, new)) {
                 continue;

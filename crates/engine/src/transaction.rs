@@ -7,6 +7,7 @@ use ovsdb::names::SymbolTable;
 use ovsdb::{Error, Schema, Tag, Uuid};
 
 use crate::changes::Changes;
+use crate::meter::{Meter, parsing_memory};
 use crate::operation::{self, Operation};
 use crate::query;
 use crate::reply::Reply;
@@ -26,6 +27,8 @@ pub struct Transaction {
     pub(crate) count: usize,
     /// Length of the request's text in bytes.
     length: usize,
+    /// Size of the operations in memory, in bytes.
+    size: usize,
 }
 
 /// The parameters of an execution.
@@ -70,7 +73,7 @@ pub enum Outcome {
         failure: Option<Tag>,
         /// Whether the reply must not be sent before the changes are on disk.
         durable: bool,
-        /// The transaction's comments for the log record; `None` if there are none.
+        /// The transaction's comments for the log record; `None` if there are none, or no changes.
         comment: Option<String>,
     },
     /// The condition of a `wait` is not true yet.
@@ -85,7 +88,17 @@ impl Transaction {
     pub fn parse(
         params: Json<'_>,
         schema: &Arc<Schema>,
+        new_uuid: impl FnMut() -> Uuid,
+    ) -> Transaction {
+        Transaction::parse_within(params, schema, new_uuid, &mut Meter::unlimited())
+    }
+
+    /// Like [`Transaction::parse`]. If the meter refuses the memory, the transaction fails at its first operation.
+    pub fn parse_within(
+        params: Json<'_>,
+        schema: &Arc<Schema>,
         mut new_uuid: impl FnMut() -> Uuid,
+        meter: &mut Meter<'_>,
     ) -> Transaction {
         let count = params.len().saturating_sub(1);
         let mut names = SymbolTable::new(&mut new_uuid);
@@ -95,10 +108,19 @@ impl Transaction {
             error: None,
             count,
             length: params.source().len(),
+            size: 0,
         };
         for (index, json) in params.elements().skip(1).enumerate() {
+            let parsed = transaction.size + names.size();
+            if let Err(error) = meter.require_data(parsed + parsing_memory(json)) {
+                transaction.refuse(error);
+                break;
+            }
             match operation::parse(json, index + 1, count, schema, &mut names) {
-                Ok(operation) => transaction.operations.push(operation),
+                Ok(operation) => {
+                    transaction.size += operation.size();
+                    transaction.operations.push(operation);
+                }
                 Err(error) => {
                     transaction.error = Some(error);
                     break;
@@ -106,6 +128,17 @@ impl Transaction {
             }
         }
         transaction
+    }
+
+    /// Drops the operations, so that the transaction fails with `error` at the first one.
+    pub fn refuse(&mut self, error: Error) {
+        (self.operations, self.size) = (Vec::new(), 0);
+        self.error = Some(error);
+    }
+
+    /// Returns the approximate size in memory in bytes.
+    pub fn size(&self) -> usize {
+        self.size
     }
 
     /// Returns the schema that was used for parsing.

@@ -46,6 +46,14 @@ impl Transaction {
         rows
     }
 
+    /// Returns an upper bound of the number of [`awaited_rows`](Self::awaited_rows) that a blocked execution needs.
+    pub fn awaited_count(&self) -> usize {
+        match self.may_block() {
+            true => self.operations_to_last_wait().len() + self.schema.tables.len(),
+            false => 0,
+        }
+    }
+
     /// Returns whether the change of a row can unblock the transaction.
     pub fn may_unblock_after(&self, changed: TableId, row: &RowChange) -> bool {
         self.operations_to_last_wait().iter().any(|operation| {

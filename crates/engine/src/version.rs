@@ -13,6 +13,8 @@ use crate::table::Table;
 pub struct Version {
     schema: Arc<Schema>,
     tables: Arc<[Arc<Table>]>,
+    /// Sum of the sizes of the tables in bytes.
+    size: usize,
     sequence: u64,
     id: Uuid,
 }
@@ -28,6 +30,7 @@ impl Version {
         Version {
             schema,
             tables,
+            size: 0,
             sequence: 0,
             id: Uuid::nil(),
         }
@@ -94,6 +97,11 @@ impl Version {
         self.tables.iter().map(|table| table.len()).sum()
     }
 
+    /// Returns the approximate size of all rows in memory in bytes, as if they shared no values.
+    pub fn size(&self) -> usize {
+        self.size
+    }
+
     /// Returns the changes from this version to a later one of the same schema.
     ///
     /// The time depends on the number of changed rows, not on the size of the tables, as versions share unchanged data.
@@ -129,7 +137,11 @@ impl Version {
         row: Option<&Arc<Row>>,
     ) -> Option<Arc<Row>> {
         let schema = self.schema.table(table);
-        Arc::make_mut(&mut Arc::make_mut(&mut self.tables)[table.index()]).set(schema, uuid, row)
+        let table = Arc::make_mut(&mut Arc::make_mut(&mut self.tables)[table.index()]);
+        self.size -= table.size();
+        let old = table.set(schema, uuid, row);
+        self.size += table.size();
+        old
     }
 
     /// Increments the sequence number.

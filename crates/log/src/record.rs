@@ -167,7 +167,13 @@ impl RecordBuffer {
             false => self.text.push(b'\n'),
         }
         self.push_header();
-        self.output.extend_from_slice(&self.text);
+        if self.text.len() > self.output.len().max(MAX_RETAINED_CAPACITY) {
+            // A copy would double the memory of a large record.
+            self.text.splice(..0, self.output.drain(..));
+            std::mem::swap(&mut self.text, &mut self.output);
+        } else {
+            self.output.extend_from_slice(&self.text);
+        }
         self.records += 1;
     }
 

@@ -148,6 +148,9 @@ pub struct RunFlags {
     /// Seconds without data from a client until it is probed; 0 disables probes [default: 60]
     #[arg(long, value_name = "SECONDS")]
     pub probe_interval: Option<String>,
+    /// Memory that all clients together may make the server hold, such as 512MiB [default: auto]
+    #[arg(long, value_name = "SIZE")]
+    pub client_memory: Option<String>,
     /// HTTP address of /metrics, /healthz and /readyz [default: no HTTP server]
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub http: Option<String>,

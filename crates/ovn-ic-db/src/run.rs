@@ -125,6 +125,7 @@ async fn serve(
         watch_hosts: true,
     };
     let decisions: [Arc<Decisions>; 2] = Default::default();
+    let memory = ovsdb_process::settings::client_memory(settings.client_memory);
     let mut ports = [0; 2];
     let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
     for ((database, decisions), port) in databases.zip(&mut ports) {
@@ -141,6 +142,7 @@ async fn serve(
             default_options,
             log: logging.database_log(Some(database)),
             stop: stop.clone(),
+            memory: Arc::clone(&memory),
         };
         let server = DatabaseServer::open(resources, options, |context, commands| {
             let key_files = settings.tls.as_ref().map(|tls| &tls.files);

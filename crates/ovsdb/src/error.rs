@@ -2,6 +2,10 @@
 
 use crate::json::{Json, write};
 
+/// Maximum length of the details of an error and of the JSON that it quotes, in bytes. The rest is left out, as both can
+/// repeat a request of any size, and an error is copied several times.
+const MAX_TEXT: usize = 64 << 10;
+
 /// The kind of an error: the short string in its `error` member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tag {
@@ -143,12 +147,20 @@ fn between(before: &str, text: &Option<String>, after: &str) -> String {
     text.iter().flat_map(|text| [before, text, after]).collect()
 }
 
+/// Returns the first [`MAX_TEXT`] bytes of a longer text, and any other text as it is.
+pub(crate) fn shortened(text: String) -> String {
+    match text.len() > MAX_TEXT {
+        true => format!("{}...", &text[..text.floor_char_boundary(MAX_TEXT)]),
+        false => text,
+    }
+}
+
 impl Error {
     /// Creates an error without a `syntax` member.
     pub fn new(tag: Tag, details: impl Into<String>) -> Self {
         Error {
             tag,
-            details: Some(details.into()),
+            details: Some(shortened(details.into())),
             syntax: None,
             io_error: None,
         }
@@ -156,8 +168,12 @@ impl Error {
 
     /// Creates an error that quotes the JSON text that caused it.
     pub fn about(json: Json<'_>, tag: Tag, details: impl Into<String>) -> Self {
+        let syntax = match json.source().get(..=MAX_TEXT) {
+            Some(beginning) => shortened(String::from_utf8_lossy(beginning).into_owned()),
+            None => json.canonical(),
+        };
         Error {
-            syntax: Some(json.canonical()),
+            syntax: Some(syntax),
             ..Error::new(tag, details)
         }
     }

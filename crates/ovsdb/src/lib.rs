@@ -23,6 +23,7 @@ pub mod schema;
 mod schema_parse;
 pub use schema_parse::parse_column_names;
 mod schema_print;
+mod size;
 
 pub use atom::{Atom, AtomicType};
 pub use column_type::{BaseType, ColumnType, RefType};

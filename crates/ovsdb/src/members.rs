@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use smallvec::SmallVec;
 
-use crate::error::Error;
+use crate::error::{Error, shortened};
 use crate::json::{Json, JsonKind};
 
 /// A set of kinds of values that a member may have.
@@ -107,7 +107,7 @@ impl<'a> Members<'a> {
     pub fn fail(&self, message: String) {
         let mut error = self.error.borrow_mut();
         if error.is_none() {
-            let details = format!("Parsing {} failed: {message}", self.what);
+            let details = format!("Parsing {} failed: {}", self.what, shortened(message));
             *error = Some(Error::syntax(self.json, details));
         }
     }

@@ -97,6 +97,11 @@ impl Mutation {
         })
     }
 
+    /// Returns the size of the mutation and its allocations in bytes.
+    pub fn size(&self) -> usize {
+        size_of::<Mutation>() + self.argument.heap_size()
+    }
+
     /// Returns the result of the mutation for `value`, which must be of the column's type.
     pub fn apply(&self, value: &Datum, column_type: &ColumnType) -> Result<Datum, Error> {
         match self.mutator {

@@ -38,6 +38,8 @@ pub struct Symbol {
 /// The named UUIDs of one transaction. A name can be used before the `insert` that defines it.
 pub struct SymbolTable<'a> {
     symbols: FxHashMap<String, Symbol>,
+    /// Total length of the names in bytes.
+    name_bytes: usize,
     new_uuid: &'a mut dyn FnMut() -> Uuid,
 }
 
@@ -46,6 +48,7 @@ impl<'a> SymbolTable<'a> {
     pub fn new(new_uuid: &'a mut dyn FnMut() -> Uuid) -> Self {
         SymbolTable {
             symbols: FxHashMap::default(),
+            name_bytes: 0,
             new_uuid,
         }
     }
@@ -53,12 +56,19 @@ impl<'a> SymbolTable<'a> {
     /// Returns the symbol with a name. Creates it at the first use.
     pub fn symbol(&mut self, name: &str) -> &mut Symbol {
         let new_uuid = &mut self.new_uuid;
-        self.symbols
-            .entry(name.to_owned())
-            .or_insert_with(|| Symbol {
+        self.symbols.entry(name.to_owned()).or_insert_with(|| {
+            self.name_bytes += name.len();
+            Symbol {
                 uuid: new_uuid(),
                 created: false,
-            })
+            }
+        })
+    }
+
+    /// Returns the approximate size in memory in bytes.
+    pub fn size(&self) -> usize {
+        // The table has spare capacity, and is copied as it grows.
+        self.symbols.len() * 3 * size_of::<(String, Symbol)>() + self.name_bytes
     }
 
     /// Generates a UUID for a row without a name.

@@ -14,6 +14,7 @@ use ovsdb_logging::DatabaseLog;
 use ovsdb_remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::database::Database;
 use ovsdb_server::listener::Listener;
+use ovsdb_server::memory::ClientMemory;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
@@ -60,6 +61,8 @@ pub struct ServingOptions {
     pub log: DatabaseLog,
     /// The shutdown signal of the program.
     pub stop: ShutdownSignal,
+    /// The memory of the clients of all servers in this process.
+    pub memory: Arc<ClientMemory>,
 }
 
 /// One service with its sockets and files.
@@ -85,13 +88,14 @@ impl DatabaseServer {
         options: ServingOptions,
         register_more: impl FnOnce(&Arc<ServerContext>, &mut Commands),
     ) -> anyhow::Result<DatabaseServer> {
-        let service = Service::new().context("cannot create the database _Server")?;
         let ServingOptions {
             version,
             default_options,
             log,
             stop,
+            memory,
         } = options;
+        let service = Service::with_memory(memory).context("cannot create the database _Server")?;
         let port = ServedPort::of_listeners(&resources.listeners, default_options.of("ptcp:"));
         let remotes = RemoteManager::new(
             Arc::clone(&service),

@@ -3,6 +3,7 @@
 //! A [`database_server::DatabaseServer`] is one service with its sockets and files. `ovn-ic-db run` opens one for each
 //! of its two databases, `ovn-ic-db ovsdb-server` a single one for all of its databases.
 
+mod cgroup;
 pub mod control_commands;
 pub mod database_server;
 pub mod pid_file;

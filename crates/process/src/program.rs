@@ -105,6 +105,7 @@ pub fn run(
     server: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
     raise_open_file_limit();
+    ovsdb_runtime::descriptors::set_limit(getrlimit(Resource::Nofile).current);
     let outcome = threads.run(server);
     ovsdb_logging::flush();
     outcome

@@ -36,6 +36,8 @@ pub enum OptionId {
     SyslogMethod,
     /// `--syslog-target`.
     SyslogTarget,
+    /// `--client-memory`.
+    ClientMemory,
     /// `--durable`.
     Durable,
     /// `--detach`.
@@ -109,6 +111,7 @@ const OPTIONS: &[KnownOption] = &[
     ("verbose", OptionValue::Optional, OptionId::Verbose),
     ("syslog-method", OptionValue::Needed, OptionId::SyslogMethod),
     ("syslog-target", OptionValue::Needed, OptionId::SyslogTarget),
+    ("client-memory", OptionValue::Needed, OptionId::ClientMemory),
     ("durable", OptionValue::Needed, OptionId::Durable),
     ("detach", OptionValue::None, OptionId::Detach),
     ("monitor", OptionValue::None, OptionId::Monitor),

@@ -25,7 +25,9 @@ use ovsdb_logging::specification;
 use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_process::pid_file::PidFile;
 use ovsdb_process::program;
-use ovsdb_process::settings::{Environment, Sources, log_shape};
+use ovsdb_process::settings::{
+    Environment, Sources, client_memory, client_memory_limit, log_shape,
+};
 use ovsdb_process::shutdown::{ShutdownSignal, Signals};
 use ovsdb_remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_replication::standby::ActiveBackup;
@@ -102,6 +104,10 @@ fn start(options: &Options, arguments: &[OsString]) -> anyhow::Result<ExitCode> 
     }
     let environment = Environment::of_process();
     let paths = Paths::complete(options, &environment)?;
+    let sources = Sources {
+        environment: &environment,
+    };
+    let memory_limit = client_memory_limit(&sources, &options.client_memory)?;
     let logging = start_log(options, &environment)?;
     if !open_log(&logging, &paths) && matches!(options.log_file, Some(Some(_))) {
         // As in `ovsdb-server`, only the failure of a file that the command line names is fatal.
@@ -134,7 +140,7 @@ fn start(options: &Options, arguments: &[OsString]) -> anyhow::Result<ExitCode> 
     }
     Ok(program::serve_as(
         "ovsdb-server",
-        run(options, paths, logging),
+        run(options, paths, logging, memory_limit),
     ))
 }
 
@@ -182,7 +188,12 @@ fn open_log(logging: &Logging, paths: &Paths) -> bool {
 }
 
 /// Serves until the shutdown is requested or the server fails.
-async fn run(options: &Options, paths: Paths, logging: Logging) -> anyhow::Result<()> {
+async fn run(
+    options: &Options,
+    paths: Paths,
+    logging: Logging,
+    memory_limit: Option<usize>,
+) -> anyhow::Result<()> {
     let signals = Signals::catch().context("signals cannot be caught")?;
     let stop = ShutdownSignal::default();
     tokio::spawn(signals.serve(stop.clone(), logging.clone()));
@@ -191,6 +202,7 @@ async fn run(options: &Options, paths: Paths, logging: Logging) -> anyhow::Resul
         default_options: DefaultOptions::OVSDB_SERVER,
         log: logging.database_log(None),
         stop: stop.clone(),
+        memory: client_memory(memory_limit),
     };
     let configurator = ConfiguratorCell::default();
     let keys = SharedTls::none();

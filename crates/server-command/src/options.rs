@@ -36,6 +36,8 @@ pub struct Options {
     pub syslog_method: Option<String>,
     /// `--syslog-target`.
     pub syslog_target: Option<String>,
+    /// `--client-memory`, an additional option of this server. It is read together with its variable.
+    pub client_memory: Option<String>,
     /// `--durable`, an additional option of this server.
     pub durability: SyncPolicy,
     /// `--detach`.
@@ -77,6 +79,7 @@ impl Default for Options {
             verbosity: Vec::new(),
             syslog_method: None,
             syslog_target: None,
+            client_memory: None,
             durability: SyncPolicy::OnRequest,
             detach: false,
             monitor: false,
@@ -183,6 +186,7 @@ impl Options {
             OptionId::Verbose => self.verbosity.push(text()?),
             OptionId::SyslogMethod => self.syslog_method = Some(text()?),
             OptionId::SyslogTarget => self.syslog_target = Some(text()?),
+            OptionId::ClientMemory => self.client_memory = Some(text()?),
             OptionId::Durable => {
                 let text = text()?;
                 self.durability = sync_policy(&text)

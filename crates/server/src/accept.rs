@@ -1,7 +1,9 @@
 //! How clients get their sessions.
 
+use std::pin::pin;
 use std::sync::Arc;
 
+use ovsdb_runtime::descriptors::ClientDescriptor;
 use ovsdb_tls::PendingConnections;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -21,23 +23,32 @@ impl Service {
     pub async fn accept(self: Arc<Self>, listener: Arc<Listener>, remotes: Arc<dyn RemoteLookup>) {
         let mut pending =
             PendingConnections::new(MAX_PENDING_CONNECTIONS).on(self.overflow_runtime().cloned());
+        // The listener keeps a descriptor for its next client. This future outlives the turns of the loop, so that it
+        // keeps its place among the listeners that wait.
+        let next_client = || async {
+            let descriptor = listener.reserve_descriptor().await;
+            (listener.accept().await, descriptor)
+        };
+        let mut next = pin!(next_client());
         loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                connection = pending.next() => {
+            let (accepted, descriptor) = tokio::select! {
+                accepted = &mut next => accepted,
+                (connection, descriptor) = pending.next() => {
                     let remote = Arc::clone(&remotes).remote_of(&connection);
-                    drop(self.begin(connection, &remote));
+                    drop(self.begin_holding(connection, &remote, Some(descriptor)));
                     continue;
                 }
             };
+            next.set(next_client());
             match (accepted, listener.admission()) {
                 (Ok(connection), Some(admission)) => {
                     let counters = Arc::clone(&self.counters);
-                    pending.add(Arc::clone(admission).admit(connection, counters));
+                    let admit = Arc::clone(admission).admit(connection, counters);
+                    pending.add(async { Some((admit.await?, descriptor)) });
                 }
                 (Ok(connection), None) => {
                     let remote = Arc::clone(&remotes).remote_of(&connection);
-                    drop(self.begin(connection, &remote));
+                    drop(self.begin_holding(connection, &remote, Some(descriptor)));
                 }
                 (Err(error), _) => {
                     self.counters.failed_listeners.increment();
@@ -54,13 +65,24 @@ impl Service {
         connection: Connection,
         remote: &Arc<RemoteContext>,
     ) -> (SessionId, JoinHandle<()>) {
-        let mailbox = Arc::new(Mailbox::default());
+        self.begin_holding(connection, remote, None)
+    }
+
+    /// Starts a session that holds `descriptor` until it ends.
+    fn begin_holding(
+        self: &Arc<Self>,
+        connection: Connection,
+        remote: &Arc<RemoteContext>,
+        descriptor: Option<ClientDescriptor>,
+    ) -> (SessionId, JoinHandle<()>) {
+        let mailbox = Mailbox::new(&self.memory, &connection.peer, &self.span);
         let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone());
         let remote = Arc::clone(remote);
         let service = self.clone();
         let is_moved = overflow_runtime.is_some();
         let _entered = overflow_runtime.map(Handle::enter);
         let session = async move {
+            let _descriptor = descriptor;
             let connection = if is_moved {
                 connection.moved_here()
             } else {

@@ -3,6 +3,7 @@
 mod blocked;
 mod execution;
 mod leadership;
+mod old_versions;
 mod replacing;
 mod replicated;
 
@@ -10,7 +11,8 @@ pub use leadership::{CommitOutcome, ExecutedTransaction};
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use ovsdb::Error;
@@ -18,10 +20,12 @@ use ovsdb_engine::{Changes, Commit, History, Version};
 use parking_lot::Mutex;
 
 use self::blocked::Blocked;
+use self::old_versions::OldVersions;
 use crate::commit_log::{CommitLog, DeferredIo};
 use crate::counters::TransactionCounters;
 use crate::job::{Job, JobKey};
 use crate::locks::SessionId;
+use crate::memory::SharedReservation;
 use crate::report::{Rate, Recent};
 use crate::table_log::TableLog;
 
@@ -34,6 +38,15 @@ pub type Watcher = Box<dyn Fn() + Send + Sync>;
 pub struct Committed {
     /// The committed version.
     pub version: Version,
+    /// Memory that only this version holds, since it is no longer the newest.
+    memory: OnceLock<Arc<SharedReservation>>,
+}
+
+impl Committed {
+    fn new(version: Version) -> Arc<Committed> {
+        let memory = OnceLock::new();
+        Arc::new(Committed { version, memory })
+    }
 }
 
 /// A database that is being served.
@@ -41,6 +54,8 @@ pub struct Database {
     queue: Mutex<Queue>,
     writer: Mutex<Writer>,
     committed: ArcSwap<Committed>,
+    /// `None` if the database has no clients.
+    old_versions: Mutex<Option<OldVersions>>,
     history: Mutex<History>,
     commit_log: Box<dyn CommitLog>,
     watcher: Watcher,
@@ -121,7 +136,8 @@ impl Database {
         Arc::new_cyclic(|weak_self| Database {
             queue: Mutex::default(),
             writer: Mutex::new(writer),
-            committed: ArcSwap::from_pointee(Committed { version }),
+            committed: ArcSwap::new(Committed::new(version)),
+            old_versions: Mutex::default(),
             history: Mutex::default(),
             commit_log,
             watcher,
@@ -194,6 +210,10 @@ impl Database {
     pub fn leave(&self, session: SessionId) {
         self.forget(|key| key.session == session);
         self.commit_log.leave(session);
+        // Without a leader nothing takes jobs from the queue, and clients that come and go would fill it.
+        let now = Instant::now();
+        let mut queue = self.queue.lock();
+        queue.jobs.retain(|_, job| !job.is_abandoned(now));
     }
 
     /// Makes a commit visible. `session` is the client's session that requested it, see
@@ -202,8 +222,8 @@ impl Database {
         // A reader that sees the commit must find it in the history.
         self.history.lock().push(&commit, session);
         self.table_log.log_changes(&commit.changes);
-        let version = commit.version.clone();
-        self.committed.store(Arc::new(Committed { version }));
+        let replaced = commit.changes.replaced_size();
+        self.set_committed(commit.version.clone(), Some(replaced));
         self.changes.count();
         (self.watcher)();
     }

@@ -5,10 +5,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovsdb::Uuid;
-use ovsdb_engine::{ExecutionContext, Outcome, RbacRole, Transaction, Version};
+use ovsdb_engine::{ExecutionContext, Meter, Outcome, RbacRole, Transaction, Version};
 use ovsdb_runtime::blocking::{block_if_large, block_if_many_rows};
 
 use crate::locks::{NO_SESSION, SessionId};
+use crate::memory::JobMemory;
 
 /// Identifies a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -98,8 +99,13 @@ impl Job {
         };
         // The thread that executes the queue may also have to send heartbeats.
         let rows = transaction.rows_scanned(version);
+        let mut execute =
+            |meter: &mut Meter<'_>| transaction.execute_within(version, &mut context, meter);
         block_if_large(transaction.length(), || {
-            block_if_many_rows(rows, || transaction.execute(version, &mut context))
+            block_if_many_rows(rows, || match self.answer.memory() {
+                Some(memory) => memory.execute(execute),
+                None => execute(&mut Meter::unlimited()),
+            })
         })
     }
 }
@@ -131,6 +137,11 @@ pub trait JobCallbacks: Send + Sync {
 
     /// Called when this server cannot know whether the job was executed. The client has to find out.
     fn unknown(&self);
+
+    /// Returns the memory of the job, or `None` if it is not a client's and has no limit.
+    fn memory(&self) -> Option<&JobMemory> {
+        None
+    }
 
     /// Returns whether the submitter was notified of an unknown outcome. Nothing more is executed for it then.
     fn is_over(&self) -> bool {

@@ -21,6 +21,7 @@ pub mod listener;
 pub mod local_members;
 pub mod locks;
 mod mailbox;
+pub mod memory;
 pub mod memory_stats;
 pub mod message_log;
 mod monitors;

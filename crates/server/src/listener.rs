@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use ovsdb_runtime::descriptors::{self, ClientDescriptor};
 use ovsdb_sockets::unix::{self, SocketFile};
 use parking_lot::Mutex;
 use socket2::{Domain, SockAddr, SockRef, Socket, Type};
@@ -18,7 +19,7 @@ use crate::remote::Remote;
 use crate::stream::{Connection, Stream, mark};
 
 /// Listen backlog. It is longer than the 64 of `ovsdb-server`, as many clients may reconnect at once.
-const BACKLOG: i32 = 1024;
+const BACKLOG: i32 = 4096;
 /// Pause after a failed accept, which would fail again at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Minimum interval of log lines about failed accepts.
@@ -169,6 +170,19 @@ impl Listener {
         }
     }
 
+    /// Waits until the process has a file descriptor for another client. Connections wait in the backlog meanwhile.
+    pub(crate) async fn reserve_descriptor(&self) -> ClientDescriptor {
+        let is_local = matches!(self.socket, ListeningSocket::Unix { .. });
+        if let Some(descriptor) = ClientDescriptor::try_reserve(is_local) {
+            return descriptor;
+        }
+        self.log_failure(&format_args!(
+            "limit of {} clients reached, further ones wait; raise the limit of open files",
+            descriptors::shares().clients
+        ));
+        ClientDescriptor::reserve(is_local).await
+    }
+
     /// Accepts the next client. Retries while the system lacks file descriptors or memory. An error means that
     /// the socket can no longer be used. Cancel safe.
     pub async fn accept(&self) -> io::Result<Connection> {
@@ -215,7 +229,7 @@ impl Listener {
         }
     }
 
-    fn log_failure(&self, error: &io::Error) {
+    fn log_failure(&self, error: &dyn std::fmt::Display) {
         let mut last = self.last_failure_logged.lock();
         if last.is_none_or(|last| last.elapsed() >= ACCEPT_LOG_INTERVAL) {
             *last = Some(Instant::now());

@@ -8,9 +8,11 @@ use futures_util::task::AtomicWaker;
 use ovsdb::Error;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
+use tracing::Span;
 
 use crate::counters::Executed;
 use crate::job::JobCallbacks;
+use crate::memory::{Account, ClientMemory, JobMemory, Reservation};
 use crate::program_methods::MethodResult;
 
 /// An event for a session.
@@ -42,6 +44,35 @@ pub(crate) enum SessionEvent {
     SendFailed(std::io::Error),
 }
 
+impl SessionEvent {
+    /// Returns the approximate size in memory in bytes.
+    fn size(&self) -> usize {
+        let text = match self {
+            SessionEvent::Done { results, .. } => results.len(),
+            SessionEvent::Refused { error, .. } => error.len(),
+            SessionEvent::Lock { name, .. } => name.len(),
+            _ => 0,
+        };
+        size_of::<SessionEvent>() + text
+    }
+}
+
+/// Events that the session has not taken yet. It may be busy for a while, so their memory counts.
+#[derive(Debug)]
+struct Events {
+    all: Vec<SessionEvent>,
+    /// Total size of the events in bytes.
+    bytes: usize,
+    memory: Reservation,
+}
+
+impl Events {
+    fn set_bytes(&mut self, bytes: usize) {
+        self.bytes = bytes;
+        self.memory.count(bytes);
+    }
+}
+
 /// Flag: close the session at once.
 pub(crate) const DISCONNECT: u8 = 1;
 /// Flag: close the session after the pending replies.
@@ -52,6 +83,8 @@ pub(crate) const CONVERSION: u8 = 4;
 pub(crate) const OPTIONS: u8 = 8;
 /// Flag: there are new events, or updates that the session has to send itself.
 pub(crate) const WORK: u8 = 16;
+/// Flag: the session has to give up its memory, see [`Account::eviction`].
+const EVICTED: u8 = 32;
 
 /// Monitor updates are first put into a session's outbox, and then sent.
 #[derive(Debug, Clone, Copy)]
@@ -67,9 +100,11 @@ pub(crate) trait Subscriber: Send + Sync {
 }
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Mailbox {
-    events: Mutex<Vec<SessionEvent>>,
+    /// The memory that is held for the session.
+    pub(crate) account: Arc<Account>,
+    events: Mutex<Events>,
     flags: AtomicU8,
     /// Whether the outcome of a transaction is unknown.
     has_unknown_outcome: AtomicBool,
@@ -84,8 +119,42 @@ pub(crate) struct Mailbox {
 }
 
 impl Mailbox {
+    /// Creates the mailbox and the account of a session with this peer.
+    pub(crate) fn new(memory: &Arc<ClientMemory>, peer: &str, span: &Span) -> Arc<Mailbox> {
+        Arc::new_cyclic(|mailbox: &Weak<Mailbox>| {
+            let mailbox = mailbox.clone();
+            let account = memory.session_account(peer, span, move || {
+                if let Some(mailbox) = mailbox.upgrade() {
+                    mailbox.raise(EVICTED);
+                }
+            });
+            Mailbox {
+                events: Mutex::new(Events {
+                    all: Vec::new(),
+                    bytes: 0,
+                    memory: account.reservation(),
+                }),
+                account,
+                flags: AtomicU8::new(0),
+                has_unknown_outcome: AtomicBool::new(false),
+                is_disconnected: AtomicBool::new(false),
+                updates: AtomicBool::new(false),
+                waiter: AtomicWaker::new(),
+                subscriber: OnceLock::new(),
+            }
+        })
+    }
+
+    /// Adds an event, unless the session will never take it.
     pub(crate) fn push(&self, event: SessionEvent) {
-        self.events.lock().push(event);
+        if self.account.eviction().is_some() || self.is_disconnected.load(Ordering::Acquire) {
+            return;
+        }
+        let mut events = self.events.lock();
+        let bytes = events.bytes + event.size();
+        events.all.push(event);
+        events.set_bytes(bytes);
+        drop(events);
         self.raise(WORK);
     }
 
@@ -123,20 +192,39 @@ impl Mailbox {
     /// Marks the client as disconnected.
     pub(crate) fn close(&self) {
         self.is_disconnected.store(true, Ordering::Release);
+        self.account.close();
+        self.take(&mut Vec::new());
     }
 
     /// Returns and resets the flags, and moves all events into `into`, which must be empty. The events of one job keep
     /// their order.
     pub(crate) fn take(&self, into: &mut Vec<SessionEvent>) -> u8 {
         let flags = self.flags.swap(0, Ordering::AcqRel);
-        std::mem::swap(&mut *self.events.lock(), into);
+        let mut events = self.events.lock();
+        std::mem::swap(&mut events.all, into);
+        events.set_bytes(0);
         flags
     }
 
     /// Removes and returns the lock notifications, in their order.
     pub(crate) fn take_lock_events(&self) -> Vec<SessionEvent> {
         let is_lock = |event: &mut SessionEvent| matches!(event, SessionEvent::Lock { .. });
-        self.events.lock().extract_if(.., is_lock).collect()
+        let mut events = self.events.lock();
+        let taken: Vec<_> = events.all.extract_if(.., is_lock).collect();
+        let bytes = events.bytes - taken.iter().map(SessionEvent::size).sum::<usize>();
+        events.set_bytes(bytes);
+        taken
+    }
+
+    /// Waits until the session is evicted. Only the session's own task may call this.
+    pub(crate) fn evicted(&self) -> impl Future<Output = ()> {
+        std::future::poll_fn(|context| {
+            self.waiter.register(context.waker());
+            match self.account.eviction() {
+                Some(_) => Poll::Ready(()),
+                None => Poll::Pending,
+            }
+        })
     }
 
     /// Waits until a flag is raised.
@@ -160,10 +248,12 @@ impl Mailbox {
 pub(crate) struct MailboxCallbacks {
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) number: u64,
+    pub(crate) memory: JobMemory,
 }
 
 impl MailboxCallbacks {
     fn push_done(&self, results: Vec<u8>, executed: Executed) {
+        self.memory.release();
         self.mailbox.push(SessionEvent::Done {
             number: self.number,
             results,
@@ -206,6 +296,10 @@ impl JobCallbacks for MailboxCallbacks {
             .has_unknown_outcome
             .store(true, Ordering::Release);
         self.mailbox.raise(DISCONNECT);
+    }
+
+    fn memory(&self) -> Option<&JobMemory> {
+        Some(&self.memory)
     }
 
     fn is_over(&self) -> bool {

@@ -2,9 +2,11 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::memory::{Account, Reservation, Share, SharedBuffer};
 use crate::stream::Stream;
 
 /// Size from which on buffers are queued as they are instead of copied, in bytes.
@@ -16,10 +18,27 @@ const MAX_SLICES: usize = 16;
 /// Number of bytes after which other sessions get a turn to send.
 const TURN_BYTES: usize = 256 << 10;
 
+/// A buffer that is freed when all of it is sent.
+#[derive(Debug)]
+struct Segment {
+    bytes: Bytes,
+    /// Part of the buffer's memory if sessions share it; `None` if it counts for this outbox alone.
+    share: Option<Share>,
+}
+
+impl Segment {
+    fn own_bytes(&self) -> usize {
+        match self.share {
+            Some(_) => 0,
+            None => self.bytes.len(),
+        }
+    }
+}
+
 /// Bytes to be sent to a client, in order.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    segments: VecDeque<Bytes>,
+    segments: VecDeque<Segment>,
     /// Bytes after the segments.
     tail: Vec<u8>,
     /// Number of bytes that were sent of the first segment, or of the tail if there is none.
@@ -27,9 +46,31 @@ pub struct Outbox {
     len: usize,
     /// Copy of all appended bytes. `None` while messages are not logged.
     recorded: Option<Vec<u8>>,
+    /// Total length of the segments without a share.
+    own_bytes: usize,
+    /// Memory of the tail and of these segments. `None` if the peer is not a client.
+    memory: Option<Reservation>,
 }
 
 impl Outbox {
+    /// Creates the outbox of a session. It drops whatever is appended after the session's eviction: one turn of a
+    /// session can append any amount, and the session ends before its next turn.
+    pub(crate) fn of_session(account: &Arc<Account>) -> Outbox {
+        Outbox {
+            memory: Some(account.reservation()),
+            ..Outbox::default()
+        }
+    }
+
+    /// Counts the memory, with `more` bytes that are about to be appended. Returns whether they may be.
+    fn count(&mut self, more: usize) -> bool {
+        let Some(memory) = &mut self.memory else {
+            return true;
+        };
+        memory.count(self.own_bytes + self.tail.len() + more);
+        memory.account().eviction().is_none()
+    }
+
     /// Returns the number of queued bytes.
     pub fn len(&self) -> usize {
         self.len
@@ -42,6 +83,13 @@ impl Outbox {
 
     /// Appends bytes by copying them.
     pub fn copy(&mut self, bytes: &[u8]) {
+        if !self.count(bytes.len()) {
+            return;
+        }
+        // In the tail, the next bytes would have a large buffer copied to one of twice its size.
+        if bytes.len() >= COPY_BELOW {
+            return self.segment(Bytes::copy_from_slice(bytes), None);
+        }
         self.record(bytes);
         self.tail.extend_from_slice(bytes);
         self.len += bytes.len();
@@ -49,6 +97,9 @@ impl Outbox {
 
     /// Appends the bytes that `write` appends to its argument.
     pub fn write(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+        if !self.count(0) {
+            return;
+        }
         let before = self.tail.len();
         write(&mut self.tail);
         self.len += self.tail.len() - before;
@@ -57,21 +108,35 @@ impl Outbox {
         }
     }
 
-    /// Appends a shared buffer. Large ones are not copied.
+    /// Appends a shared buffer that counts for this outbox alone. Large ones are not copied.
     pub fn share(&mut self, bytes: &Bytes) {
         if bytes.len() < COPY_BELOW {
             self.copy(bytes);
-        } else {
-            self.segment(bytes.clone());
+        } else if self.count(bytes.len()) {
+            self.segment(bytes.clone(), None);
+        }
+    }
+
+    /// Appends a buffer that counts once for all sessions. Large ones are not copied.
+    pub(crate) fn share_counted(&mut self, buffer: &SharedBuffer) {
+        match &self.memory {
+            Some(memory) if buffer.bytes.len() >= COPY_BELOW => {
+                let share = buffer.memory.share(memory.account());
+                if self.count(0) {
+                    self.segment(buffer.bytes.clone(), Some(share));
+                }
+            }
+            _ => self.share(&buffer.bytes),
         }
     }
 
     /// Appends an owned buffer. Large ones are not copied.
-    pub fn give(&mut self, bytes: Vec<u8>) {
+    pub fn give(&mut self, mut bytes: Vec<u8>) {
         if bytes.len() < COPY_BELOW {
             self.copy(&bytes);
         } else {
-            self.segment(bytes.into());
+            bytes.shrink_to_fit();
+            self.share(&bytes.into());
         }
     }
 
@@ -90,14 +155,24 @@ impl Outbox {
         }
     }
 
-    fn segment(&mut self, bytes: Bytes) {
+    fn segment(&mut self, bytes: Bytes, share: Option<Share>) {
         self.record(&bytes);
-        if !self.tail.is_empty() {
-            self.segments
-                .push_back(std::mem::take(&mut self.tail).into());
-        }
+        self.seal_tail();
         self.len += bytes.len();
-        self.segments.push_back(bytes);
+        self.push(Segment { bytes, share });
+    }
+
+    /// Makes the tail a segment, unless it is empty.
+    fn seal_tail(&mut self) {
+        if !self.tail.is_empty() {
+            let bytes = std::mem::take(&mut self.tail).into_boxed_slice().into();
+            self.push(Segment { bytes, share: None });
+        }
+    }
+
+    fn push(&mut self, segment: Segment) {
+        self.own_bytes += segment.own_bytes();
+        self.segments.push_back(segment);
     }
 
     /// Sends what the socket accepts, for one turn. Returns whether that was anything.
@@ -117,12 +192,13 @@ impl Outbox {
                 Err(error) => return Err(error),
             }
         }
+        self.count(0);
         Ok(self.len < before)
     }
 
     fn slices(&self) -> Vec<IoSlice<'_>> {
         let (mut skip, mut left) = (self.sent, TURN_BYTES);
-        let buffers = self.segments.iter().map(|segment| &segment[..]);
+        let buffers = self.segments.iter().map(|segment| &segment.bytes[..]);
         let slices = buffers.chain([&self.tail[..]]).map(|bytes| {
             let bytes = &bytes[std::mem::take(&mut skip)..];
             let length = bytes.len().min(left);
@@ -136,16 +212,21 @@ impl Outbox {
         self.len -= count;
         self.sent += count;
         while let Some(first) = self.segments.front() {
-            if self.sent < first.len() {
+            if self.sent < first.bytes.len() {
                 return;
             }
-            self.sent -= first.len();
+            self.sent -= first.bytes.len();
+            self.own_bytes -= first.own_bytes();
             self.segments.pop_front();
         }
         if self.sent == self.tail.len() {
             self.sent = 0;
             self.tail.clear();
             self.tail.shrink_to(EMPTY_CAPACITY);
+        } else if self.tail.len() >= COPY_BELOW {
+            // If the tail kept growing while it is sent, a slow client might never reach its end, and it would keep all
+            // that was ever sent.
+            self.seal_tail();
         }
     }
 }

@@ -4,7 +4,7 @@ mod clients;
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering as AtomicOrdering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering as AtomicOrdering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ use crate::counters::ServiceCounters;
 use crate::database::Database;
 use crate::locks::{LockTable, SessionId};
 use crate::mailbox::{CONVERSION, Mailbox, SessionEvent};
+use crate::memory::{Account, ClientMemory, Reservation};
 use crate::monitors::MonitorRegistry;
 use crate::per_host_log_limit::PerHostLogLimit;
 use crate::program_methods::{MethodHandler, ProgramMethods};
@@ -78,8 +79,9 @@ pub struct Service {
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
-    /// Total size of large incomplete messages of all sessions, in bytes.
-    pub(crate) large_input: AtomicUsize,
+    pub(crate) memory: Arc<ClientMemory>,
+    /// Account for the memory that sessions share.
+    shared_account: Arc<Account>,
     /// Rate limit for log lines about dropped connections.
     pub(crate) drop_log_limit: LogRateLimiter,
     /// Rate limit per host for log lines about new connections.
@@ -102,12 +104,19 @@ impl Service {
     /// Creates a service that only has `_Server`. Must be called inside a tokio runtime. Its log lines are in
     /// the current [`Span`].
     pub fn new() -> Result<Arc<Service>, Error> {
+        Service::with_memory(Arc::default())
+    }
+
+    /// Creates a service like [`Service::new`], whose clients share `memory` with those of other services.
+    pub fn with_memory(memory: Arc<ClientMemory>) -> Result<Arc<Service>, Error> {
+        let shared_account = memory.shared_account(&Span::current());
         let database_changes = Arc::new(Notify::new());
         let server = serve(
             server_database::empty()?,
             Box::new(InMemoryLog),
             true,
             &database_changes,
+            &shared_account,
         );
         let service = Service {
             id: Uuid::new_v4(),
@@ -122,7 +131,8 @@ impl Service {
             reply_pace: Mutex::default(),
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
-            large_input: AtomicUsize::new(0),
+            memory,
+            shared_account,
             drop_log_limit: LogRateLimiter::new(),
             connect_log_limit: PerHostLogLimit::default(),
             session_registry: Arc::default(),
@@ -166,7 +176,13 @@ impl Service {
         if databases.contains_key(&*schema.name) {
             return None;
         }
-        let served = serve(version, commit_log, false, &self.database_changes);
+        let served = serve(
+            version,
+            commit_log,
+            false,
+            &self.database_changes,
+            &self.shared_account,
+        );
         let database = served.database.clone();
         databases.insert(schema.name.to_string(), Arc::new(served));
         self.announced.write().remove(&*schema.name);
@@ -278,6 +294,11 @@ impl Service {
         names
     }
 
+    /// Returns the memory of the clients.
+    pub fn memory(&self) -> &Arc<ClientMemory> {
+        &self.memory
+    }
+
     /// Returns the server ID (`get_server_id`), which is new at each start.
     pub fn id(&self) -> Uuid {
         self.id
@@ -290,19 +311,21 @@ impl Service {
         names
     }
 
-    /// Converts a database. The session gets an event with the number of its request.
+    /// Converts a database. The session gets an event with the number of its request. `memory` is held until then.
     pub(crate) fn convert(
         self: &Arc<Self>,
         served: &ServedDatabase,
         schema: Arc<Schema>,
         mailbox: Arc<Mailbox>,
         number: u64,
+        memory: Reservation,
     ) {
         let service = self.clone();
         let converted = schema.clone();
         // For a replicated database, its own module has reported the new schema already.
         let is_announced_elsewhere = served.database.is_replicated();
         let done = Box::new(move |result: Result<(), Error>| {
+            drop(memory);
             let succeeded = result.is_ok();
             mailbox.push(SessionEvent::Converted { number, result });
             if succeeded && !is_announced_elsewhere {
@@ -372,14 +395,16 @@ fn serve(
     commit_log: Box<dyn CommitLog>,
     reserved: bool,
     database_changes: &Arc<Notify>,
+    shared_account: &Arc<Account>,
 ) -> ServedDatabase {
-    let monitors = Arc::new(MonitorRegistry::default());
+    let monitors = MonitorRegistry::new(shared_account.clone());
     let (notified, database_changes) = (monitors.clone(), Arc::clone(database_changes));
     let watcher = Box::new(move || {
         notified.notify();
         database_changes.notify_waiters();
     });
     let database = Database::new(version, commit_log, watcher);
+    database.count_versions_in(shared_account.clone());
     ovsdb_runtime::spawn(monitors.clone().run(Arc::downgrade(&database)));
     ServedDatabase {
         database,

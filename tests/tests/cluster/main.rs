@@ -10,6 +10,7 @@ mod faults;
 mod files;
 mod five;
 mod founding;
+mod greedy;
 mod ipv6;
 mod lost_reply;
 mod membership;

@@ -2,18 +2,29 @@
 
 use ovsdb::datum_print::RealFormat;
 use ovsdb::json::write::{self, ObjectWriter};
-use ovsdb::{Column, Condition, Datum, Schema, TableId, TableSchema, Uuid};
+use ovsdb::{Column, Condition, Datum, Error, Schema, TableId, TableSchema, Uuid};
 
-use super::{Monitor, Select, TableMonitor, UpdateFormat};
+use super::{Monitor, MonitoredColumn, Select, TableMonitor, UpdateFormat};
 use crate::changes::Changes;
+use crate::meter::{Demand, Meter, large_text_size};
 use crate::row::Row;
 use crate::version::Version;
 
 impl Monitor {
     /// Returns the initial rows, or `{}` if there are none.
     pub fn initial(&self, version: &Version) -> Vec<u8> {
+        let initial = self.initial_within(version, &mut Meter::unlimited());
+        initial.unwrap_or_default()
+    }
+
+    /// Like [`Monitor::initial`]. Fails if the meter refuses the memory.
+    pub fn initial_within(
+        &self,
+        version: &Version,
+        meter: &mut Meter<'_>,
+    ) -> Result<Vec<u8>, Error> {
         let schema = version.schema();
-        let mut updates = TableUpdates::new();
+        let mut updates = TableUpdates::new(meter);
         for (id, monitor) in &self.tables {
             if !monitor.select.has(Select::INITIAL) {
                 continue;
@@ -21,16 +32,26 @@ impl Monitor {
             let composer = self.composer(*id, monitor, schema);
             for row in version.table(*id).rows() {
                 if monitor.matches(row, composer.schema) {
-                    composer.row(&mut updates, row.uuid(), Select::INITIAL, None, Some(row));
+                    composer.row(&mut updates, row.uuid(), Select::INITIAL, None, Some(row))?;
                 }
             }
         }
-        updates.finish().unwrap_or_else(|| b"{}".to_vec())
+        Ok(updates.finish().unwrap_or_else(|| b"{}".to_vec()))
     }
 
     /// Returns the update for changes, or `None` if they do not concern the monitor.
     pub fn update(&self, changes: &Changes) -> Option<Vec<u8>> {
-        let mut updates = TableUpdates::new();
+        let update = self.update_within(changes, &mut Meter::unlimited());
+        update.unwrap_or_default()
+    }
+
+    /// Like [`Monitor::update`]. Fails if the meter refuses the memory.
+    pub fn update_within(
+        &self,
+        changes: &Changes,
+        meter: &mut Meter<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut updates = TableUpdates::new(meter);
         for table in &changes.tables {
             let Some(monitor) = self.tables.get(&table.table) else {
                 continue;
@@ -40,17 +61,28 @@ impl Monitor {
                 let matches = |row: &&Row| monitor.matches(row, composer.schema);
                 let old = change.old.as_deref().filter(matches);
                 let new = change.new.as_deref().filter(matches);
-                composer.change(&mut updates, change.uuid, old, new);
+                composer.change(&mut updates, change.uuid, old, new)?;
             }
         }
-        updates.finish()
+        Ok(updates.finish())
     }
 
     /// Returns the update for a change of the conditions from those of `self` to those of `new`, or `None` if it has
     /// no effect. Rows that satisfy only the new condition are reported as inserted, those that satisfy only the old
     /// one as deleted.
     pub fn condition_change(&self, new: &Monitor, version: &Version) -> Option<Vec<u8>> {
-        let mut updates = TableUpdates::new();
+        let update = self.condition_change_within(new, version, &mut Meter::unlimited());
+        update.unwrap_or_default()
+    }
+
+    /// Like [`Monitor::condition_change`]. Fails if the meter refuses the memory.
+    pub fn condition_change_within(
+        &self,
+        new: &Monitor,
+        version: &Version,
+        meter: &mut Meter<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut updates = TableUpdates::new(meter);
         for (id, monitor) in &new.tables {
             let before = self.tables.get(id).map(|monitor| &monitor.condition);
             if before.is_none_or(|before| *before == monitor.condition) {
@@ -65,11 +97,11 @@ impl Monitor {
                 let matches_now = matches(Some(&monitor.condition), row);
                 let (old, new) = (matched.then_some(&**row), matches_now.then_some(&**row));
                 if matched != matches_now {
-                    composer.change(&mut updates, row.uuid(), old, new);
+                    composer.change(&mut updates, row.uuid(), old, new)?;
                 }
             }
         }
-        updates.finish()
+        Ok(updates.finish())
     }
 
     fn composer<'a>(
@@ -102,15 +134,17 @@ impl TableMonitor {
 }
 
 /// A writer for a `<table-updates>` object.
-struct TableUpdates {
+struct TableUpdates<'a, 'b> {
+    meter: &'a mut Meter<'b>,
     out: Vec<u8>,
     /// The table whose member is open; `None` before the first row.
     table: Option<Box<str>>,
 }
 
-impl TableUpdates {
-    fn new() -> Self {
+impl<'a, 'b> TableUpdates<'a, 'b> {
+    fn new(meter: &'a mut Meter<'b>) -> Self {
         TableUpdates {
+            meter,
             out: b"{".to_vec(),
             table: None,
         }
@@ -152,32 +186,61 @@ struct Composer<'a> {
 impl Composer<'_> {
     /// Appends the update for a changed row. `old` and `new` are `None` if the row does not exist or does not satisfy
     /// the condition.
-    fn change(&self, updates: &mut TableUpdates, uuid: Uuid, old: Option<&Row>, new: Option<&Row>) {
+    fn change(
+        &self,
+        updates: &mut TableUpdates<'_, '_>,
+        uuid: Uuid,
+        old: Option<&Row>,
+        new: Option<&Row>,
+    ) -> Result<(), Error> {
         let kind = match (old, new) {
-            (None, None) => return,
+            (None, None) => return Ok(()),
             (None, Some(_)) => Select::INSERT,
             (Some(_), None) => Select::DELETE,
-            (Some(old), Some(new)) if !self.monitor.differs(old, new) => return,
+            (Some(old), Some(new)) if !self.monitor.differs(old, new) => return Ok(()),
             (Some(_), Some(_)) => Select::MODIFY,
         };
         if self.monitor.select.has(kind) {
-            self.row(updates, uuid, kind, old, new);
+            self.row(updates, uuid, kind, old, new)?;
         }
+        Ok(())
     }
 
     fn row(
         &self,
-        updates: &mut TableUpdates,
+        updates: &mut TableUpdates<'_, '_>,
         uuid: Uuid,
         kind: Select,
         old: Option<&Row>,
         new: Option<&Row>,
-    ) {
+    ) -> Result<(), Error> {
+        updates.meter.require(Demand {
+            results: updates.out.len() + self.large_values_size(old, new),
+            ..Demand::default()
+        })?;
         let out = updates.row(&self.schema.name, &uuid);
         match self.format {
             UpdateFormat::Update => self.row_update(out, kind, old, new),
             UpdateFormat::Update2 | UpdateFormat::Update3 => self.row_update2(out, kind, old, new),
         }
+        Ok(())
+    }
+
+    /// Returns an upper bound of the length of the large values in a row's update, in bytes.
+    fn large_values_size(&self, old: Option<&Row>, new: Option<&Row>) -> usize {
+        let has_differences = self.format != UpdateFormat::Update;
+        let mut size = 0;
+        for &MonitoredColumn { column, .. } in &self.monitor.columns {
+            size += match (
+                old.map(|row| row.get(column)),
+                new.map(|row| row.get(column)),
+            ) {
+                (Some(_), None) if has_differences => 0,
+                (Some(old), Some(new)) if has_differences && old == new => 0,
+                (old, new) => old.map_or(0, large_text_size) + new.map_or(0, large_text_size),
+            };
+        }
+        size
     }
 
     /// Appends a `<row-update>`, which contains old and new values.

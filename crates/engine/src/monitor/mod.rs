@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 
 use ovsdb::{ColumnId, Condition, TableId};
 
+use crate::version::Version;
+
 /// The format of a monitor's updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum UpdateFormat {
@@ -84,6 +86,23 @@ impl Monitor {
     /// Returns the format of the updates.
     pub fn format(&self) -> UpdateFormat {
         self.format
+    }
+
+    /// Returns the approximate size in memory in bytes.
+    pub fn size(&self) -> usize {
+        let size = |table: &TableMonitor| {
+            size_of::<TableMonitor>()
+                + size_of_val(&table.columns[..])
+                + table.condition.heap_size()
+        };
+        self.tables.values().map(size).sum()
+    }
+
+    /// Returns the size of the tables whose rows are in the initial data, in bytes.
+    pub fn initial_size(&self, version: &Version) -> usize {
+        let tables = self.tables.iter();
+        let tables = tables.filter(|(_, table)| table.select.has(Select::INITIAL));
+        tables.map(|(id, _)| version.table(*id).size()).sum()
     }
 
     /// Returns the monitored tables.

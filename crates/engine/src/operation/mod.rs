@@ -60,7 +60,46 @@ pub(crate) enum Operation {
     },
 }
 
+fn values_size(values: &Values) -> usize {
+    let heap = values.iter().map(|(_, value)| value.heap_size());
+    size_of_val(&values[..]) + heap.sum::<usize>()
+}
+
+fn error_size(error: &Error) -> usize {
+    let texts = [&error.details, &error.syntax].into_iter().flatten();
+    size_of::<Error>() + texts.map(String::len).sum::<usize>()
+}
+
 impl Operation {
+    /// Returns the approximate size in memory in bytes.
+    pub(crate) fn size(&self) -> usize {
+        let heap = match self {
+            Operation::Insert {
+                duplicate_error,
+                values,
+                ..
+            } => {
+                let values = values
+                    .as_ref()
+                    .map_or_else(|it| error_size(it), values_size);
+                values + duplicate_error.as_deref().map_or(0, error_size)
+            }
+            Operation::Select { columns, sort, .. } => {
+                size_of_val(&columns[..]) + size_of_val(&sort[..])
+            }
+            Operation::Update { values, .. } => values_size(values),
+            Operation::Mutate { mutations, .. } => mutations.iter().map(Mutation::size).sum(),
+            Operation::Wait { columns, rows, .. } => {
+                let values = rows.iter().map(values_size).sum::<usize>();
+                size_of_val(&columns[..]) + size_of_val(&rows[..]) + values
+            }
+            Operation::Comment(text) | Operation::Assert { lock: text } => text.len(),
+            Operation::Delete { .. } | Operation::Commit { .. } | Operation::Abort => 0,
+        };
+        let condition = self.condition().map_or(0, |(_, it)| it.heap_size());
+        size_of::<Operation>() + heap + condition
+    }
+
     /// Returns the operation's name if it is not allowed on a read-only database, or `None` if it is.
     pub(crate) fn write_name(&self) -> Option<&'static str> {
         match self {

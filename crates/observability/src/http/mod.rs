@@ -39,13 +39,7 @@ use self::documents::CachedPage;
 use self::updates::Updates;
 use crate::interconnection::InterconnectionHandle;
 use crate::observed_server::ObservedServer;
-use crate::open_files;
 
-/// Maximum number of connections. A further one closes the oldest.
-const MAX_CONNECTIONS: usize = 64;
-/// Maximum number of event streams, one for each page that is open in a browser. A further one closes the oldest, which
-/// connects again after some seconds.
-const MAX_EVENT_STREAMS: usize = 1000;
 /// Timeout for receiving the headers of a request.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum duration of a connection, except for event streams.
@@ -136,12 +130,10 @@ impl HttpServer {
             }
         };
         tokio::pin!(updates);
-        let mut connections = PendingConnections::<EventConnection>::new(MAX_CONNECTIONS);
-        // Open pages must leave file descriptors for the databases and their clients.
-        let files = open_files::limit().and_then(|limit| usize::try_from(limit / 2).ok());
-        let mut streams = PendingConnections::<Infallible>::new(
-            MAX_EVENT_STREAMS.min(files.unwrap_or(usize::MAX)),
-        );
+        // A connection beyond its share closes the oldest. A browser opens its event stream again after some seconds.
+        let shares = ovsdb_runtime::descriptors::shares();
+        let mut connections = PendingConnections::<EventConnection>::new(shares.http);
+        let mut streams = PendingConnections::<Infallible>::new(shares.event_streams);
         let mut is_listening = true;
         loop {
             tokio::select! {

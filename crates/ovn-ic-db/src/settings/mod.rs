@@ -13,7 +13,7 @@ use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_log::SyncPolicy;
 use ovsdb_logging::Shape;
 use ovsdb_process::settings::{
-    Given, Sources, addresses, level, log_shape, own_address, sync_policy,
+    Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
 };
 use ovsdb_sockets::address::Transport;
 use tracing::level_filters::LevelFilter;
@@ -62,6 +62,8 @@ pub struct Settings {
     pub directories: DirectorySettings,
     /// The inactivity probe interval of clients, or `None` to disable probes.
     pub probe_interval: Option<Duration>,
+    /// The limit on the memory of all clients in bytes, or `None` for the default.
+    pub client_memory: Option<usize>,
     /// The address of the HTTP server for metrics and probes, or `None` if it is disabled.
     pub http: Option<SocketAddr>,
     /// Host names under which browsers may use the HTTP server, besides the machine's own.
@@ -171,6 +173,7 @@ impl Settings {
                 )?,
             },
             probe_interval: (probe_interval > 0).then(|| Duration::from_secs(probe_interval)),
+            client_memory: client_memory_limit(&sources, &flags.client_memory)?,
             http,
             http_names: http_names(&sources)?,
             log_level: log_level.as_ref().map_or(Ok(LevelFilter::INFO), level)?,

@@ -43,6 +43,7 @@ pub const VARIABLES: &[Variable] = &[
     variable("OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn"),
     variable("OVN_IC_DB_LOG_DIR", Some("--log-dir"), "/var/log/ovn"),
     variable("OVN_IC_DB_PROBE_INTERVAL", Some("--probe-interval"), "60"),
+    variable("OVN_IC_DB_CLIENT_MEMORY", Some("--client-memory"), "auto"),
     variable("OVN_IC_DB_LOG_LEVEL", Some("--log-level"), "info"),
     variable("OVN_IC_DB_HTTP", Some("--http"), "off"),
     variable("OVN_IC_DB_HTTP_NAMES", None, "the host name"),

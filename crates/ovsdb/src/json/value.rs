@@ -113,8 +113,9 @@ impl<'a> Json<'a> {
     #[inline]
     pub fn string(self) -> Option<Cow<'a, str>> {
         self.plain_string().map(Cow::Borrowed).or_else(|| {
-            let bytes = self.string_bytes()?;
-            Some(String::from_utf8_lossy(&bytes).into_owned().into())
+            let text = String::from_utf8(self.string_bytes()?.into_owned());
+            let lossy = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+            Some(text.unwrap_or_else(|error| lossy(error.as_bytes())).into())
         })
     }
 
@@ -180,6 +181,16 @@ impl<'a> Json<'a> {
     #[inline]
     pub fn len(self) -> usize {
         self.token().count as usize
+    }
+
+    /// Returns the number of values and names in the value at any depth, including the value itself.
+    pub fn value_count(self) -> usize {
+        (self.token().next - self.index) as usize
+    }
+
+    /// Returns the memory that the value's text and index use, in bytes.
+    pub fn memory(self) -> usize {
+        self.source().len() + self.value_count() * size_of::<Token>()
     }
 
     /// Returns whether there are no elements or members.

@@ -5,6 +5,9 @@ use uuid::Uuid;
 use super::number;
 use super::string::plain_length;
 
+/// Length from which on room is made for what follows a string, in bytes.
+const LARGE_STRING: usize = 1 << 20;
+
 /// Appends an integer.
 pub fn integer(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
@@ -30,8 +33,26 @@ pub fn string(out: &mut Vec<u8>, value: &str) {
     string_bytes(out, value.as_bytes());
 }
 
+/// Returns the length that [`string`] appends, in bytes.
+pub fn string_length(value: &str) -> usize {
+    let mut bytes = value.as_bytes();
+    let mut length = bytes.len() + 2;
+    while let [byte, rest @ ..] = &bytes[plain_length(bytes)..] {
+        length += match byte {
+            b'"' | b'\\' | 0x08 | b'\t' | b'\n' | 0x0c | b'\r' => 1,
+            _ => 5,
+        };
+        bytes = rest;
+    }
+    length
+}
+
 /// Appends a quoted string of bytes that need not be UTF-8.
 pub(super) fn string_bytes(out: &mut Vec<u8>, mut bytes: &[u8]) {
+    if bytes.len() >= LARGE_STRING {
+        // Otherwise the buffer would end with the string, and the next byte would have all of it copied.
+        out.reserve(bytes.len() + LARGE_STRING);
+    }
     out.push(b'"');
     while let (plain, [byte, rest @ ..]) = bytes.split_at(plain_length(bytes)) {
         out.extend_from_slice(plain);

@@ -1,8 +1,10 @@
 //! Parsing of command line flags and environment variables.
 
+mod client_memory;
 mod environment;
 mod setting;
 
+pub use client_memory::{client_memory, client_memory_limit};
 pub use environment::{Environment, SERVICE_VARIABLE, is_service_address};
 pub use setting::{
     Given, SettingError, Sources, addresses, level, log_shape, own_address, subnets, sync_policy,

@@ -79,7 +79,7 @@ impl ClusteredDatabase {
 
     /// Wakes the driver if there may be something to send.
     pub(super) fn continue_work(&self, core: &Core) {
-        if core.has_work() {
+        if core.has_work() || core.forwarding.must_acknowledge() {
             self.post(Event::Continue);
         }
     }
@@ -93,6 +93,7 @@ impl ClusteredDatabase {
             Event::LeadershipChanged => run_blocking(|| self.update_role(&mut self.core())),
             Event::TakeOver(term) => run_blocking(|| self.take_over(&mut self.core(), term)),
             Event::Continue => {}
+            Event::ResumeReplies => self.core().requests.resume(),
             Event::Retry => self.core().retry_rejected(),
         }
     }

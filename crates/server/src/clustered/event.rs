@@ -27,6 +27,8 @@ pub(super) enum Event {
     Continue,
     /// Transactions that the leader has rejected can be sent again.
     Retry,
+    /// Results that did not fit into a follower's send queue can be sent again.
+    ResumeReplies,
 }
 
 /// The result of a transaction that this server has executed for a follower.

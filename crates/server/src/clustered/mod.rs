@@ -50,6 +50,7 @@ use self::forwarded_sessions::ForwardedSessions;
 use self::serve_followers::QueuedRequest;
 use crate::database::Database;
 use crate::local_members::LocalMembers;
+use crate::memory::Account;
 use crate::service::Service;
 
 /// Maximum number of queued messages with transactions of followers. Further ones are rejected, and the followers send
@@ -80,6 +81,8 @@ pub struct ClusteredDatabase {
     driver: Mutex<Option<JoinHandle<()>>>,
     forwarded: ForwardedSessions,
     queued_requests: mpsc::Sender<QueuedRequest>,
+    /// Memory of the followers' transactions and of their results.
+    followers_account: Arc<Account>,
     /// A permit is held for each transaction of an `ovsdb-server` follower.
     commands: Arc<Semaphore>,
     /// Whether the leader has converted the data, by its last reply to this server's request.
@@ -143,6 +146,7 @@ impl ClusteredDatabase {
         let (queued_requests, to_execute) = mpsc::channel(MAX_QUEUED_REQUESTS);
         let clustered = Arc::new_cyclic(|itself| ClusteredDatabase {
             itself: itself.clone(),
+            followers_account: service.memory.followers_account(&service.span),
             service,
             name: identity.name.clone(),
             server: identity.server_id,

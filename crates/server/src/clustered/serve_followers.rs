@@ -14,8 +14,7 @@ use ovsdb_cluster::wire::Body;
 use ovsdb_cluster::wire::message::{
     CommandStatus, ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage,
 };
-use ovsdb_cluster::wire::transport::MessageMemory;
-use ovsdb_engine::Transaction;
+use ovsdb_cluster::wire::transport::{MessageMemory, SendError};
 use ovsdb_runtime::blocking::{block_if_large, spawn_blocking_work};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
@@ -29,10 +28,14 @@ use crate::counters::{TransactionEnd, error_of};
 use crate::database::{CommitOutcome, ExecutedTransaction};
 use crate::job::{Job, JobKey};
 use crate::locks::NO_SESSION;
+use crate::memory::{ExecutedFor, JobMemory, Reservation};
 
 /// Interval of "operation still in progress" replies to an `ovsdb-server` follower. Without them, the follower gives up
 /// waiting for the result.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(300);
+
+/// Delay before results are sent again that did not fit into a follower's send queue.
+const RESUME_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A request from a follower: the sender, the message's data, and the memory reserved for it.
 pub(super) type QueuedRequest = (Uuid, Bytes, MessageMemory);
@@ -44,6 +47,20 @@ struct FollowerCallbacks {
     incarnation: Uuid,
     term: u64,
     number: u64,
+    /// `None` until the transaction is parsed.
+    memory: Option<JobMemory>,
+}
+
+/// Results that count as memory of clients until the follower has received them.
+struct KeptResults {
+    json: Vec<u8>,
+    _memory: Reservation,
+}
+
+impl AsRef<[u8]> for KeptResults {
+    fn as_ref(&self) -> &[u8] {
+        &self.json
+    }
 }
 
 impl FollowerCallbacks {
@@ -69,7 +86,19 @@ impl crate::job::JobCallbacks for FollowerCallbacks {
             let end = TransactionEnd::of(error_of(&results));
             database.counters().for_members.count(end);
         }
-        self.add_result(ForwardOutcome::Results(results.into()));
+        self.memory.iter().for_each(JobMemory::release);
+        let mut memory = self.clustered.followers_account.reservation();
+        // They are in a message as well until they are sent.
+        memory.count(2 * results.len());
+        let results = Bytes::from_owner(KeptResults {
+            json: results,
+            _memory: memory,
+        });
+        self.add_result(ForwardOutcome::Results(results));
+    }
+
+    fn memory(&self) -> Option<&JobMemory> {
+        self.memory.as_ref()
     }
 
     fn blocked(&self, _: Option<u64>) {
@@ -143,6 +172,7 @@ impl ClusteredDatabase {
                     incarnation,
                     term,
                     number: transaction.number,
+                    memory: None,
                 };
                 match self.job(transaction, callbacks) {
                     Ok(job) => database.submit(job),
@@ -188,7 +218,15 @@ impl ClusteredDatabase {
             true => node.send(to, &message),
             false => self.send_reply(node, to, &message),
         });
-        // The follower repeats its request if the reply is lost.
+        // With a lost connection the follower repeats its request. It does not notice a full queue.
+        if matches!(sent, Some(Err(SendError::QueueFull))) && self.core().requests.pause(to, reply)
+        {
+            let events = self.events.clone();
+            ovsdb_runtime::spawn(async move {
+                tokio::time::sleep(RESUME_INTERVAL).await;
+                let _ = events.send(Event::ResumeReplies);
+            });
+        }
         if let Some(Err(error)) = sent {
             tracing::debug!(
                 db = &*self.name,
@@ -215,7 +253,7 @@ impl ClusteredDatabase {
     fn job(
         &self,
         forwarded: ForwardedTransaction,
-        callbacks: FollowerCallbacks,
+        mut callbacks: FollowerCallbacks,
     ) -> Result<Job, FollowerCallbacks> {
         let (Some(database), Ok(document)) =
             (self.database.get(), Document::parse(forwarded.text.clone()))
@@ -224,7 +262,10 @@ impl ClusteredDatabase {
         };
         let schema = database.committed().version.schema().clone();
         let uuids = row_uuids::derived(forwarded.id, callbacks.term);
-        let transaction = Transaction::parse(document.root(), &schema, uuids);
+        let (account, site) = (&self.followers_account, ExecutedFor::Follower);
+        let (transaction, memory) =
+            JobMemory::parse(document.root(), &schema, uuids, account, site);
+        callbacks.memory = Some(memory);
         let now = Instant::now();
         let arrived = now.checked_sub(Duration::from_millis(forwarded.elapsed));
         Ok(Job {

@@ -15,7 +15,7 @@ pub enum SessionEnd {
     ProbeTimeout,
     /// The client has sent invalid JSON-RPC.
     ProtocolError,
-    /// A message was too large, or there were too many large ones.
+    /// The client has exceeded a memory limit, or has held the most when all clients together did.
     TooLarge,
     /// The client does not read, and too many notifications are waiting that cannot be merged.
     TooSlow,

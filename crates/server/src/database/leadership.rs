@@ -8,7 +8,7 @@ use ovsdb_cluster::database_snapshot::{self, ApplyOutcome};
 use ovsdb_engine::{Changes, Outcome, Version};
 
 use super::execution::WriterGuard;
-use super::{Committed, Database, ExecutionSite, Writer};
+use super::{Database, ExecutionSite, Writer};
 use crate::commit_log::{LossCallback, LossKind, Proposal};
 use crate::job::Job;
 use crate::locks::SessionId;
@@ -123,7 +123,7 @@ impl Database {
         }
         writer.head = version.clone();
         self.history.lock().clear();
-        self.committed.store(Arc::new(Committed { version }));
+        self.set_committed(version, None);
         (self.watcher)();
         for job in writer.blocked.take() {
             job.answer.canceled();

@@ -6,7 +6,7 @@ use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{Version, convert};
 
 use super::execution::WriterGuard;
-use super::{Committed, Database, ExecutionSite};
+use super::{Database, ExecutionSite};
 use crate::commit_log::CommitCallback;
 
 impl Database {
@@ -90,7 +90,7 @@ impl Database {
         if result.is_ok() {
             writer.head = version.clone();
             self.history.lock().clear();
-            self.committed.store(Arc::new(Committed { version }));
+            self.set_committed(version, None);
             (self.watcher)();
             // This is the order of `ovsdb-server`: monitors are canceled, the conversion is answered, blocked
             // jobs are canceled.

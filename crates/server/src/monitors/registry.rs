@@ -14,6 +14,7 @@ use super::{SharedMonitor, delivery};
 use crate::database::Database;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
+use crate::memory::{Account, Cache};
 
 /// Interval at which cached initial data is dropped, and at which idle sessions release the old versions that they have
 /// seen last.
@@ -32,14 +33,36 @@ fn tables_of(monitor: &Monitor) -> Vec<TableId> {
 }
 
 /// The shared monitors of one database.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct MonitorRegistry {
+    /// Account for the updates and initial data, which sessions share.
+    pub(crate) account: Arc<Account>,
     /// Grouped by their tables, so that a commit skips the monitors of other tables together. No group is empty.
     groups: Mutex<FxHashMap<Vec<TableId>, Entries>>,
     commit_notify: Notify,
 }
 
+impl Cache for MonitorRegistry {
+    fn shrink(&self) {
+        if let Some(groups) = self.groups.try_lock() {
+            let entries = groups.values().flat_map(Entries::values);
+            entries.for_each(|entry| entry.shared.shrink());
+        }
+    }
+}
+
 impl MonitorRegistry {
+    pub(crate) fn new(account: Arc<Account>) -> Arc<MonitorRegistry> {
+        let registry = Arc::new(MonitorRegistry {
+            account,
+            groups: Mutex::default(),
+            commit_notify: Notify::new(),
+        });
+        let cache = Arc::downgrade(&registry);
+        registry.account.memory().add_cache(cache);
+        registry
+    }
+
     /// Notifies the registry of a new committed version.
     pub(crate) fn notify(&self) {
         // A session that subscribes after this check starts with the new version.
@@ -66,6 +89,7 @@ impl MonitorRegistry {
                 monitor.clone(),
                 schema.clone(),
                 database.committed(),
+                self.account.clone(),
             )),
             subscribers: BTreeMap::default(),
         };
@@ -150,7 +174,9 @@ impl MonitorRegistry {
                 mailboxes.any(|mailbox| !mailbox.is_notified_of_updates())
             };
             for shared in self.select(|tables| tables.iter().any(is_changed), is_due) {
-                if shared.advance(&database, &now) {
+                // Sessions may have ended meanwhile, such as one that was evicted for its thousands of monitors.
+                let has_subscribers = Arc::strong_count(&shared) > 1;
+                if has_subscribers && shared.advance(&database, &now) {
                     self.wake(&shared);
                     // Sessions can run in between.
                     tokio::task::yield_now().await;

@@ -4,13 +4,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use ovsdb::{Schema, Uuid};
+use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
 use ovsdb_runtime::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
 
 use crate::database::{Committed, Database};
+use crate::memory::{Account, SharedBuffer, metered};
 
 /// Maximum number of cached updates per monitor. A session that is further behind gets a merged update of its
 /// own.
@@ -28,7 +28,7 @@ pub(crate) struct Update {
     /// ID of the last transaction.
     pub(crate) id: Uuid,
     /// A `<table-updates>` object. Empty if merged changes cancel out.
-    pub(crate) updates: Bytes,
+    pub(crate) updates: SharedBuffer,
 }
 
 #[derive(Debug)]
@@ -54,14 +54,21 @@ impl State {
         }
         let updates = self.recent.range(first..);
         updates
-            .filter(|it| !it.updates.is_empty())
+            .filter(|it| !it.updates.bytes.is_empty())
             .for_each(deliver);
         true
+    }
+
+    fn drop_oldest(&mut self) {
+        if let Some(oldest) = self.recent.pop_front() {
+            self.bytes -= oldest.updates.bytes.len();
+            self.since = oldest.sequence;
+        }
     }
 }
 
 /// The initial data of a monitor at a commit.
-type Initial = Option<(Arc<Committed>, Bytes)>;
+type Initial = Option<(Arc<Committed>, SharedBuffer)>;
 
 /// A monitor that several sessions share.
 #[derive(Debug)]
@@ -69,6 +76,8 @@ pub(crate) struct SharedMonitor {
     monitor: Arc<Monitor>,
     /// Schema that the monitor was parsed with. It is not valid for versions with another schema.
     schema: Arc<Schema>,
+    /// Account for the updates and the initial data.
+    account: Arc<Account>,
     state: Mutex<State>,
     /// Cached initial data, which sessions that subscribe at the same time share.
     initial: tokio::sync::Mutex<Initial>,
@@ -79,11 +88,13 @@ impl SharedMonitor {
         monitor: Arc<Monitor>,
         schema: Arc<Schema>,
         now: Arc<Committed>,
+        account: Arc<Account>,
     ) -> SharedMonitor {
         let sequence = now.version.sequence();
         SharedMonitor {
             monitor,
             schema,
+            account,
             state: Mutex::new(State {
                 last: now,
                 since: sequence,
@@ -160,7 +171,18 @@ impl SharedMonitor {
 
     fn push(&self, state: &mut State, from: u64, commit: &PastCommit) {
         let rows = commit.changes.row_count();
-        let updates = block_if_many_rows(rows, || self.monitor.update(&commit.changes));
+        let encode = || {
+            metered(&self.account, |meter| {
+                self.monitor.update_within(&commit.changes, meter)
+            })
+        };
+        let Ok(updates) = block_if_many_rows(rows, encode) else {
+            // Each session then encodes an update of its own, and is disconnected if that is refused as well.
+            state.recent.clear();
+            (state.since, state.bytes) = (commit.sequence, 0);
+            state.has_new_updates = true;
+            return;
+        };
         // Merged changes can cancel out, but not for a session that has started between them.
         let is_merged = from + 1 < commit.sequence;
         let Some(updates) = updates.or(is_merged.then(Vec::new)) else {
@@ -170,52 +192,59 @@ impl SharedMonitor {
             from,
             sequence: commit.sequence,
             id: commit.id,
-            updates: updates.into(),
+            updates: SharedBuffer::new(updates, &self.account),
         };
         state.has_new_updates = true;
-        state.bytes += update.updates.len();
+        state.bytes += update.updates.bytes.len();
         state.recent.push_back(update);
         while state.recent.len() > MAX_UPDATES || state.bytes > MAX_BYTES && state.recent.len() > 1
         {
-            if let Some(oldest) = state.recent.pop_front() {
-                state.bytes -= oldest.updates.len();
-                state.since = oldest.sequence;
-            }
+            state.drop_oldest();
         }
     }
 
     /// Passes all updates since `seen` to `deliver`. Returns the commit up to which the session is then up to
-    /// date: `now` or a later one.
+    /// date: `now` or a later one. Fails if the memory for an update is refused to `session`.
     pub(crate) fn catch_up(
         &self,
         database: &Database,
         seen: &Arc<Committed>,
         now: &Arc<Committed>,
+        session: &Arc<Account>,
         mut deliver: impl FnMut(&Update),
-    ) -> Arc<Committed> {
+    ) -> Result<Arc<Committed>, Error> {
         let mut state = blocking::lock(&self.state);
         self.advance_to(&mut state, database, now);
         let sequence = seen.version.sequence();
         let last = state.last.clone();
         if !self.fits(last.version.schema()) || sequence >= last.version.sequence() {
-            return seen.clone();
+            return Ok(seen.clone());
         }
         if state.deliver_after(sequence, &mut deliver) {
-            return last;
+            return Ok(last);
         }
         drop(state);
         let changes = self.changes(&seen.version, &last.version);
-        if let Some(updates) =
-            block_if_many_rows(changes.row_count(), || self.monitor.update(&changes))
-        {
+        if let Some(updates) = self.encode_for(session, &changes)? {
             deliver(&Update {
                 from: sequence,
                 sequence: last.version.sequence(),
                 id: last.version.id(),
-                updates: updates.into(),
+                updates,
             });
         }
-        last
+        Ok(last)
+    }
+
+    /// Encodes an update that only one session needs. Returns `None` if the changes do not concern the monitor.
+    pub(crate) fn encode_for(
+        &self,
+        session: &Arc<Account>,
+        changes: &Changes,
+    ) -> Result<Option<SharedBuffer>, Error> {
+        let encode = || metered(session, |meter| self.monitor.update_within(changes, meter));
+        let updates = block_if_many_rows(changes.row_count(), encode)?;
+        Ok(updates.map(|updates| SharedBuffer::new(updates, &self.account)))
     }
 
     /// Like [`catch_up`](Self::catch_up), but returns `None` rather than encode updates or wait for that.
@@ -232,24 +261,57 @@ impl SharedMonitor {
     }
 
     /// Returns the initial data at a commit that is at least as new as this call, or `None` if the schema has
-    /// changed.
-    pub(crate) async fn initial(&self, database: &Database) -> Initial {
-        let requested = database.committed();
+    /// changed. Fails if the memory is refused to `session`.
+    pub(crate) async fn initial(
+        &self,
+        database: &Database,
+        session: &Arc<Account>,
+    ) -> Result<Initial, Error> {
+        let requested = database.committed().version.sequence();
         let mut initial = self.initial.lock().await;
         if let Some((commit, _)) = &*initial
-            && commit.version.sequence() >= requested.version.sequence()
+            && commit.version.sequence() >= requested
         {
-            return initial.clone();
+            return Ok(initial.clone());
         }
+        *initial = None;
+        let size = self.initial_size(database);
+        let _turn = session.memory().wait_for_turn(size).await;
         let now = database.committed();
         if !self.fits(now.version.schema()) {
-            return None;
+            return Ok(None);
         }
-        let rows = self.row_count(&now.version);
-        let contents: Bytes =
-            block_if_many_rows(rows, || self.monitor.initial(&now.version)).into();
-        *initial = Some((now, contents));
-        initial.clone()
+        let encode = || {
+            metered(session, |meter| {
+                self.monitor.initial_within(&now.version, meter)
+            })
+        };
+        let contents = block_if_many_rows(self.row_count(&now.version), encode)?;
+        *initial = Some((now, SharedBuffer::new(contents, &self.account)));
+        Ok(initial.clone())
+    }
+
+    /// Returns the size of the tables that the initial data is from in bytes, or 0 if the schema has changed.
+    fn initial_size(&self, database: &Database) -> usize {
+        let version = &database.committed().version;
+        match self.fits(version.schema()) {
+            true => self.monitor.initial_size(version),
+            false => 0,
+        }
+    }
+
+    /// Drops the cached updates and initial data that no session is sending, unless they are locked.
+    pub(super) fn shrink(&self) {
+        if let Some(mut state) = self.state.try_lock() {
+            let is_unused = |update: &Update| !update.updates.is_being_sent();
+            while state.recent.front().is_some_and(is_unused) {
+                state.drop_oldest();
+            }
+            state.recent.shrink_to_fit();
+        }
+        if let Ok(mut initial) = self.initial.try_lock() {
+            initial.take_if(|(_, contents)| !contents.is_being_sent());
+        }
     }
 
     /// Returns the number of cached updates, including initial data.

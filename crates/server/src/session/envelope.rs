@@ -1,6 +1,5 @@
 //! Writing JSON-RPC 1.0 replies and notifications (RFC 7047 section 4).
 
-use bytes::Bytes;
 use ovsdb::Error;
 use ovsdb::json::write;
 
@@ -27,20 +26,11 @@ pub(super) fn own_result(outbox: &mut Outbox, id: &[u8], json: Vec<u8>) {
     outbox.copy(b",\"error\":null}");
 }
 
-/// Appends a reply like [`result`], for a buffer that several sessions share. The result is `before`, `json`
-/// and `after`.
-pub(super) fn shared_result(
-    outbox: &mut Outbox,
-    id: &[u8],
-    before: &[u8],
-    json: &Bytes,
-    after: &[u8],
-) {
+/// Appends a reply like [`result`], with a result that `append` puts into the outbox.
+pub(super) fn result_with(outbox: &mut Outbox, id: &[u8], append: impl FnOnce(&mut Outbox)) {
     begin(outbox, id);
     outbox.copy(b",\"result\":");
-    outbox.copy(before);
-    outbox.share(json);
-    outbox.copy(after);
+    append(outbox);
     outbox.copy(b",\"error\":null}");
 }
 

@@ -24,7 +24,9 @@ impl Session {
             for event in events.drain(..) {
                 self.handle_event(event)?;
             }
+            self.count_pending();
         }
+        self.check_eviction()?;
         if flags & CONVERSION != 0 && has_other_schemas(&self.service, &self.schemas) {
             self.after_conversion();
         }

@@ -13,6 +13,8 @@ use crate::mailbox::SessionEvent;
 
 /// Error for `lock`, `steal` and `unlock` on a read-only remote.
 const READ_ONLY: &str = "lock and unlock methods not allowed, DB server is read only.";
+/// Memory of a lock besides its name, in bytes.
+const LOCK_SIZE: usize = 192;
 const LOCKED: &[u8] = b"{\"locked\":true}";
 const QUEUED: &[u8] = b"{\"locked\":false}";
 
@@ -28,7 +30,18 @@ impl Session {
             let details = format!("{} request params must be <id>", request.method);
             return self.error(id, &Error::syntax(request.params, details));
         };
+        // The lock table has the name twice.
+        let (before, size) = (self.memory.locks.bytes(), LOCK_SIZE + 2 * name.len());
+        let is_unlock = request.method == "unlock";
+        if !is_unlock && let Err(error) = self.memory.locks.try_resize(before + size) {
+            return self.error(id, &error);
+        }
         let (earlier, result) = self.change_lock(request.method, name.into_owned());
+        match result {
+            Ok(_) if is_unlock => self.memory.locks.resize(before - size),
+            Ok(_) => {}
+            Err(_) => self.memory.locks.resize(before),
+        }
         for event in earlier {
             if let SessionEvent::Lock { method, name } = event {
                 self.send_lock_notification(method, &name);

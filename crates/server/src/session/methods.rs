@@ -47,7 +47,7 @@ impl Session {
             }
             "monitor_cond" => self.monitor(request, UpdateFormat::Update2).await,
             "monitor_cond_since" => self.monitor(request, UpdateFormat::Update3).await,
-            "monitor_cond_change" => self.monitor_cond_change(request),
+            "monitor_cond_change" => self.monitor_cond_change(request).await,
             "monitor_cancel" => self.monitor_cancel(request),
             "get_schema" => {
                 if let Some(served) = self.lookup(&request) {

@@ -7,6 +7,7 @@ mod envelope;
 mod events;
 mod exit;
 mod locks;
+mod memory;
 mod methods;
 mod monitors;
 mod pending;
@@ -42,8 +43,10 @@ use crate::report::SessionRegistration;
 use crate::service::Service;
 use crate::stream::{Connection, Stream};
 use exit::SessionExit;
+use memory::SessionMemory;
 use monitors::Monitors;
 use pending::PendingTransactions;
+use transactions::Submission;
 
 /// High-water mark of the outbox, in bytes. Above it, no more input is read and monitor updates are delayed.
 const HIGH_WATER: usize = 256 << 10;
@@ -76,8 +79,9 @@ struct Session {
     stream: Arc<Stream>,
     peer: String,
     input: Input,
-    /// Part of the input that is included in the service's `large_input`, in bytes.
-    counted_input: usize,
+    memory: SessionMemory,
+    /// A job that is submitted as soon as the memory of its large message is free.
+    deferred_job: Option<Submission>,
     /// Whether the next request waits for the replies to preceding transactions.
     stalled: bool,
     outbox: Outbox,
@@ -146,9 +150,10 @@ pub(crate) async fn run(
         stream: Arc::new(stream),
         peer,
         input: Input::default(),
-        counted_input: 0,
+        memory: SessionMemory::new(&mailbox.account),
+        deferred_job: None,
         stalled: false,
-        outbox: Outbox::default(),
+        outbox: Outbox::of_session(&mailbox.account),
         backlog: false,
         counted_backlog: 0,
         unread_answers: 0,
@@ -180,7 +185,7 @@ pub(crate) async fn run(
         SessionExit::Because(_, why) => session.log_dropped(&why),
         SessionExit::Closed(_) => session.log_disconnected(),
     }
-    session.count_input(0);
+    session.free_memory();
     session.count_backlog(0);
     session.answers_read();
     session.transactions.forget(&session.service, session.id);
@@ -239,16 +244,20 @@ impl Session {
         let was_full = self.outbox.len() >= HIGH_WATER;
         self.send()?;
         self.input.tidy();
+        self.count_old_versions();
         Ok(more || was_full && self.outbox.len() < HIGH_WATER)
     }
 
     fn send(&mut self) -> Result<(), SessionExit> {
         message_log::sent(&self.service.span, &self.peer, &mut self.outbox);
+        self.count_pending();
+        let before = self.outbox.len();
         let progress = self.outbox.send(&self.stream)?;
         // Data that the socket accepts at once does not prove that the client reads. Data from an earlier turn
         // does, as the socket's buffer is soon full otherwise.
         if progress && self.backlog {
             self.probe.drained(Instant::now());
+            self.service.memory.backlog_read(before - self.outbox.len());
         }
         self.backlog = !self.outbox.is_empty();
         self.registration.set_backlog(self.outbox.len());
@@ -268,7 +277,8 @@ impl Session {
     }
 
     fn wants_input(&self) -> bool {
-        !self.is_closing && self.outbox.len() < HIGH_WATER && self.transactions.has_capacity()
+        let is_ending = self.is_closing || self.account().eviction().is_some();
+        !is_ending && self.outbox.len() < HIGH_WATER && self.transactions.has_capacity()
     }
 
     /// Returns whether the next request can be handled.

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use ovsdb::json::{Json, JsonKind, write};
 use ovsdb::{Error, Schema, Tag, Uuid, atom};
 use ovsdb_engine::monitor::UpdateFormat;
@@ -14,12 +13,17 @@ use super::events::has_other_schemas;
 use super::{Request, Session, envelope};
 use crate::database::Committed;
 use crate::job::JobKey;
+use crate::memory::{Account, Reservation, Share, SharedBuffer, metered};
 use crate::monitors::{SharedMonitor, Subscription, Update};
 use crate::outbox::Outbox;
 use crate::service::ServedDatabase;
 
 /// Maximum number of monitors per session. Requests for more get an error.
 const MAX_MONITORS: usize = 10_000;
+/// Memory of a monitor besides its ID, columns and conditions, in bytes.
+const MONITOR_SIZE: usize = 1 << 10;
+/// Length of a row in an update, in bytes. It only estimates whether a reply has to wait for memory.
+const TYPICAL_ROW_SIZE: usize = 400;
 
 /// A monitor of this session.
 struct SessionMonitor {
@@ -29,6 +33,12 @@ struct SessionMonitor {
     subscription: Subscription,
     /// Commit up to which the client has all updates.
     seen: Arc<Committed>,
+    /// Memory of the ID and of the parsed request.
+    memory: Reservation,
+}
+
+fn monitor_size(id: &[u8], monitor: &Monitor) -> usize {
+    MONITOR_SIZE + id.len() + monitor.size()
 }
 
 /// The monitors of a session, in the order of their requests.
@@ -43,6 +53,14 @@ impl Monitors {
         self.all.iter().position(|monitor| monitor.id == id)
     }
 
+    /// Makes an account responsible for the versions that the monitors have seen.
+    pub(super) fn share_versions(&self, account: &Arc<Account>) -> Vec<Share> {
+        let runs = self.all.chunk_by(|a, b| Arc::ptr_eq(&a.seen, &b.seen));
+        let share =
+            |it: &SessionMonitor| it.seen.memory(&it.served.monitors.account).share(account);
+        runs.flat_map(<[_]>::first).map(share).collect()
+    }
+
     fn take_number(&mut self) -> u64 {
         self.next_number += 1;
         self.next_number
@@ -52,6 +70,12 @@ impl Monitors {
 impl SessionMonitor {
     fn format(&self) -> UpdateFormat {
         self.subscription.shared().monitor().format()
+    }
+
+    /// Returns the size of the monitored tables in bytes.
+    fn tables_size(&self) -> usize {
+        let tables = self.subscription.shared().monitor().tables();
+        tables.map(|id| self.seen.version.table(id).size()).sum()
     }
 
     /// Returns whether the database was converted or removed since the last update.
@@ -67,7 +91,7 @@ fn notify(
     format: UpdateFormat,
     id: &[u8],
     transaction: Uuid,
-    updates: &Bytes,
+    updates: &SharedBuffer,
 ) {
     outbox.copy(b"{\"id\":null,\"method\":\"");
     outbox.copy(format.method().as_bytes());
@@ -78,7 +102,7 @@ fn notify(
         outbox.write(|out| write::uuid(out, &transaction));
         outbox.copy(b",");
     }
-    outbox.share(updates);
+    outbox.share_counted(updates);
     outbox.copy(b"]}");
 }
 
@@ -86,6 +110,7 @@ impl Session {
     /// Sends the updates of all commits since the last call.
     pub(super) fn flush_monitors(&mut self) {
         self.mailbox.clear_updates();
+        self.release_old_versions();
         if !self.is_sent_to_reconnect && !self.queue_updates(true) {
             self.after_conversion();
         }
@@ -95,7 +120,11 @@ impl Session {
     /// the client has to reconnect.
     pub(super) fn queue_updates(&mut self, may_encode: bool) -> bool {
         let mut is_complete = true;
+        let account = &self.mailbox.account;
         for monitor in &mut self.monitors.all {
+            if account.eviction().is_some() {
+                break;
+            }
             let (database, seen) = (&monitor.served.database, &monitor.seen);
             let now = database.committed();
             if now.version.sequence() == seen.version.sequence() {
@@ -114,7 +143,12 @@ impl Session {
             };
             let reached = match monitor.subscription.shared() {
                 _ if monitor.is_stale(&now) => None,
-                shared if may_encode => Some(shared.catch_up(database, seen, &now, deliver)),
+                shared if may_encode => {
+                    let reached = shared.catch_up(database, seen, &now, account, deliver);
+                    // An update has no error, and the client must not continue without it.
+                    let evict = |error: Error| account.evict_for(&error);
+                    reached.map_err(evict).ok()
+                }
                 shared => shared.catch_up_from_cache(seen, &now, deliver),
             };
             match reached {
@@ -163,45 +197,62 @@ impl Session {
                 Ok(parsed) => parsed,
                 Err(error) => return self.error(request.id.source(), &error),
             };
+            let mut memory = self.account().reservation();
+            if let Err(error) = memory.try_resize(monitor_size(&id, &monitor)) {
+                return self.error(request.id.source(), &error);
+            }
             let number = self.monitors.take_number();
             let (database, mailbox) = (&served.database, &self.mailbox);
             let subscription = served
                 .monitors
                 .subscribe(monitor, &schema, database, self.id, number, mailbox);
-            // The result is `None` if the schema has just changed: then the request is parsed again with the
-            // new one.
-            if let Some(first) = initial_reply(&served, subscription.shared(), since).await {
-                let request_id = request.id.source();
-                return self.begin_monitor(request_id, id, served, subscription, first);
+            let first = tokio::select! {
+                biased;
+                first = initial_reply(&served, subscription.shared(), since, &mailbox.account) => first,
+                () = mailbox.evicted() => return,
+            };
+            match first {
+                Ok(Some(InitialReply {
+                    seen,
+                    found,
+                    updates,
+                })) => {
+                    let monitor = SessionMonitor {
+                        id,
+                        served,
+                        subscription,
+                        seen,
+                        memory,
+                    };
+                    return self.begin_monitor(request.id.source(), monitor, found, &updates);
+                }
+                // The schema has just changed, so the request is parsed again with the new one.
+                Ok(None) => {}
+                Err(error) => return self.error(request.id.source(), &error),
             }
         }
     }
 
+    /// Replies to a monitor request. `found` and `updates` are as in [`InitialReply`].
     fn begin_monitor(
         &mut self,
         request_id: &[u8],
-        id: Vec<u8>,
-        served: Arc<ServedDatabase>,
-        subscription: Subscription,
-        first: InitialReply,
+        monitor: SessionMonitor,
+        found: bool,
+        updates: &SharedBuffer,
     ) {
         self.flush_monitors();
-        let outbox = &mut self.outbox;
-        let (seen, updates) = (first.seen, &first.updates);
-        if subscription.shared().monitor().format() == UpdateFormat::Update3 {
-            let mut before = format!("[{},", first.found).into_bytes();
-            write::uuid(&mut before, &seen.version.id());
-            before.push(b',');
-            envelope::shared_result(outbox, request_id, &before, updates, b"]");
-        } else {
-            envelope::shared_result(outbox, request_id, b"", updates, b"");
-        }
-        self.monitors.all.push(SessionMonitor {
-            id,
-            served,
-            subscription,
-            seen,
+        envelope::result_with(&mut self.outbox, request_id, |outbox| {
+            if monitor.format() != UpdateFormat::Update3 {
+                return outbox.share_counted(updates);
+            }
+            outbox.copy(if found { b"[true," } else { b"[false," });
+            outbox.write(|out| write::uuid(out, &monitor.seen.version.id()));
+            outbox.copy(b",");
+            outbox.share_counted(updates);
+            outbox.copy(b"]");
         });
+        self.monitors.all.push(monitor);
         // Other sessions may have committed since `seen`.
         self.mailbox.notify_updates();
     }
@@ -243,7 +294,16 @@ impl Session {
         Ok((canonical, monitor, since))
     }
 
-    pub(super) fn monitor_cond_change(&mut self, request: Request<'_>) {
+    pub(super) async fn monitor_cond_change(&mut self, request: Request<'_>) {
+        let id = request.params.element(0).map(Json::canonical_bytes);
+        let position = id.and_then(|id| self.monitors.position(&id));
+        let size = position.map_or(0, |position| self.monitors.all[position].tables_size());
+        let memory = self.service.memory.clone();
+        let _turn = tokio::select! {
+            biased;
+            turn = memory.wait_for_turn(size) => turn,
+            () = self.mailbox.evicted() => return,
+        };
         self.flush_monitors();
         match self.change_conditions(request.params) {
             Ok(()) => self.result(request.id.source(), b"{}"),
@@ -277,12 +337,21 @@ impl Session {
         let version = &monitor.seen.version;
         let old = monitor.subscription.shared().monitor().clone();
         let new = old.with_conditions(requests, version.schema())?;
-        monitor.id = canonical;
+        let account = &self.mailbox.account;
+        let mut memory = account.reservation();
+        memory.try_resize(monitor_size(&canonical, &new))?;
         let rows = old.tables().map(|table| version.table(table).len()).sum();
-        let change = block_if_many_rows(rows, || old.condition_change(&new, version));
+        let encode = || {
+            metered(account, |meter| {
+                old.condition_change_within(&new, version, meter)
+            })
+        };
+        let change = block_if_many_rows(rows, encode)?;
+        (monitor.id, monitor.memory) = (canonical, memory);
         if let Some(updates) = change {
             let (format, id) = (monitor.format(), version.id());
-            notify(&mut self.outbox, format, &monitor.id, id, &updates.into());
+            let updates = SharedBuffer::new(updates, &monitor.served.monitors.account);
+            notify(&mut self.outbox, format, &monitor.id, id, &updates);
         }
         let (served, mailbox) = (&monitor.served, &self.mailbox);
         let (schema, database) = (version.schema(), &served.database);
@@ -317,36 +386,41 @@ struct InitialReply {
     /// Whether the client's last transaction ID is in the history. If so, `updates` has only the changes since.
     found: bool,
     /// Initial rows or changes, as `<table-updates>`.
-    updates: Bytes,
+    updates: SharedBuffer,
 }
 
 /// Returns the initial rows, or only the changes since a transaction that the history still contains. Returns
-/// `None` if the schema has changed.
+/// `None` if the schema has changed. Fails if the memory is refused to `account`.
 async fn initial_reply(
     served: &ServedDatabase,
     shared: &SharedMonitor,
     since: Option<Uuid>,
-) -> Option<InitialReply> {
-    let since = since.and_then(|since| changes_after(served, since));
-    if let Some((seen, changes)) = since
-        && shared.fits(seen.version.schema())
-    {
-        let update = |changes: Changes| {
-            block_if_many_rows(changes.row_count(), || shared.monitor().update(&changes))
-        };
-        let updates = changes.and_then(update);
-        return Some(InitialReply {
-            seen,
-            found: true,
-            updates: updates.unwrap_or_else(|| b"{}".to_vec()).into(),
+    account: &Arc<Account>,
+) -> Result<Option<InitialReply>, Error> {
+    if let Some(since) = since {
+        let size = served.database.with_history(|history| {
+            let commits = history.after_id(since).into_iter().flatten();
+            commits.map(|past| past.changes.row_count()).sum::<usize>() * TYPICAL_ROW_SIZE
         });
+        let _turn = account.memory().wait_for_turn(size).await;
+        if let Some((seen, changes)) = changes_after(served, since)
+            && shared.fits(seen.version.schema())
+        {
+            let updates = changes.map(|changes| shared.encode_for(account, &changes));
+            let none = || SharedBuffer::new(b"{}".to_vec(), &served.monitors.account);
+            return Ok(Some(InitialReply {
+                seen,
+                found: true,
+                updates: updates.transpose()?.flatten().unwrap_or_else(none),
+            }));
+        }
     }
-    let (seen, updates) = shared.initial(&served.database).await?;
-    Some(InitialReply {
+    let initial = shared.initial(&served.database, account).await?;
+    Ok(initial.map(|(seen, updates)| InitialReply {
         seen,
         found: false,
         updates,
-    })
+    }))
 }
 
 fn parse_transaction_id(json: Json<'_>) -> Result<Uuid, Error> {

@@ -37,6 +37,22 @@ pub(super) enum ReplyBody {
     None,
 }
 
+impl ReplyBody {
+    /// Returns the approximate size in memory in bytes.
+    fn size(&self) -> usize {
+        match self {
+            ReplyBody::Results(json) | ReplyBody::RawError(json) => json.len(),
+            ReplyBody::SharedResult(json) => json.len(),
+            ReplyBody::Error(_) | ReplyBody::Canceled | ReplyBody::None => 0,
+        }
+    }
+}
+
+/// Returns the memory for a transaction with this request ID in bytes. A blocked one also has the canonical ID.
+fn entry_size(id: &[u8]) -> usize {
+    size_of::<Pending>() + 2 * id.len()
+}
+
 /// Labels for counting a finished transaction: how it ended, and which server executed it.
 pub(super) type Counted = (TransactionEnd, Executed);
 
@@ -58,6 +74,8 @@ pub(super) struct PendingTransactions {
     next_number: u64,
     pending: VecDeque<Pending>,
     bytes: usize,
+    /// Size of the entries and replies of all transactions, in bytes.
+    memory: usize,
     blocked: BlockedTransactions,
     /// Replies to transactions that were blocked.
     unblocked: VecDeque<(Vec<u8>, ReplyBody)>,
@@ -88,6 +106,11 @@ impl PendingTransactions {
         self.pending.len() + self.blocked.len()
     }
 
+    /// Returns the size of the request IDs and of the replies that wait, in bytes.
+    pub(super) fn memory(&self) -> usize {
+        self.memory
+    }
+
     /// Returns whether another transaction can be accepted.
     pub(super) fn has_capacity(&self) -> bool {
         self.pending.len() < MAX_PENDING && self.bytes < MAX_PENDING_BYTES
@@ -102,6 +125,7 @@ impl PendingTransactions {
     ) -> u64 {
         self.next_number += 1;
         self.bytes += request.length;
+        self.memory += entry_size(request.id.source());
         self.pending.push_back(Pending {
             number: self.next_number,
             id: request.id.source().to_vec(),
@@ -118,9 +142,11 @@ impl PendingTransactions {
     pub(super) fn finish(&mut self, number: u64, answer: ReplyBody, counted: Option<Counted>) {
         if let Some(blocked) = self.blocked.remove(number) {
             count(&blocked.served, counted);
+            self.memory += answer.size();
             self.unblocked.push_back((blocked.id, answer));
         } else if let Some(pending) = self.pending.iter_mut().find(|p| p.number == number) {
-            pending.answer = Some(answer);
+            self.memory += answer.size();
+            self.memory -= pending.answer.replace(answer).map_or(0, |old| old.size());
             count(&pending.served, counted);
         }
     }
@@ -130,6 +156,12 @@ impl PendingTransactions {
         &mut self,
         now: &mut Option<Instant>,
     ) -> Option<(Vec<u8>, ReplyBody)> {
+        let (id, answer) = self.take_answer(now)?;
+        self.memory -= entry_size(&id) + answer.size();
+        Some((id, answer))
+    }
+
+    fn take_answer(&mut self, now: &mut Option<Instant>) -> Option<(Vec<u8>, ReplyBody)> {
         if let Some(unblocked) = self.unblocked.pop_front() {
             return Some(unblocked);
         }

@@ -2,26 +2,17 @@
 
 use std::cell::RefCell;
 use std::io;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use ovsdb::json::Json;
 use ovsdb::message::Message;
-use ovsdb_runtime::blocking::TimeSlice;
+use ovsdb_runtime::blocking::{TimeSlice, block_if_large};
 
 use super::exit::SessionExit;
+use super::memory::LARGE_MESSAGE;
 use super::{Handled, Request, Session};
-use crate::counters::SessionEnd;
 use crate::message_log;
 
-/// Maximum memory for an incomplete message, in bytes. It covers the text and an index of its values, which is
-/// larger than the text if the values are short. Above it, the client is disconnected.
-const MAX_MESSAGE: usize = 256 << 20;
-/// Size above which an incomplete message counts as large, in bytes.
-const LARGE_MESSAGE: usize = 64 << 10;
-/// Maximum total size of large incomplete messages in all sessions of a service, in bytes. The client whose
-/// message exceeds it is disconnected.
-const MAX_LARGE_INPUT: usize = 1 << 30;
 /// Size of the read buffer, in bytes.
 const READ_SIZE: usize = 64 << 10;
 
@@ -45,29 +36,12 @@ impl Session {
             }
             Ok(_) => {
                 self.probe.received(Instant::now());
-                self.count_input(self.input.memory())
-                    .then_some(())
-                    .ok_or_else(|| {
-                        let why = "memory limit for incoming requests reached";
-                        SessionExit::Because(SessionEnd::TooLarge, why.to_owned())
-                    })
+                self.count_input(self.input.memory());
+                self.check_eviction()
             }
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(()),
             Err::<_, io::Error>(error) => Err(error.into()),
         }
-    }
-
-    /// Updates the total size of large incomplete messages. Returns false if a limit is exceeded.
-    pub(super) fn count_input(&mut self, length: usize) -> bool {
-        let counted = if length > LARGE_MESSAGE { length } else { 0 };
-        if counted == self.counted_input {
-            return true;
-        }
-        let all = &self.service.large_input;
-        all.fetch_add(counted, Ordering::Relaxed);
-        let before = all.fetch_sub(self.counted_input, Ordering::Relaxed);
-        self.counted_input = counted;
-        length <= MAX_MESSAGE && before <= MAX_LARGE_INPUT.saturating_add(self.counted_input)
     }
 
     /// Handles the messages that are complete until the time slice ends. Returns their number.
@@ -91,6 +65,9 @@ impl Session {
                 break;
             };
             let last = length == available;
+            if length >= LARGE_MESSAGE && !self.count_message(document.root()) {
+                break;
+            }
             if new {
                 message_log::received(&self.service.span, &self.peer, document.root());
             }
@@ -103,6 +80,11 @@ impl Session {
             }
             input.consume(length);
             handled += 1;
+            if let Some(submission) = self.deferred_job.take() {
+                input.tidy();
+                self.count_input(input.memory());
+                block_if_large(length, || submission.submit());
+            }
         }
         self.input = input;
         self.count_input(self.input.memory());

@@ -6,15 +6,39 @@ use std::time::Instant;
 use bytes::Bytes;
 use ovsdb::json::Json;
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
+use ovsdb_engine::{ExecutionContext, Meter, Outcome, Transaction, convert};
 use ovsdb_runtime::blocking::{block_if_large, block_if_many_rows, run_blocking};
 
+use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
 use super::{HIGH_WATER, Handled, Request, Session, envelope};
 use crate::counters::{ErrorKind, Executed, TransactionEnd, error_of};
 use crate::job::{Job, JobKey};
 use crate::mailbox::MailboxCallbacks;
+use crate::memory::{ExecutedFor, JobMemory};
 use crate::service::ServedDatabase;
+
+/// A job for a database.
+pub(super) struct Submission {
+    served: Arc<ServedDatabase>,
+    job: Box<Job>,
+    commits_inline: bool,
+}
+
+impl Submission {
+    pub(super) fn submit(self) {
+        submit(&self.served, *self.job, self.commits_inline);
+    }
+}
+
+/// Submits a job. `commits_inline` is whether this thread writes it to the log, too.
+fn submit(served: &ServedDatabase, job: Job, commits_inline: bool) {
+    if !commits_inline {
+        served.database.submit(job);
+    } else if let Some(deferred_io) = served.database.submit_inline(job) {
+        run_blocking(deferred_io);
+    }
+}
 
 impl Session {
     pub(super) fn transact(&mut self, request: Request<'_>) -> Handled {
@@ -41,7 +65,12 @@ impl Session {
         let arrived = Instant::now();
         let commit = served.database.committed();
         let schema = commit.version.schema();
-        let transaction = Transaction::parse(request.params, schema, Uuid::new_v4);
+        let site = match served.database.is_replicated() {
+            true => ExecutedFor::Member,
+            false => ExecutedFor::Standalone,
+        };
+        let (transaction, memory) =
+            JobMemory::parse(request.params, schema, Uuid::new_v4, self.account(), site);
         if transaction.is_read_only() {
             // A read must see the changes of earlier transactions.
             if self.transactions.is_blocking_reads_of(&served) {
@@ -49,7 +78,7 @@ impl Session {
             }
             served.transactions.count();
             let rows = transaction.rows_scanned(&commit.version);
-            let read = || self.read_only(transaction, &commit.version);
+            let read = || self.read_only(transaction, memory, &commit.version);
             let (results, failure) = block_if_many_rows(rows, read);
             self.flush_monitors();
             envelope::own_result(&mut self.outbox, request.id.source(), results);
@@ -86,7 +115,11 @@ impl Session {
             role: self.role.clone(),
             arrived,
             owns_lock: self.owns_lock.clone(),
-            answer: Arc::new(MailboxCallbacks { mailbox, number }),
+            answer: Arc::new(MailboxCallbacks {
+                mailbox,
+                number,
+                memory,
+            }),
             text,
             id: None,
             order: 0,
@@ -94,10 +127,15 @@ impl Session {
         };
         // If more requests are in flight, they are better committed together by the log's thread.
         let commits_inline = request.last && self.transactions.is_single();
-        if !commits_inline {
-            served.database.submit(job);
-        } else if let Some(deferred_io) = served.database.submit_inline(job) {
-            run_blocking(deferred_io);
+        if request.length < LARGE_MESSAGE {
+            submit(&served, job, commits_inline);
+        } else {
+            let job = Box::new(job);
+            self.deferred_job = Some(Submission {
+                served,
+                job,
+                commits_inline,
+            });
         }
         Handled::Yes
     }
@@ -105,6 +143,7 @@ impl Session {
     fn read_only(
         &self,
         transaction: Transaction,
+        memory: JobMemory,
         version: &ovsdb_engine::Version,
     ) -> (Vec<u8>, Option<Tag>) {
         let mut context = ExecutionContext {
@@ -114,7 +153,9 @@ impl Session {
             owns_lock: &*self.owns_lock,
             new_uuid: &mut Uuid::new_v4,
         };
-        match transaction.execute(version, &mut context) {
+        let execute =
+            |meter: &mut Meter<'_>| transaction.execute_within(version, &mut context, meter);
+        match memory.execute(execute) {
             Outcome::Done { reply, failure, .. } => (reply.finish(), failure),
             // Only a `wait` blocks, and a read-only transaction has none.
             Outcome::Blocked { .. } => (b"[]".to_vec(), None),
@@ -127,13 +168,19 @@ impl Session {
             return;
         };
         let schema = self.schema_to_convert_to(&request, &served);
+        let mut memory = self.account().reservation();
+        let schema = schema.and_then(|schema| {
+            let rows = convert::converted_size(&served.database.committed().version, &schema);
+            // The rows are also in a list of changes, and in the text for the log.
+            memory.try_resize(rows.saturating_mul(2)).map(|()| schema)
+        });
         match schema {
             Ok(schema) => {
                 let now = Instant::now();
                 let number = self.transactions.begin(&request, &served, now, false);
                 let (service, mailbox) = (self.service.clone(), self.mailbox.clone());
                 run_blocking(|| {
-                    service.convert(&served, Arc::new(schema), mailbox, number);
+                    service.convert(&served, Arc::new(schema), mailbox, number, memory);
                 });
             }
             Err(error) => self.error(request.id.source(), &error),
@@ -264,6 +311,8 @@ impl Session {
         while self.outbox.len() < HIGH_WATER
             && let Some((id, answer)) = self.transactions.next_answer(&mut now)
         {
+            // The reply counts in the outbox from now on.
+            self.count_pending();
             self.send_answer(&id, answer);
         }
     }
@@ -274,7 +323,7 @@ impl Session {
         match answer {
             ReplyBody::Results(results) => envelope::own_result(&mut self.outbox, id, results),
             ReplyBody::SharedResult(json) => {
-                envelope::shared_result(&mut self.outbox, id, b"", &json, b"");
+                envelope::result_with(&mut self.outbox, id, |outbox| outbox.share(&json));
             }
             ReplyBody::Error(error) => envelope::error(&mut self.outbox, id, &error),
             ReplyBody::RawError(error) => envelope::raw_error(&mut self.outbox, id, error),

@@ -93,6 +93,12 @@ catalogue! {
         "Monitors of all clients.";
     BACKLOG: Gauge "ovn_ic_db_backlog_bytes" ["database"]
         "Bytes that wait to be sent to all clients.";
+    CLIENT_MEMORY: Gauge "ovn_ic_db_client_memory_bytes" []
+        "Memory that is held for the clients of both databases.";
+    CLIENT_MEMORY_LIMIT: Gauge "ovn_ic_db_client_memory_limit_bytes" []
+        "Current limit of that memory.";
+    CLIENT_MEMORY_REFUSALS: Counter "ovn_ic_db_client_memory_refusals_total" ["limit"]
+        "Requests that were refused and clients that were disconnected at a memory limit.";
 
     FILE_SIZE: Gauge "ovn_ic_db_file_size_bytes" ["database"]
         "Size of the database's file.";

@@ -2,11 +2,13 @@
 
 use ovsdb_counters::CounterLabel;
 use ovsdb_server::database::Database;
+use ovsdb_server::memory::{ClientMemory, Limit};
 use ovsdb_server::service::Service;
 
 use super::catalogue::{
-    BACKLOG, ERRORS, MEMBER_TRANSACTIONS, REFUSED_CONNECTIONS, SESSIONS, SESSIONS_CLOSED,
-    SESSIONS_OPENED, TRANSACTION_DURATION, TRANSACTIONS,
+    BACKLOG, CLIENT_MEMORY, CLIENT_MEMORY_LIMIT, CLIENT_MEMORY_REFUSALS, ERRORS,
+    MEMBER_TRANSACTIONS, REFUSED_CONNECTIONS, SESSIONS, SESSIONS_CLOSED, SESSIONS_OPENED,
+    TRANSACTION_DURATION, TRANSACTIONS,
 };
 use super::exposition::Exposition;
 
@@ -44,4 +46,18 @@ pub fn add_sessions(exposition: &mut Exposition, name: &str, service: &Service) 
         exposition.number(&ERRORS, &[name, error.name()], number);
     }
     exposition.number(&BACKLOG, &[name], counters.backlog.get());
+}
+
+/// Adds the metrics of the memory that the clients of all databases share.
+pub fn add_memory(exposition: &mut Exposition, memory: &ClientMemory) {
+    let number = |bytes| u64::try_from(bytes).unwrap_or(u64::MAX);
+    exposition.number(&CLIENT_MEMORY, &[], number(memory.used()));
+    exposition.number(
+        &CLIENT_MEMORY_LIMIT,
+        &[],
+        number(memory.limit(Limit::Total)),
+    );
+    for (limit, number) in memory.refusals().all() {
+        exposition.number(&CLIENT_MEMORY_REFUSALS, &[limit.name()], number);
+    }
 }

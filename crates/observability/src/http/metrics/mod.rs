@@ -33,6 +33,9 @@ pub fn text(context: &HttpContext) -> prometheus::Result<String> {
     if let Some(handle) = &context.interconnection {
         interconnection::add(&mut exposition, &handle.view());
     }
+    if let Some((_, server)) = context.databases.first() {
+        clients::add_memory(&mut exposition, server.service.memory());
+    }
     for (database, server) in &context.databases {
         add_database(&mut exposition, *database, server);
     }

@@ -37,6 +37,10 @@ const MAX_REQUEST_TRANSACTIONS: usize = 512;
 /// Maximum total length of the transactions in a request, in bytes. A longer transaction has a request of its own.
 const MAX_REQUEST_BYTES: usize = 1 << 20;
 
+/// Length of results, in bytes, from which on the leader is told at once that they have arrived. It keeps them until
+/// the next request otherwise, and they count as memory of its clients.
+const ACKNOWLEDGE_BYTES: usize = 1 << 20;
+
 /// Position of a job among all jobs of the database, see [`Job::order`].
 type JobOrder = u64;
 
@@ -104,6 +108,8 @@ pub struct ForwardQueue {
     applied_term: u64,
     /// Whether the leader has rejected a request since the last [`retry_rejected`](Self::retry_rejected).
     rejected: bool,
+    /// Length of the results that have left the queue since the last request, in bytes.
+    unacknowledged: usize,
     /// Connection of the last request.
     connection: Option<ConnectionId>,
 }
@@ -125,6 +131,7 @@ impl ForwardQueue {
             is_leader_gone: false,
             applied_term: 0,
             rejected: false,
+            unacknowledged: 0,
             connection: None,
         }
     }
@@ -161,6 +168,11 @@ impl ForwardQueue {
         !self.unsent.is_empty() || !self.resend.is_empty()
     }
 
+    /// Returns whether a request is due even without transactions, so that the leader can forget large results.
+    pub fn must_acknowledge(&self) -> bool {
+        self.unacknowledged >= ACKNOWLEDGE_BYTES
+    }
+
     /// Sets the connection for the next requests. If it has changed, all unanswered transactions are sent again, as the
     /// old connection may have lost some of them, and later ones must not overtake those.
     pub fn use_connection(&mut self, link: ConnectionId) {
@@ -183,6 +195,8 @@ impl ForwardQueue {
         schema: &Arc<Schema>,
         now: Instant,
     ) -> (Option<ForwardRequest>, Vec<ForwardResolution>) {
+        let acknowledges = self.must_acknowledge() && term == self.sent_term;
+        self.unacknowledged = 0;
         let first_sent = self.numbers.keys().next().copied();
         let mut request = ForwardRequest {
             incarnation: self.incarnation,
@@ -244,7 +258,8 @@ impl ForwardQueue {
             bytes += entry.job.text.len();
             request.all.push(forwarded_transaction(entry, number, now));
         }
-        ((!request.all.is_empty()).then_some(request), resolutions)
+        let is_due = acknowledges || !request.all.is_empty();
+        (is_due.then_some(request), resolutions)
     }
 
     /// Removes the transaction of a request that is longer than a member accepts, and returns an error as its result.
@@ -349,7 +364,10 @@ impl ForwardQueue {
                 continue;
             };
             resolutions.push(match entry.answer {
-                Some((_, Some(results))) => ForwardResolution::Done(entry.job, results),
+                Some((_, Some(results))) => {
+                    self.unacknowledged += results.len();
+                    ForwardResolution::Done(entry.job, results)
+                }
                 _ => ForwardResolution::Again(entry.job),
             });
         }
@@ -358,6 +376,7 @@ impl ForwardQueue {
 
     /// Removes and returns the transactions that were not sent, because another way is open to them.
     pub fn take_unsent(&mut self) -> Vec<Job> {
+        self.unacknowledged = 0;
         let unsent: Vec<JobOrder> = self.unsent.iter().copied().collect();
         let removed = unsent.into_iter().filter_map(|order| self.remove(order));
         removed.map(|entry| entry.job).collect()

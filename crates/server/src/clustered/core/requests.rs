@@ -19,6 +19,7 @@
 //! | any of these | `has_rejected` | whether to send a reply without results, which asks for a repetition |
 //! | a result | `add_result` | whether there is a reply to send |
 //! | this server can send replies | `next_reply` | the next reply, and the follower that it is for |
+//! | a reply did not fit into the send queue | `pause` | whether to call `resume` after a delay |
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::RangeInclusive;
@@ -59,6 +60,8 @@ struct FollowerState {
     results: BTreeMap<u64, ForwardResult>,
     /// Numbers of the results to send.
     unsent: BTreeSet<u64>,
+    /// Whether results wait because the send queue was full.
+    is_paused: bool,
     /// Total length of the transactions and results.
     bytes: usize,
     /// The first and the last rejected number. A later number than the first is not accepted before the first is.
@@ -266,12 +269,33 @@ impl FollowerRequests {
         true
     }
 
+    /// Takes back a reply that could not be sent, and sends that follower no results until [`resume`](Self::resume).
+    /// Returns whether this has begun a pause.
+    pub fn pause(&mut self, to: Uuid, reply: &ForwardReply) -> bool {
+        match self.followers.get_mut(&(to, reply.incarnation)) {
+            Some(follower) if follower.term == reply.term && !reply.all.is_empty() => {
+                follower
+                    .unsent
+                    .extend(reply.all.iter().map(|result| result.number));
+                !std::mem::replace(&mut follower.is_paused, true)
+            }
+            _ => false,
+        }
+    }
+
+    /// Ends the pauses of all followers.
+    pub fn resume(&mut self) {
+        for follower in self.followers.values_mut() {
+            follower.is_paused = false;
+        }
+    }
+
     /// Returns the next reply and the follower that it is for, or `None` if there is nothing to send.
     pub fn next_reply(&mut self) -> Option<(Uuid, ForwardReply)> {
         let ((to, incarnation), follower) = self
             .followers
             .iter_mut()
-            .find(|(_, follower)| !follower.unsent.is_empty())?;
+            .find(|(_, follower)| !follower.unsent.is_empty() && !follower.is_paused)?;
         let mut all = Vec::new();
         let mut bytes = 0;
         while all.len() < MAX_REPLY_RESULTS

@@ -11,8 +11,8 @@ use ovsdb::json::Document;
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_cluster::replica::Leadership;
 use ovsdb_cluster::wire::transport::ConnectionId;
+use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
-use ovsdb_engine::{Transaction, Version};
 use ovsdb_scripts::{Line, check_directory};
 
 use super::super::protocol::ForwardRequest;
@@ -23,7 +23,8 @@ use super::legacy::ExecutedForLeader;
 use super::sending::{LeaderConnection, SendStep};
 use crate::database::ExecutedTransaction;
 use crate::job::{Job, JobKey};
-use crate::mailbox::MailboxCallbacks;
+use crate::mailbox::{Mailbox, MailboxCallbacks};
+use crate::memory::{ExecutedFor, JobMemory};
 
 const SCHEMA: &[u8] = br#"{"name":"D","tables":{"T":{"columns":{"n":{"type":"integer"}}}}}"#;
 const INCARNATION: Uuid = Uuid::max();
@@ -142,16 +143,28 @@ impl Server {
         let scans = scans.repeat(line.value("scans").unwrap_or(0) as usize);
         let text = format!(r#"["D",{{"op":"comment","comment":"{comment}"}}{lock}{scans}]"#);
         let document = Document::parse(text.clone()).expect("JSON");
-        let (owns_lock, mailbox) = (self.owns_lock.clone(), Arc::default());
+        let owns_lock = self.owns_lock.clone();
+        let mailbox = Mailbox::new(&Arc::default(), "client", &tracing::Span::none());
+        let (transaction, memory) = JobMemory::parse(
+            document.root(),
+            self.data.schema(),
+            Uuid::new_v4,
+            &mailbox.account,
+            ExecutedFor::Member,
+        );
         Job {
             key: JobKey { session, number },
             order: number,
-            transaction: Transaction::parse(document.root(), self.data.schema(), Uuid::new_v4),
+            transaction,
             read_only: false,
             role: None,
             arrived: self.start,
             owns_lock: Arc::new(move |_| owns_lock.load(Ordering::Relaxed)),
-            answer: Arc::new(MailboxCallbacks { mailbox, number }),
+            answer: Arc::new(MailboxCallbacks {
+                mailbox,
+                number,
+                memory,
+            }),
             text: text.into(),
             id: None,
             forwarded_in_term: None,

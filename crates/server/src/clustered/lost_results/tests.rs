@@ -6,7 +6,8 @@ use ovsdb_cluster::database_snapshot::{self, ApplyOutcome};
 use super::super::log_data::log_data;
 use super::*;
 use crate::job::JobKey;
-use crate::mailbox::MailboxCallbacks;
+use crate::mailbox::{Mailbox, MailboxCallbacks};
+use crate::memory::{ExecutedFor, JobMemory};
 
 const SCHEMA: &[u8] = br#"{"name":"D","tables":{
     "P":{"isRoot":true,"columns":{"n":{"type":"integer"},
@@ -34,16 +35,28 @@ const TRANSIENT: &str = r#"{"op":"insert","table":"C","row":{"n":7}},
 fn job(operations: &str, version: &Version, new_uuid: impl FnMut() -> Uuid) -> Job {
     let text = format!(r#"["D",{operations}]"#);
     let document = Document::parse(text.clone()).expect("JSON");
-    let (mailbox, number) = (Arc::default(), 1);
+    let mailbox = Mailbox::new(&Arc::default(), "client", &tracing::Span::none());
+    let (transaction, memory) = JobMemory::parse(
+        document.root(),
+        version.schema(),
+        new_uuid,
+        &mailbox.account,
+        ExecutedFor::Member,
+    );
+    let number = 1;
     Job {
         key: JobKey { session: 1, number },
         order: number,
-        transaction: Transaction::parse(document.root(), version.schema(), new_uuid),
+        transaction,
         read_only: false,
         role: None,
         arrived: Instant::now(),
         owns_lock: Arc::new(|_| false),
-        answer: Arc::new(MailboxCallbacks { mailbox, number }),
+        answer: Arc::new(MailboxCallbacks {
+            mailbox,
+            number,
+            memory,
+        }),
         text: text.into(),
         id: None,
         forwarded_in_term: None,

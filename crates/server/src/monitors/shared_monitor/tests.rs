@@ -5,6 +5,7 @@ use ovsdb_engine::record::{self, Strictness};
 
 use super::*;
 use crate::commit_log::InMemoryLog;
+use crate::memory::ClientMemory;
 
 #[test]
 fn session_that_starts_between_merged_changes_gets_the_rest() {
@@ -19,7 +20,8 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     let monitor =
         Monitor::parse(request.root(), UpdateFormat::Update2, &schema).expect("a monitor");
     let first = database.committed();
-    let shared = SharedMonitor::new(Arc::new(monitor), schema, first.clone());
+    let account = Arc::<ClientMemory>::default().shared_account(&tracing::Span::none());
+    let shared = SharedMonitor::new(Arc::new(monitor), schema, first.clone(), account.clone());
     let commit = |row: &str| {
         let record =
             Document::parse(format!(r#"{{"T":{{"{}":{row}}}}}"#, Uuid::max())).expect("JSON");
@@ -39,7 +41,8 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     assert!(is_cached(&first) && !is_cached(&between));
     for (seen, expected) in [(first, 0), (between, 1)] {
         let mut updates = 0;
-        shared.catch_up(&database, &seen, &now, |_| updates += 1);
+        let reached = shared.catch_up(&database, &seen, &now, &account, |_| updates += 1);
+        assert!(reached.is_ok());
         assert_eq!(updates, expected);
     }
 }

@@ -162,3 +162,16 @@ fn unreceived_results_limit_new_transactions() {
     assert_eq!(new.last(), Some(&(MAX_REMEMBERED as u64 + 2)));
     assert!(requests.has_rejected(a, id(11)));
 }
+
+#[test]
+fn reply_that_finds_the_send_queue_full_is_sent_after_a_pause() {
+    let mut requests = FollowerRequests::default();
+    requests.receive(id(1), &request(7, 1, 1, &[1, 2]));
+    requests.add_result(id(1), id(7), 1, result(1));
+    let (to, reply) = requests.next_reply().expect("a reply");
+    assert!(requests.pause(to, &reply));
+    requests.add_result(id(1), id(7), 1, result(2));
+    assert!(next_results(&mut requests).is_empty());
+    requests.resume();
+    assert_eq!(next_results(&mut requests), [1, 2]);
+}

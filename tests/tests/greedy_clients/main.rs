@@ -1,6 +1,9 @@
 //! Clients that never read, and clients that open thousands of connections. Other clients are still served, and memory
 //! stays bounded.
 
+mod honest;
+mod memory;
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -270,6 +273,8 @@ fn connections_beyond_file_limit_wait() -> Result<()> {
         start.1.elapsed()
     );
     witness.check()?;
+    // The waiting clients have left descriptors for the control socket and for a new file.
+    server.control("ovsdb-server/compact", &[])?;
     // Waiting connections are accepted when others are closed.
     let mut last = clients.split_off(190);
     drop(clients);
@@ -277,6 +282,29 @@ fn connections_beyond_file_limit_wait() -> Result<()> {
         client.call("echo", json!([]))?;
     }
     witness.check()?;
+    Ok(())
+}
+
+#[test]
+fn flood_of_tcp_connections_leaves_room_for_local_clients() -> Result<()> {
+    allow_files(8192)?;
+    let server = start(&Options {
+        tcp: true,
+        file_limit: Some(512),
+        ..Options::default()
+    })?;
+    let flood: Vec<Client> = (0..600)
+        .map(|_| server.tcp_client())
+        .collect::<Result<_>>()?;
+    wait_for(
+        "the log line about the limit",
+        Duration::from_secs(30),
+        || Ok(server.said().contains("accept failed").then_some(())),
+    )?;
+    Witness::start(&server)?.check()?;
+    server.control("ovsdb-server/compact", &[])?;
+    drop(flood);
+    server.tcp_client()?.call("echo", json!([]))?;
     Ok(())
 }
 

@@ -1,0 +1,106 @@
+//! Memory that a request needs while it is parsed and executed, and while its monitor's updates are encoded.
+//!
+//! A short request can produce any amount: each of its operations can read or change every row. So the work reports
+//! what it needs before it allocates it, and stops if that is refused. The limits are not the subject of this crate.
+
+use ovsdb::json::Json;
+use ovsdb::{Datum, Error};
+
+/// Change of a demand that is not reported, in bytes. Ordinary requests stay below it, and report nothing.
+const STEP: usize = 8 << 10;
+/// Size from which on a value is measured before it is written as JSON, in bytes. Smaller ones count afterwards.
+const LARGE_VALUE: usize = 4 << 10;
+/// Upper bound of the memory for parsing one JSON value, without its text, in bytes. Lists are copied as they grow.
+const PARSED_VALUE: usize = 72;
+/// Upper bound of the copies of a text that is not UTF-8: each invalid byte becomes three, also in an error's details.
+const INVALID_TEXT_COPIES: usize = 7;
+
+/// The memory that some work needs, in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Demand {
+    /// Size of parsed operations, new rows and temporary lists.
+    pub data: usize,
+    /// Length of the results of a transaction, or of a monitor's update.
+    pub results: usize,
+    /// Length of the record that the changes will become.
+    pub record: usize,
+}
+
+/// A function that grants a demand in place of the previous one, or returns the error for the client.
+pub type Grant<'a> = &'a mut dyn FnMut(Demand) -> Result<(), Error>;
+
+/// Reports the demand of one piece of work whenever it has changed noticeably.
+pub struct Meter<'a> {
+    granted: Demand,
+    /// `None` if there is no limit.
+    grant: Option<Grant<'a>>,
+}
+
+impl<'a> Meter<'a> {
+    /// Creates a meter that reports to `grant`.
+    pub fn new(grant: Grant<'a>) -> Self {
+        Meter {
+            granted: Demand::default(),
+            grant: Some(grant),
+        }
+    }
+
+    /// Creates a meter that allows any demand.
+    pub fn unlimited() -> Self {
+        Meter {
+            granted: Demand::default(),
+            grant: None,
+        }
+    }
+
+    /// Returns whether a demand can be refused.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.grant.is_some()
+    }
+
+    /// Sets the demand of the work.
+    #[inline]
+    pub(crate) fn require(&mut self, demand: Demand) -> Result<(), Error> {
+        let change = demand.data.abs_diff(self.granted.data)
+            + demand.results.abs_diff(self.granted.results)
+            + demand.record.abs_diff(self.granted.record);
+        if change >= STEP
+            && let Some(grant) = &mut self.grant
+        {
+            grant(demand)?;
+            self.granted = demand;
+        }
+        Ok(())
+    }
+
+    /// Sets the demand of work that only needs data.
+    pub(crate) fn require_data(&mut self, data: usize) -> Result<(), Error> {
+        self.require(Demand {
+            data,
+            ..Demand::default()
+        })
+    }
+}
+
+/// Returns the length of a large value as JSON, and 0 for others. A single value can be as large as a message.
+#[inline]
+pub(crate) fn large_text_size(value: &Datum) -> usize {
+    match value.heap_size() >= LARGE_VALUE {
+        true => value.text_size(),
+        false => 0,
+    }
+}
+
+/// Returns an upper bound of the memory for parsing a part of a request or reporting its error, in bytes.
+pub(crate) fn parsing_memory(json: Json<'_>) -> usize {
+    let text = json.source();
+    let copies = if text.len() < STEP {
+        1
+    } else if str::from_utf8(text).is_err() {
+        INVALID_TEXT_COPIES
+    } else {
+        // A string with escapes is unescaped into a copy first.
+        1 + usize::from(text.contains(&b'\\'))
+    };
+    text.len() * copies + json.value_count() * PARSED_VALUE
+}

@@ -1,0 +1,249 @@
+//! Accounts, which hold memory for one client, and reservations, which are parts of an account.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use ovsdb::{Error, Tag};
+use parking_lot::Mutex;
+use tracing::Span;
+
+use super::eviction::SMALL;
+use super::shared::Shares;
+use super::{ClientMemory, Limit};
+
+/// Unit in which [`Reservation::count`] counts, in bytes. Ordinary requests and replies are shorter, and cost nothing.
+const COUNTING_UNIT: usize = 4 << 10;
+
+/// The holder of an account.
+pub(super) enum Holder {
+    /// A session, with the function that wakes it after its eviction.
+    Session(Box<dyn Fn() + Send + Sync>),
+    /// The clients of all followers, whose transactions this server executes. They cannot be disconnected from here.
+    Followers,
+    /// No client in particular: sessions share the memory.
+    Shared,
+}
+
+/// The memory that is held for one client.
+pub(crate) struct Account {
+    pub(super) memory: Arc<ClientMemory>,
+    pub(super) holder: Holder,
+    number: u64,
+    /// Name of the client in log lines.
+    name: String,
+    span: Span,
+    /// Sum of the account's reservations in bytes.
+    pub(super) used: AtomicUsize,
+    pub(super) shares: Mutex<Shares>,
+    /// Time since which the account has held more than [`SMALL`] or any share, if it does.
+    pub(super) large_since: Mutex<Instant>,
+    /// Reason for the session's eviction. Empty unless it has to be disconnected.
+    eviction: OnceLock<String>,
+    /// Whether the session has ended or is about to, so that its memory will be freed.
+    pub(super) is_closed: AtomicBool,
+}
+
+impl std::fmt::Debug for Account {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Account({}, {:?})", self.name, self.used)
+    }
+}
+
+impl ClientMemory {
+    /// Opens the account of a session. `wake` is called if the session is [evicted](Account::eviction).
+    pub(crate) fn session_account(
+        self: &Arc<Self>,
+        peer: &str,
+        span: &Span,
+        wake: impl Fn() + Send + Sync + 'static,
+    ) -> Arc<Account> {
+        self.open(Holder::Session(Box::new(wake)), peer, span)
+    }
+
+    /// Opens the account for the transactions that followers forward.
+    pub(crate) fn followers_account(self: &Arc<Self>, span: &Span) -> Arc<Account> {
+        self.open(Holder::Followers, "client of a follower", span)
+    }
+
+    /// Opens an account for memory that sessions share.
+    pub(crate) fn shared_account(self: &Arc<Self>, span: &Span) -> Arc<Account> {
+        self.open(Holder::Shared, "monitor", span)
+    }
+
+    fn open(self: &Arc<Self>, holder: Holder, name: &str, span: &Span) -> Arc<Account> {
+        let account = Arc::new(Account {
+            memory: self.clone(),
+            holder,
+            number: self.next_account.fetch_add(1, Ordering::Relaxed),
+            name: name.to_owned(),
+            span: span.clone(),
+            used: AtomicUsize::new(0),
+            shares: Mutex::default(),
+            large_since: Mutex::new(Instant::now()),
+            eviction: OnceLock::new(),
+            is_closed: AtomicBool::new(false),
+        });
+        if !matches!(account.holder, Holder::Shared) {
+            let mut accounts = self.accounts.lock();
+            accounts.insert(account.number, Arc::downgrade(&account));
+        }
+        account
+    }
+}
+
+impl Account {
+    /// Returns the memory of all clients.
+    pub(crate) fn memory(&self) -> &ClientMemory {
+        &self.memory
+    }
+
+    /// Returns a reservation of 0 bytes.
+    pub(crate) fn reservation(self: &Arc<Self>) -> Reservation {
+        Reservation {
+            account: self.clone(),
+            bytes: 0,
+        }
+    }
+
+    /// Returns why the session has to be disconnected, or `None` if it may continue.
+    pub(crate) fn eviction(&self) -> Option<&str> {
+        self.eviction.get().map(String::as_str)
+    }
+
+    /// Has the session disconnected because of a limit. Does nothing for other holders.
+    pub(crate) fn evict(&self, limit: Limit) {
+        if self.eviction().is_none() && self.disconnect(self.reason(limit)) {
+            self.memory.refusals.count(limit);
+        }
+    }
+
+    /// Has the session disconnected after a refusal that cannot be reported to the client.
+    pub(crate) fn evict_for(&self, refusal: &Error) {
+        self.disconnect(refusal.details.clone().unwrap_or_default());
+    }
+
+    /// Returns whether this call has evicted a session.
+    fn disconnect(&self, reason: String) -> bool {
+        let Holder::Session(wake) = &self.holder else {
+            return false;
+        };
+        let is_first = self.eviction.set(reason).is_ok();
+        self.close();
+        wake();
+        is_first
+    }
+
+    /// Notes that the session has ended. Its jobs may hold memory for a while longer.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
+    }
+
+    fn reason(&self, limit: Limit) -> String {
+        limit.reason(self.memory.limit(limit))
+    }
+
+    /// Counts and logs that a request has reached a limit, and returns the error for the client.
+    pub(super) fn refuse(&self, limit: Limit) -> Error {
+        if let Some(reason) = self.eviction() {
+            return Error::new(Tag::ResourcesExhausted, reason);
+        }
+        let (name, reason) = (&self.name, self.reason(limit));
+        self.memory.refusals.count(limit);
+        match self.memory.log_limit.allow() {
+            Some(0) => tracing::warn!(parent: &self.span, "{name}: request refused ({reason})"),
+            Some(more) => tracing::warn!(
+                parent: &self.span,
+                "{name}: request refused ({reason}); {more} similar messages suppressed"
+            ),
+            None => {}
+        }
+        Error::new(Tag::ResourcesExhausted, reason)
+    }
+}
+
+impl Drop for Account {
+    fn drop(&mut self) {
+        self.memory.accounts.lock().remove(&self.number);
+    }
+}
+
+/// Bytes of an account, which are released when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    account: Arc<Account>,
+    bytes: usize,
+}
+
+impl Reservation {
+    pub(crate) fn account(&self) -> &Arc<Account> {
+        &self.account
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Changes the size for memory that is not allocated yet. If that exceeds a limit, the size stays as it is.
+    pub(crate) fn try_resize(&mut self, bytes: usize) -> Result<(), Error> {
+        let before = self.bytes;
+        // Such a size must not be in the sum even for a moment, where it would have other sessions evicted.
+        if bytes > self.account.memory.limit(Limit::Session) {
+            return Err(self.account.refuse(Limit::Session));
+        }
+        self.change(bytes).map_err(|limit| {
+            self.set(before);
+            self.account.refuse(limit)
+        })
+    }
+
+    /// Changes the size for memory that cannot be refused. If that exceeds a limit, the session is evicted.
+    pub(crate) fn resize(&mut self, bytes: usize) {
+        if let Err(limit) = self.change(bytes) {
+            self.account.evict(limit);
+        }
+    }
+
+    /// Like [`resize`](Self::resize), for a size that changes with each request.
+    #[inline]
+    pub(crate) fn count(&mut self, bytes: usize) {
+        let bytes = bytes / COUNTING_UNIT * COUNTING_UNIT;
+        if bytes != self.bytes {
+            self.resize(bytes);
+        }
+    }
+
+    /// Changes the size without a look at the limits, for memory that another reservation has covered until now.
+    pub(super) fn set(&mut self, bytes: usize) {
+        let change = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
+        if change == 0 {
+            return;
+        }
+        let account = &self.account;
+        // The sums wrap around, which subtracts if the reservation has shrunk.
+        account.memory.used.fetch_add(change, Ordering::Relaxed);
+        let before = account.used.fetch_add(change, Ordering::Relaxed);
+        if before <= SMALL
+            && before.wrapping_add(change) > SMALL
+            && account.shares.lock().is_empty()
+        {
+            *account.large_since.lock() = Instant::now();
+        }
+    }
+
+    /// Changes the size, and returns the limit that its growth exceeds, if any.
+    fn change(&mut self, bytes: usize) -> Result<(), Limit> {
+        let grows = bytes > self.bytes;
+        self.set(bytes);
+        match grows {
+            true => self.account.memory.admit(&self.account, bytes),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.set(0);
+    }
+}

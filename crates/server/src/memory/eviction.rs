@@ -1,0 +1,113 @@
+//! Which client gives way when all sessions together exceed their limit.
+//!
+//! Caches are freed first. Then the greediest client gives way: if that is the one that asks for memory, it is refused.
+//! Otherwise it is evicted, which means disconnected, and the one that asks continues at once. It must not wait, as it
+//! may hold a lock that the evicted session needs to end. So the limit is exceeded for a moment, by a bounded amount.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use super::account::Holder;
+use super::{Account, ClientMemory, Limit};
+
+/// Memory of an ordinary session, in bytes. A session that holds no more is not evicted for another one.
+pub(super) const SMALL: usize = 32 << 10;
+/// Maximum factor by which memory weighs more because it has been held for long.
+const MAX_AGE_FACTOR: u64 = 16;
+
+/// Returns how greedy a client is. Each second of holding memory counts, so that among clients with equal replies
+/// those that do not read give way to a new one.
+fn greed(bytes: usize, held_for: Duration) -> u64 {
+    (bytes as u64).saturating_mul(MAX_AGE_FACTOR.min(1 + held_for.as_secs()))
+}
+
+impl Account {
+    /// Returns the memory that the client is responsible for in bytes, and its greed.
+    fn weigh(&self, now: Instant) -> (usize, u64) {
+        let bytes = self.used.load(Ordering::Relaxed) + self.shares.lock().bytes();
+        let held_for = now.saturating_duration_since(*self.large_since.lock());
+        (bytes, greed(bytes, held_for))
+    }
+}
+
+impl ClientMemory {
+    /// Decides on a reservation that has grown to `bytes`. Returns the limit that it exceeds, if any.
+    pub(super) fn admit(&self, account: &Account, bytes: usize) -> Result<(), Limit> {
+        let total = self.limit(Limit::Total);
+        let used = account.used.load(Ordering::Relaxed);
+        let (is_small, has_limit) = match account.holder {
+            Holder::Session(_) => (used <= SMALL, true),
+            // The account is that of many clients, so only the size of a request tells them apart.
+            Holder::Followers => (bytes <= SMALL, bytes > SMALL),
+            Holder::Shared => (bytes <= SMALL, false),
+        };
+        if account.eviction().is_some() || has_limit && used > Limit::Session.part_of(total) {
+            return Err(Limit::Session);
+        }
+        if self.used() <= total {
+            return Ok(());
+        }
+        self.shrink_caches();
+        let may_give_way = has_limit && !is_small;
+        self.evict_greediest(total, Some(account).filter(|_| may_give_way))?;
+        // Small requests have more room, so that they succeed while a large one is refused.
+        let excess = if is_small { total / 8 } else { total / 16 };
+        match self.used().saturating_sub(total) <= excess {
+            true => Ok(()),
+            false => Err(Limit::Total),
+        }
+    }
+
+    pub(super) fn shrink_caches(&self) {
+        let caches: Vec<_> = self
+            .caches
+            .lock()
+            .iter()
+            .filter_map(Weak::upgrade)
+            .collect();
+        caches.iter().for_each(|cache| cache.shrink());
+    }
+
+    /// Evicts sessions until the others are within `total`. Fails as soon as `asking` is the greediest.
+    fn evict_greediest(&self, total: usize, asking: Option<&Account>) -> Result<(), Limit> {
+        if self.used() <= total {
+            return Ok(());
+        }
+        // The lock is released before any account is dropped, which takes it, too.
+        let accounts: Vec<_> = self
+            .accounts
+            .lock()
+            .values()
+            .filter_map(Weak::upgrade)
+            .collect();
+        let now = Instant::now();
+        let mut leaving = 0;
+        let mut candidates: Vec<(u64, usize, &Arc<Account>)> = Vec::new();
+        for account in &accounts {
+            let (bytes, greed) = account.weigh(now);
+            if account.is_closed.load(Ordering::Relaxed) {
+                leaving += bytes;
+            } else if bytes > SMALL {
+                candidates.push((greed, bytes, account));
+            }
+        }
+        let mut excess = self.used().saturating_sub(total + leaving);
+        candidates.sort_by_key(|(greed, ..)| std::cmp::Reverse(*greed));
+        for (_, bytes, account) in candidates {
+            if excess == 0 {
+                break;
+            }
+            if asking.is_some_and(|asking| std::ptr::eq(asking, &**account)) {
+                return Err(Limit::Total);
+            }
+            // Less greedy sessions must not pay for what cannot be evicted.
+            if !matches!(account.holder, Holder::Session(_)) {
+                break;
+            }
+            account.evict(Limit::Total);
+            excess = excess.saturating_sub(bytes);
+        }
+        Ok(())
+    }
+}

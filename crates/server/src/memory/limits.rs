@@ -1,0 +1,96 @@
+//! The limits of a message, a request, a session and all sessions, which follow from one setting.
+
+use ovsdb_counters::CounterLabel;
+
+/// Default limit of all sessions with small databases, in bytes. With the program itself, and with what the allocator
+/// has not returned yet, a server then stays below 1 GiB.
+const DEFAULT_LIMIT: usize = 640 << 20;
+/// Smallest limit of all sessions, in bytes.
+pub const MIN_LIMIT: usize = 16 << 20;
+/// Default limit as a multiple of the size of large databases. As JSON, rows take up to twice their size, and one
+/// reply may take half of the limit.
+const DATABASE_FACTOR: usize = 4;
+/// Part of a cgroup's limit that is left to the program and to the buffers of its sockets, in bytes.
+const PROGRAM_MEMORY: usize = 128 << 20;
+/// Maximum memory of one message whatever the limit, in bytes. It covers the text and an index of its values, which is
+/// larger than the text if the values are short.
+const MAX_MESSAGE: usize = 256 << 20;
+
+/// What the limits depend on, besides the size of the databases.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct MemoryConfig {
+    /// Limit of all sessions in bytes, as set by the operator. `None` selects the default.
+    pub limit: Option<usize>,
+    /// Memory limit of the process's cgroup in bytes. `None` if there is none.
+    pub cgroup: Option<usize>,
+}
+
+impl MemoryConfig {
+    /// Returns the limit of all sessions beside databases of this size, in bytes.
+    pub(super) fn total(&self, databases: usize) -> usize {
+        self.limit.unwrap_or_else(|| {
+            let wanted = DEFAULT_LIMIT.max(databases.saturating_mul(DATABASE_FACTOR));
+            // A quarter is for the copies of growing buffers, and for memory that is freed but still resident.
+            let available =
+                |cgroup: usize| cgroup.saturating_sub(PROGRAM_MEMORY + databases) / 4 * 3;
+            let available = self.cgroup.map_or(usize::MAX, available);
+            wanted.min(available).max(MIN_LIMIT)
+        })
+    }
+}
+
+/// A limit on the memory of clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Limit {
+    /// Of one message from a client.
+    Message,
+    /// Of the results of one request, or one update of a monitor.
+    Results,
+    /// Of all that one session holds.
+    Session,
+    /// Of all sessions together.
+    Total,
+}
+
+impl Limit {
+    /// Returns the value of this limit if that of all sessions is `total`, in bytes.
+    pub(super) fn part_of(self, total: usize) -> usize {
+        match self {
+            // A session must have room for a message and for a copy of it, such as its parsed form or its echo.
+            Limit::Message => MAX_MESSAGE.min(total / 5 * 2),
+            Limit::Results => total / 2,
+            // A session that stays within its limit does not displace the ordinary ones.
+            Limit::Session => total - total / 16,
+            Limit::Total => total,
+        }
+    }
+
+    /// Returns the reason for a refusal, for the client and for the log. `bytes` is the value of the limit.
+    pub(super) fn reason(self, bytes: usize) -> String {
+        let subject = match self {
+            Limit::Message => "one message",
+            Limit::Results => "the results of one request",
+            Limit::Session => "one session",
+            Limit::Total => "all sessions",
+        };
+        let mebibytes = bytes.div_ceil(1 << 20);
+        format!("memory limit of {mebibytes} MiB for {subject} reached; see --client-memory")
+    }
+}
+
+impl CounterLabel for Limit {
+    const ALL: &'static [Limit] = &[Limit::Message, Limit::Results, Limit::Session, Limit::Total];
+
+    fn index(self) -> usize {
+        self as usize
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Limit::Message => "message",
+            Limit::Results => "results",
+            Limit::Session => "session",
+            Limit::Total => "total",
+        }
+    }
+}

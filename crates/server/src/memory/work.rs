@@ -1,0 +1,137 @@
+//! Reserves what the engine demands while it parses and executes a request, or encodes an update.
+
+use std::sync::Arc;
+
+use ovsdb::json::Json;
+use ovsdb::{Schema, Uuid};
+use ovsdb_engine::{Demand, Meter, Outcome, Transaction};
+use parking_lot::Mutex;
+
+use super::{Account, Limit, Reservation};
+
+/// Memory of a job besides its operations, with its places in queues and its callbacks, in bytes.
+const JOB_SIZE: usize = 768;
+/// Memory of a blocked job for each of its entries in the index of awaited rows, in bytes.
+const AWAITED_SIZE: usize = 192;
+/// Maximum number of bytes that are reserved ahead of a growing demand, so that the limits are checked less often.
+const MAX_AHEAD: usize = 256 << 10;
+
+/// Where the results and the record of a transaction go, which decides how often they are copied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ExecutedFor {
+    /// A client of a standalone database, or any client that only reads.
+    Standalone,
+    /// A client of this member of a cluster.
+    Member,
+    /// A client of a follower.
+    Follower,
+}
+
+impl ExecutedFor {
+    /// Returns the number of copies of the results and of the record that one server holds at worst.
+    ///
+    /// A follower can refuse neither a committed entry nor the results for its client. So the leader counts for it.
+    fn copies(self) -> (usize, usize) {
+        match self {
+            ExecutedFor::Standalone => (1, 1),
+            ExecutedFor::Member => (1, 3),
+            ExecutedFor::Follower => (4, 3),
+        }
+    }
+}
+
+impl Reservation {
+    /// Does work with a meter that grows this reservation beyond `base` bytes.
+    fn meter<T>(
+        &mut self,
+        base: usize,
+        site: ExecutedFor,
+        work: impl FnOnce(&mut Meter<'_>) -> T,
+    ) -> T {
+        let (results_copies, record_copies) = site.copies();
+        let mut grant = |demand: Demand| {
+            let results = demand.results * results_copies;
+            if results > self.account().memory.limit(Limit::Results) {
+                return Err(self.account().refuse(Limit::Results));
+            }
+            let needed = base + demand.data + results + demand.record * record_copies;
+            let ahead = MAX_AHEAD.min(needed / 8);
+            match (needed..=needed + ahead).contains(&self.bytes()) {
+                true => Ok(()),
+                false => self.try_resize(needed + ahead),
+            }
+        };
+        work(&mut Meter::new(&mut grant))
+    }
+}
+
+/// Does work whose memory counts in an account until it returns. The caller must count what it keeps of the result.
+pub(crate) fn metered<T>(account: &Arc<Account>, work: impl FnOnce(&mut Meter<'_>) -> T) -> T {
+    account
+        .reservation()
+        .meter(0, ExecutedFor::Standalone, work)
+}
+
+/// The memory of a transaction: its parsed form, and from its execution until its commit also its changes and results.
+#[derive(Debug)]
+pub struct JobMemory {
+    reservation: Mutex<Reservation>,
+    /// Memory of the transaction while it is not executed, in bytes.
+    parsed: usize,
+    site: ExecutedFor,
+}
+
+impl JobMemory {
+    /// Parses a transaction. If its memory is refused, it fails with that error whenever it is executed.
+    pub(crate) fn parse(
+        params: Json<'_>,
+        schema: &Arc<Schema>,
+        new_uuid: impl FnMut() -> Uuid,
+        account: &Arc<Account>,
+        mut site: ExecutedFor,
+    ) -> (Transaction, JobMemory) {
+        let mut reservation = account.reservation();
+        let parse =
+            |meter: &mut Meter<'_>| Transaction::parse_within(params, schema, new_uuid, meter);
+        let mut transaction = reservation.meter(0, site, parse);
+        let mut parsed = JOB_SIZE + transaction.size() + transaction.awaited_count() * AWAITED_SIZE;
+        if site == ExecutedFor::Member {
+            match transaction.is_read_only() {
+                true => site = ExecutedFor::Standalone,
+                // The text is kept for forwarding.
+                false => parsed += transaction.length(),
+            }
+        }
+        if let Err(error) = reservation.try_resize(parsed) {
+            transaction.refuse(error);
+            parsed = 0;
+            reservation.set(0);
+        }
+        let memory = JobMemory {
+            reservation: Mutex::new(reservation),
+            parsed,
+            site,
+        };
+        (transaction, memory)
+    }
+
+    /// Executes the transaction with a meter.
+    pub(crate) fn execute(&self, execute: impl FnOnce(&mut Meter<'_>) -> Outcome) -> Outcome {
+        let mut reservation = self.reservation.lock();
+        reservation.set(self.parsed);
+        let outcome = reservation.meter(self.parsed, self.site, execute);
+        let keeps_nothing = match &outcome {
+            Outcome::Blocked { .. } => true,
+            Outcome::Done { failure, .. } => *failure == Some(ovsdb::Tag::ResourcesExhausted),
+        };
+        if keeps_nothing {
+            reservation.set(self.parsed);
+        }
+        outcome
+    }
+
+    /// Releases the memory of a finished transaction, whose results count elsewhere from now on.
+    pub(crate) fn release(&self) {
+        self.reservation.lock().set(0);
+    }
+}
