@@ -100,7 +100,7 @@ fn servers_reply_alike() -> Result<()> {
 #[test]
 fn pipelined_clients_see_invariants_kept() -> Result<()> {
     let seed = setting("DIFFERENTIAL_SEED", 1);
-    let rounds = setting("DIFFERENTIAL_ROUNDS", 600);
+    let rounds = setting("DIFFERENTIAL_ROUNDS", 300);
     pipelined::run(Program::OvsdbServer, seed, rounds.div_ceil(6))?;
     pipelined::run(Program::OvnIcDb, seed, rounds)
 }

@@ -11,16 +11,20 @@ use super::CLIENTS;
 pub const LOCK: &str = "l";
 /// Timeout of the `wait` that is never satisfied.
 pub const TIMEOUT: Duration = Duration::from_millis(10);
-/// Maximum number of operations of a read. The longer a session is busy with it, the more happens meanwhile.
-const MAX_SELECTS: usize = 600;
+/// Maximum number of clauses of a read. The longer a session is busy with it, the more happens meanwhile.
+const MAX_CLAUSES: usize = 3000;
+/// Maximum number of scans of a request.
+const MAX_SCANS: usize = 20;
 
 /// A request, by what its reply must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
     /// Counts a write in the client's row, durably.
     Write,
-    /// Reads the client's row with the last of this number of operations.
+    /// Reads the client's row, with this number of needless clauses.
     Read(usize),
+    /// Scans a large table this number of times. A server may serve other clients meanwhile.
+    Scan(usize),
     Lock,
     Steal,
     Unlock,
@@ -34,8 +38,8 @@ pub enum Request {
 }
 
 impl Request {
-    /// Returns the method and the parameters.
-    pub fn message(self, client: usize, round: u64) -> (&'static str, Value) {
+    /// Returns the method and the text of the parameters.
+    pub fn message(self, client: usize, round: u64) -> (&'static str, String) {
         let row_of = |client: usize| json!([["number", "==", client]]);
         let wait = |client: usize, timeout: Option<u64>| {
             let mut wait = json!({"op": "wait", "table": "Client", "where": row_of(client),
@@ -46,21 +50,25 @@ impl Request {
             wait
         };
         let operations = match self {
-            Request::Lock => return ("lock", json!([LOCK])),
-            Request::Steal => return ("steal", json!([LOCK])),
-            Request::Unlock => return ("unlock", json!([LOCK])),
-            Request::Echo => return ("echo", json!([])),
+            Request::Lock => return ("lock", json!([LOCK]).to_string()),
+            Request::Steal => return ("steal", json!([LOCK]).to_string()),
+            Request::Unlock => return ("unlock", json!([LOCK]).to_string()),
+            Request::Echo => return ("echo", "[]".to_owned()),
             Request::Write => vec![
                 json!({"op": "mutate", "table": "Client", "where": row_of(client),
                     "mutations": [["writes", "+=", 1]]}),
                 json!({"op": "commit", "durable": true}),
             ],
-            Request::Read(selects) => {
-                let nothing = json!({"op": "select", "table": "Root", "where": [false]});
-                let mut operations = vec![nothing; selects - 1];
-                operations.push(json!({"op": "select", "table": "Client",
-                    "where": row_of(client), "columns": ["writes"]}));
-                operations
+            // As a `Value`, this would keep the client busy for longer than the server.
+            Request::Read(clauses) => {
+                let needless = r#"["number","!=",-1],"#.repeat(clauses);
+                let rows =
+                    format!(r#""table":"Client","where":[{needless}["number","==",{client}]]"#);
+                let params = format!(r#"["d",{{"op":"select",{rows},"columns":["writes"]}}]"#);
+                return ("transact", params);
+            }
+            Request::Scan(scans) => {
+                vec![json!({"op": "select", "table": "Large", "where": [["n", "!=", 0]]}); scans]
             }
             Request::Wait(other) => vec![wait(other, None)],
             Request::WaitTwice(other, timeout) => {
@@ -71,7 +79,7 @@ impl Request {
                 "where": row_of(client), "row": {"round": round}})],
         };
         let params = [json!("d")].into_iter().chain(operations);
-        ("transact", params.collect())
+        ("transact", params.collect::<Value>().to_string())
     }
 }
 
@@ -81,7 +89,8 @@ pub fn random(random: &mut Rng, round: u64, mut has_requested_lock: bool) -> Vec
     let has_waits = round.is_multiple_of(8);
     let mut packets = Vec::new();
     for _ in 0..random.usize(1..=2) {
-        let read = Request::Read(random.usize(1..=MAX_SELECTS));
+        let read = Request::Read(random.usize(..MAX_CLAUSES));
+        let scan = Request::Scan(random.usize(1..=MAX_SCANS));
         let other = random.usize(..CLIENTS);
         let lock = match random.u8(..8) {
             0 => Request::Steal,
@@ -99,12 +108,17 @@ pub fn random(random: &mut Rng, round: u64, mut has_requested_lock: bool) -> Vec
                 has_requested_lock = true;
                 packets.push(vec![lock]);
             }
-            3 => {
-                has_requested_lock = false;
-                packets.push(vec![Request::Unlock]);
+            _ => {
+                let scan = random.bool().then_some(scan);
+                let lock = (random.u8(..4) > 0).then_some(lock);
+                has_requested_lock = lock.is_some();
+                packets.push(
+                    [scan, Some(Request::Unlock), lock]
+                        .into_iter()
+                        .flatten()
+                        .collect(),
+                );
             }
-            4 => packets.push(vec![Request::Unlock, lock]),
-            _ => packets.push(vec![read, Request::Unlock, lock]),
         }
     }
     if has_waits {

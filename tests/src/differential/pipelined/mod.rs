@@ -24,10 +24,13 @@ use crate::process::{Options, Program, Server, Source, free_port, wait_for};
 use session::Session;
 
 const CLIENTS: usize = 4;
+/// Number of rows of the table `Large`. It is enough for ovn-ic-db to scan them on another thread.
+const LARGE_ROWS: usize = 3000;
 const SCHEMA: &str = r#"{"name":"d","version":"1.0.0","tables":{
     "Root":{"isRoot":true,"columns":{"remote":{"type":{"key":{"type":"uuid","refTable":"Remote"}}}}},
     "Remote":{"columns":{"target":{"type":"string"},
         "inactivity_probe":{"type":{"key":"integer","min":0,"max":1}}}},
+    "Large":{"isRoot":true,"columns":{"n":{"type":"integer"}}},
     "Client":{"isRoot":true,"columns":{
         "number":{"type":"integer"},"round":{"type":"integer"},"writes":{"type":"integer"}}}}}"#;
 
@@ -60,10 +63,12 @@ fn start(program: Program) -> Result<(Server, SocketAddr)> {
     let server = Server::start(program, &Source::SchemaText(SCHEMA.into()), &options)?;
     let port = free_port()?;
     let remote = json!({"target": format!("ptcp:{port}:127.0.0.1"), "inactivity_probe": 0});
-    let operations = [
+    let mut operations = vec![
         json!({"op": "insert", "table": "Remote", "row": remote, "uuid-name": "r"}),
         json!({"op": "insert", "table": "Root", "row": {"remote": ["named-uuid", "r"]}}),
     ];
+    let row = json!({"op": "insert", "table": "Large", "row": {}});
+    operations.extend(std::iter::repeat_n(row, LARGE_ROWS));
     server.client()?.transact("d", &operations)?;
     Ok((server, (Ipv4Addr::LOCALHOST, port).into()))
 }

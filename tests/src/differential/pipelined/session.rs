@@ -71,7 +71,6 @@ impl Session {
         self.received.clear();
         let has_requested_lock = self.lock != LockState::NotRequested;
         let packets = burst::random(&mut self.random, round, has_requested_lock);
-        // Encoding takes longer than the pauses.
         let texts: Vec<String> = packets.iter().map(|it| self.encode(it, round)).collect();
         for text in texts {
             std::thread::sleep(Duration::from_micros(self.random.u64(..MAX_PAUSE)));
@@ -87,9 +86,10 @@ impl Session {
     /// Compares what the client believes with the server's state, while no client has a request in flight. Returns
     /// whether the client owns the lock.
     pub fn check_at_rest(&mut self) -> Result<bool> {
-        let (_, read) = Request::Read(1).message(self.number, 0);
+        let read = json!({"op": "select", "table": "Client", "columns": ["writes"],
+            "where": [["number", "==", self.number]]});
         let assert = json!({"op": "assert", "lock": LOCK});
-        let results = self.client.transact("d", &[read[1].clone(), assert])?;
+        let results = self.client.transact("d", &[read, assert])?;
         for notification in self.client.notifications() {
             self.handle(&notification)
                 .with_context(|| self.describe())?;
@@ -131,7 +131,8 @@ impl Session {
             self.sent.insert(self.last_id, sent);
             self.writes += u64::from(request == Request::Write);
             let (method, params) = request.message(self.number, round);
-            text += &json!({"id": self.last_id, "method": method, "params": params}).to_string();
+            let id = self.last_id;
+            text += &format!(r#"{{"id":{id},"method":"{method}","params":{params}}}"#);
         }
         text
     }
@@ -151,11 +152,12 @@ impl Session {
         let sent = message["id"].as_u64().and_then(|id| self.sent.remove(&id));
         let sent = sent.with_context(|| format!("a reply without a request: {message}"))?;
         let result = &message["result"];
-        let last = result.as_array().and_then(|it| it.last()).unwrap_or(result);
-        self.received.push(format!("{:?}: {last}", sent.request));
+        let summary = format!("{:?}: {:.80}", sent.request, result.to_string());
+        self.received.push(summary);
         let is_right = match sent.request {
             Request::Write => *result == json!([{"count": 1}, {}]),
-            Request::Read(_) => *last == json!({"rows": [{"writes": sent.writes}]}),
+            Request::Read(_) => *result == json!([{"rows": [{"writes": sent.writes}]}]),
+            Request::Scan(scans) => *result == json!(vec![json!({"rows": []}); scans]),
             Request::Echo => *result == json!([]),
             Request::EndRound => *result == json!([{"count": 1}]),
             Request::Wait(_) => *result == json!([{}]),
