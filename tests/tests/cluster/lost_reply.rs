@@ -1,4 +1,4 @@
-//! A leader exits between the commit of forwarded transactions and its reply. The follower's client gets its results.
+//! A leader exits before it has replied to forwarded transactions. The follower's client still gets its replies.
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
@@ -8,6 +8,20 @@ use serde_json::{Value, json};
 
 const SIDE: Side = Side::Southbound;
 const ZONES: &str = "Availability_Zone";
+
+fn insert(name: &str) -> Value {
+    json!({"op": "insert", "table": ZONES, "row": {"name": name}})
+}
+
+/// Sends the parameters of several transactions in one piece, and returns their results.
+fn pipeline<const N: usize>(client: &mut Client, transactions: [Value; N]) -> Result<Vec<Value>> {
+    let request = |(id, params)| json!({"id": id, "method": "transact", "params": params});
+    let requests = (100..).zip(transactions).map(request);
+    let text: String = requests.map(|it: Value| it.to_string()).collect();
+    client.send_bytes(text.as_bytes())?;
+    let results = (100..100 + N).map(|id| Ok(client.reply(&json!(id))?["result"].take()));
+    results.collect()
+}
 
 #[test]
 fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
@@ -20,7 +34,6 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
         let node = cluster.node(leader);
         node.control(SIDE, "cluster/failure-test", &crash)?;
 
-        let insert = |name: &str| json!({"op": "insert", "table": ZONES, "row": {"name": name}});
         let named = |name: &str| json!([["name", "==", name]]);
         let rename = json!({"op": "update", "table": ZONES, "where": named("a"),
             "row": {"name": "b"}});
@@ -32,14 +45,7 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
             json!([database, {"op": "delete", "table": ZONES, "where": named("c")}]),
             json!([database, insert("c")]),
         ];
-        let request = |(id, params)| json!({"id": id, "method": "transact", "params": params});
-        let requests = (100..).zip(transactions).map(request);
-        let text: String = requests.map(|it: Value| it.to_string()).collect();
-        client.send_bytes(text.as_bytes())?;
-        let mut results = Vec::new();
-        for id in 100..103 {
-            results.push(client.reply(&json!(id))?["result"].take());
-        }
+        let results = pipeline(&mut client, transactions)?;
 
         let rows = client.transact(database, &[select])?;
         let rows = rows[0]["rows"].as_array().context("rows")?;
@@ -52,6 +58,37 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
         ensure!(results == expected, "{results:?}, expected {expected:?}");
         let has_crashed = cluster.node_mut(leader).check_alive().is_err();
         ensure!(has_crashed, "the leader still runs");
+        cluster.node_mut(leader).kill9()?;
+        cluster.start(leader)?;
+        cluster.wait_until_whole()
+    })
+}
+
+#[test]
+fn expensive_transaction_is_not_forwarded_after_its_leader_has_crashed() -> Result<()> {
+    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    run(&options, |cluster| {
+        let database = SIDE.database();
+        let leader = cluster.wait_for_leader(SIDE, |_| true)?;
+        let mut client = Client::unix(&cluster.node((leader + 1) % 3).socket(SIDE))?;
+        let zones: Vec<_> = (0..400).map(|n| insert(&format!("z{n}"))).collect();
+        client.transact(database, &zones)?;
+        // The leader must have nothing left to send, or it would crash before it has the transactions.
+        cluster.wait_until_even()?;
+        let crash = ["crash-before-sending-append-request"];
+        let node = cluster.node(leader);
+        node.control(SIDE, "cluster/failure-test", &crash)?;
+
+        let scan = json!({"op": "select", "table": ZONES, "where": [false]});
+        let mut expensive = vec![json!(database), insert("expensive")];
+        expensive.extend(vec![scan; 400]);
+        let transactions = [expensive.into(), json!([database, insert("cheap")])];
+        let results = pipeline(&mut client, transactions)?;
+        let error = &results[0][0]["error"];
+        ensure!(error == "resources exhausted", "{}", results[0][0]);
+        ensure!(results[1][0]["uuid"].is_array(), "{}", results[1]);
+        let again = client.transact(database, &[insert("expensive")])?;
+        ensure!(again.len() == 1, "the name is taken: {again:?}");
         cluster.node_mut(leader).kill9()?;
         cluster.start(leader)?;
         cluster.wait_until_whole()
