@@ -1,11 +1,12 @@
 //! A server under test as a process. It is started with its own database file, and killed when the test drops it.
 
+mod ports;
 mod programs;
 mod resources;
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
@@ -17,6 +18,7 @@ use tempfile::TempDir;
 
 use crate::client::Client;
 
+pub use ports::free_port;
 pub use programs::{
     Program, built, earlier_ovn_ic_db, executable, newer_ovsdb_server, python_environment, require,
 };
@@ -78,15 +80,6 @@ pub fn create_database(file: &Path, schema: &Path) -> Result<()> {
         String::from_utf8_lossy(&output.stderr)
     );
     Ok(())
-}
-
-/// Returns a free TCP port of 127.0.0.1. Another program may take the port before it is used.
-///
-/// # Errors
-/// If there is no free port.
-pub fn free_port() -> Result<u16> {
-    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-    Ok(listener.local_addr()?.port())
 }
 
 /// Calls `condition` repeatedly until it returns a value.

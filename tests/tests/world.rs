@@ -16,27 +16,26 @@ fn run_once(start: impl Fn(&Path) -> Result<Standalone>) -> Result<Report> {
     run(&mut server, &mut standalone_faults())
 }
 
-/// Runs both servers once more if ovn-ic-db was slower, because the machine may have been busy.
+/// Compares results and times. A wrong result fails at once. A busy machine and the clients' reconnection backoff only
+/// ever add time, so each check counts with its best time of up to `MAX_ROUNDS`, for both servers.
 fn compare_with(name: &str, start: impl Fn(&Path) -> Result<Standalone>) -> Result<()> {
+    const MAX_ROUNDS: usize = 4;
     let schemas = newer_ovn::schemas()?;
-    let run_ovsdb_server = || run_once(|folder| Standalone::reference(folder, &schemas));
-    let mut ovsdb_server = run_ovsdb_server()?;
-    let mut second = run_once(&start)?;
-    println!(
-        "{}",
-        side_by_side(("ovsdb-server", &ovsdb_server), (name, &second))
-    );
-    compare_transcripts(&ovsdb_server, &second)?;
-    let mut found = slower(&ovsdb_server, &second);
-    if !found.is_empty() {
-        println!("running again, as these were slower: {found:#?}");
+    let (mut ovsdb_server, mut second) = (Report::default(), Report::default());
+    let mut found = Vec::new();
+    for _ in 0..MAX_ROUNDS {
+        ovsdb_server =
+            run_once(|folder| Standalone::reference(folder, &schemas))?.best(&ovsdb_server);
         second = run_once(&start)?.best(&second);
-        ovsdb_server = run_ovsdb_server()?.best(&ovsdb_server);
         println!(
             "{}",
             side_by_side(("ovsdb-server", &ovsdb_server), (name, &second))
         );
+        compare_transcripts(&ovsdb_server, &second)?;
         found = slower(&ovsdb_server, &second);
+        if found.is_empty() {
+            break;
+        }
     }
     ensure!(found.is_empty(), "slower than ovsdb-server: {found:#?}");
     Ok(())

@@ -8,11 +8,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use tempfile::TempDir;
 
 use super::network::{Network, Wiring};
 use super::node::{Kind, Manner, Node, Site, Variables};
 use super::status::{Status, announced, troubles};
+use crate::client::Client;
 use crate::keys::Authority;
 use crate::process::{require, wait_for};
 use crate::world::interconnect::Side;
@@ -255,6 +257,46 @@ impl Cluster {
     /// If the member does not reply in time.
     pub fn status(&self, number: usize, side: Side) -> Result<Status> {
         Status::ask(&self.nodes[number].control_socket(side), side)
+    }
+
+    /// Connects to a member, as soon as it accepts clients. The session stays open when the schema is converted.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn client(&self, number: usize, side: Side) -> Result<Client> {
+        let connect = || -> Result<Client> {
+            let mut client = Client::unix(&self.nodes[number].socket(side))?;
+            client.call("set_db_change_aware", json!([true]))?;
+            Ok(client)
+        };
+        let what = format!("a session with node {number}");
+        wait_for(&what, TIMEOUT, || Ok(connect().ok()))
+    }
+
+    /// Doubles the election timer of 1000 ms several times. This is for tests that freeze a majority and need the
+    /// leader to stay. Returns the new timer in milliseconds.
+    ///
+    /// # Errors
+    /// If the members do not adopt it in time.
+    pub fn lengthen_election_timer(&self, side: Side, doublings: u32) -> Result<u64> {
+        let database = side.database();
+        let mut timer = 1000;
+        for _ in 0..doublings {
+            timer *= 2;
+            let line = format!("Election timer: {timer}\n");
+            let has_timer = |number: &usize| {
+                let status = self.nodes[*number].control(side, "cluster/status", &[database]);
+                status.is_ok_and(|status| status.contains(&line))
+            };
+            wait_for(&line, TIMEOUT, || {
+                let leader = &self.nodes[self.wait_for_leader(side, |_| true)?];
+                // The command fails while the change is pending, and does nothing after it.
+                let arguments = [database, &timer.to_string()];
+                let _ = leader.control(side, "cluster/change-election-timer", &arguments);
+                Ok(self.working().iter().all(has_timer).then_some(()))
+            })?;
+        }
+        Ok(timer)
     }
 
     /// Returns the health issues that an ovn-ic-db node reports.

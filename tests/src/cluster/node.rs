@@ -286,16 +286,17 @@ impl Node {
     }
 
     /// Simulates a full disk: no file of the running programs can grow beyond the size of the larger database file.
-    /// Writes fail with `EFBIG`.
+    /// Writes fail with `EFBIG`. Returns that size in bytes.
     ///
     /// # Errors
     /// If the node does not run, or the limit cannot be set.
-    pub fn fill_disk(&self) -> Result<()> {
+    pub fn fill_disk(&self) -> Result<u64> {
         let mut size = 0;
         for side in Side::BOTH {
             size = fs::metadata(self.file(side))?.len().max(size);
         }
-        self.limit_files(Some(size))
+        self.limit_files(Some(size))?;
+        Ok(size)
     }
 
     /// Removes the limit of [`Node::fill_disk`].

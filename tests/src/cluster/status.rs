@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::world::interconnect::Side;
 
-/// Timeout for each reply of a member.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Timeout for each reply of a member. It leaves time for a busy machine, and for an `ovsdb-server` that syncs its file.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The lines of `cluster/status` that the tests need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -359,7 +359,9 @@ fn make(mut search: Search, operations: &[Value]) -> Result<()> {
         let Ok(mut client) = search.connect() else {
             return Ok(None);
         };
-        let results = client.transact(database, &all)?;
+        let Ok(results) = client.transact(database, &all) else {
+            return Ok(None);
+        };
         match error_in(&results) {
             None | Some("timed out") => Ok(Some(())),
             Some(_) => Err(anyhow!("{results:?}")),

@@ -53,6 +53,7 @@ impl Writers {
             let Ok(mut client) = search().connect() else {
                 return Ok(None);
             };
+            client.deadline = TIMEOUT;
             let results = client.transact(side.database(), &counters)?;
             let made = results.iter().all(|result| result.get("uuid").is_some());
             ensure!(made, "{results:?}");
@@ -121,7 +122,10 @@ impl Writers {
         for (side, client, digest) in checks {
             let rows = wait_for("the same rows on all nodes", TIMEOUT, || {
                 let all = places.iter().map(|place| rows(place, side));
-                let all: Vec<Rows> = all.collect::<Result<_>>()?;
+                // A conversion of the schema closes the session.
+                let Ok(all) = all.collect::<Result<Vec<Rows>>>() else {
+                    return Ok(None);
+                };
                 let equal = all.windows(2).all(|pair| pair[0] == pair[1]);
                 Ok(all.into_iter().next().filter(|_| equal))
             })?;
@@ -166,4 +170,23 @@ pub fn names(place: &Place, side: Side, table: &str) -> Result<Vec<String>> {
         .collect();
     names.sort();
     Ok(names)
+}
+
+/// Waits until the sorted names in a table of a node are as expected. A follower applies a write a little later than
+/// the member that has acknowledged it.
+///
+/// # Errors
+/// If that takes too long. The error contains the last names.
+pub fn wait_for_names(
+    place: &Place,
+    side: Side,
+    table: &str,
+    are_expected: impl Fn(&[String]) -> bool,
+) -> Result<()> {
+    let mut last = Ok(Vec::new());
+    wait_for(&format!("the expected rows of {table}"), TIMEOUT, || {
+        last = names(place, side, table);
+        Ok(last.as_deref().is_ok_and(&are_expected).then_some(()))
+    })
+    .with_context(|| format!("{}: {last:?}", place.path().display()))
 }

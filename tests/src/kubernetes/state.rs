@@ -1,6 +1,7 @@
 //! The state of the API server: pods, token, behaviour and received requests.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use serde_json::{Value, json};
 
@@ -38,6 +39,8 @@ pub struct Seen {
     pub pod: String,
     /// The status of the reply, or 0 if there was none.
     pub code: u16,
+    /// The time at which it was received.
+    pub time: Instant,
 }
 
 #[derive(Debug)]
@@ -63,6 +66,7 @@ impl State {
         self.seen.push(Seen {
             method: request.method.clone(),
             pod,
+            time: Instant::now(),
             code: if self.behaviour == Behaviour::Hangs {
                 0
             } else {

@@ -270,6 +270,8 @@ fn thousands_of_forged_ids_do_not_disturb_cluster() -> Result<()> {
         }
         let more = count_lines()? - lines;
         println!("{more} more lines in the log");
+        // The member may handle connections after the last one was opened.
+        let took = started.elapsed();
         ensure!(
             more as u64 <= 60 + 2 * took.as_secs(),
             "{more} more lines in the log"

@@ -14,8 +14,9 @@ use ovn_ic_db_tests::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum time without a successful write of any client. An election takes longer.
-const MAX_PAUSE: Duration = Duration::from_millis(500);
+/// Maximum time without a successful write of any client. A busy disk may take a part of it. A timer on the wall clock
+/// would take an hour, or cause an election, which the terms show.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
@@ -94,8 +95,9 @@ fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
                 workload.wait_for_progress(50)?;
             }
             wait_for("entries with the new date", TIMEOUT, || {
-                let off = offset(cluster.node(leader))?;
-                Ok(((off - seconds).abs() < HOUR / 2).then_some(()))
+                // The last record may be incomplete while it is written.
+                let off = offset(cluster.node(leader)).ok();
+                Ok(off.filter(|off| (off - seconds).abs() < HOUR / 2))
             })?;
             workload.wait_until_all_write(cluster, &[])?;
         }

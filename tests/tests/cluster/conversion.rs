@@ -16,7 +16,7 @@ const SIDE: Side = Side::Southbound;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn schema(cluster: &Cluster, node: usize) -> Result<Value> {
-    let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
+    let mut client = cluster.client(node, SIDE)?;
     client.call("get_schema", json!([SIDE.database()]))
 }
 
@@ -51,7 +51,7 @@ fn wait_for_schema(cluster: &Cluster, wanted: &Value) -> Result<()> {
 }
 
 fn insert(cluster: &Cluster, node: usize, row: &Value) -> Result<()> {
-    let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
+    let mut client = cluster.client(node, SIDE)?;
     let insert = json!({"op": "insert", "table": "Availability_Zone", "row": row});
     let results = client.transact(SIDE.database(), &[insert])?;
     ensure!(error_in(&results).is_none(), "{results:?}");

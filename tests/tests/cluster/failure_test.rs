@@ -177,6 +177,8 @@ fn status_shows_pending_changes() -> Result<()> {
     };
     run(&options, |cluster| {
         let database = SIDE.database();
+        // The leader must not step down, nor a follower campaign, however long the followers stay frozen.
+        let timer = cluster.lengthen_election_timer(SIDE, 4)?;
         let leader = leader(cluster)?;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         let status_text = |cluster: &Cluster| {
@@ -196,12 +198,15 @@ fn status_shows_pending_changes() -> Result<()> {
             cluster.node_mut(follower).freeze()?;
         }
         let control = cluster.node(leader);
-        control.control(SIDE, "cluster/change-election-timer", &[database, "1500"])?;
-        wait(cluster, "Election timer: 1000 (changing to 1500)")?;
+        control.control(SIDE, "cluster/change-election-timer", &[database, "20000"])?;
+        wait(
+            cluster,
+            &format!("Election timer: {timer} (changing to 20000)"),
+        )?;
         for follower in followers {
             cluster.node_mut(follower).thaw()?;
         }
-        wait(cluster, "Election timer: 1500\n")?;
+        wait(cluster, "Election timer: 20000\n")?;
         cluster.wait_until_whole()?;
 
         let leader_now = cluster.wait_for_leader(SIDE, |_| true)?;
@@ -217,11 +222,9 @@ fn status_shows_pending_changes() -> Result<()> {
         }
         cluster.wait_for_servers(4)?;
         cluster.wait_until_whole()?;
-        ensure!(
-            !status_text(cluster)?.contains("adding"),
-            "{}",
-            status_text(cluster)?
-        );
+        wait_for("the end of the addition", TIMEOUT, || {
+            Ok((!status_text(cluster)?.contains("adding")).then_some(()))
+        })?;
 
         let id = cluster.status(spare, SIDE)?.server_id;
         for frozen in [followers[0], followers[1], spare] {

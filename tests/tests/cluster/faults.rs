@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use ovn_ic_db_tests::client::Client;
+use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::status::announced;
 use ovn_ic_db_tests::cluster::{
     Cluster, Kind, Options, Plan, Wiring, Workload, run, under_workload,
@@ -13,8 +14,6 @@ use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::json;
 
-/// Maximum time from the start of a server to its first replies.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than the election timer of 1 s and its random delay of up to 1 s.
 const LONGER_THAN_AN_ELECTION: Duration = Duration::from_millis(3500);
 
@@ -120,17 +119,19 @@ fn joining_server_reports_frozen_peers() -> Result<()> {
         }
         cluster.start_as(spare, Kind::OvnIcDb)?;
         for side in Side::BOTH {
-            wait_for("a status while it joins", START_TIMEOUT, || {
+            wait_for("a status while it joins", TIMEOUT, || {
                 // The control socket may not exist yet.
                 let status = cluster.status(spare, side).ok();
                 Ok(status.filter(|status| status.status == "joining cluster"))
             })?;
-            let announcement = announced(&cluster.node(spare).socket(side), side)?;
+            let announcement = wait_for("its row in _Server", TIMEOUT, || {
+                Ok(announced(&cluster.node(spare).socket(side), side).ok())
+            })?;
             ensure!(
                 !announcement.connected && !announcement.leader,
                 "{announcement:?}"
             );
-            wait_for("the peers that it waits for", START_TIMEOUT, || {
+            wait_for("the peers that it waits for", TIMEOUT, || {
                 let issues = cluster.troubles(spare, side)?.join("; ");
                 Ok(issues.contains("waiting for").then_some(()))
             })?;
@@ -150,12 +151,13 @@ fn full_disk_of_one_node_does_not_stop_writes() -> Result<()> {
     with_workload(|cluster, workload| {
         let follower = (leader(cluster)? + 1) % 3;
         let size = |cluster: &Cluster| cluster.node(follower).file(Side::Southbound).metadata();
-        let before = size(cluster)?.len();
-        cluster.node(follower).fill_disk()?;
+        let limit = cluster.node(follower).fill_disk()?;
+        // The file may have grown between the choice of the limit and its effect.
+        let limit = limit.max(size(cluster)?.len());
         workload.wait_until_all_write(cluster, &[follower])?;
         workload.wait_for_progress(100)?;
         ensure!(
-            size(cluster)?.len() <= before,
+            size(cluster)?.len() <= limit,
             "the file has grown beyond its limit"
         );
         if Kind::under_test()? == Kind::OvsdbServer {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::contents::converged;
-use ovn_ic_db_tests::cluster::status::announced;
+use ovn_ic_db_tests::cluster::status::{announced, error_in};
 use ovn_ic_db_tests::cluster::stranger::Target;
 use ovn_ic_db_tests::cluster::{Cluster, Kind, Manner, Options, Wiring, run};
 use ovn_ic_db_tests::process::{Program, executable, wait_for};
@@ -32,7 +32,8 @@ fn insert(cluster: &Cluster, node: usize, side: Side, name: &str) -> Result<()> 
     };
     let mut client = Client::unix(&cluster.node(node).socket(side))?;
     let insert = json!({"op": "insert", "table": table, "row": {"name": name}});
-    client.transact(side.database(), &[insert])?;
+    let results = client.transact(side.database(), &[insert])?;
+    ensure!(error_in(&results).is_none(), "{results:?}");
     Ok(())
 }
 
@@ -189,7 +190,8 @@ fn insert_until(socket: &Path, side: Side, count: &AtomicUsize, stop: &AtomicBoo
     while !stop.load(Ordering::Relaxed) {
         let name = format!("written-{}", acknowledged.len());
         let insert = json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name}});
-        if client.transact(side.database(), &[insert]).is_err() {
+        let results = client.transact(side.database(), &[insert]);
+        if !results.is_ok_and(|results| error_in(&results).is_none()) {
             break;
         }
         acknowledged.push(name);
@@ -211,9 +213,9 @@ fn keep_this_includes_concurrent_writes() -> Result<()> {
             }
             for (node, name) in [(OLD, "kept"), (NEW[0], "replaced")] {
                 cluster.start_in(node, Manner::Found)?;
-                wait_for("a cluster of one", TIMEOUT, || {
-                    Ok(insert(cluster, node, side, name).ok())
-                })?;
+                // Both databases must have their cluster before the node is killed.
+                cluster.wait_until_whole()?;
+                insert(cluster, node, side, name)?;
                 if node == OLD {
                     cluster.node_mut(node).kill9()?;
                 }

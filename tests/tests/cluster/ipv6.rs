@@ -6,11 +6,12 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::contents::converged;
+use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::status::error_in;
 use ovn_ic_db_tests::cluster::{
     Cluster, Kind, Node, Options, Plan, Site, Variables, Wiring, Workload, run,
 };
-use ovn_ic_db_tests::process::{Program, executable};
+use ovn_ic_db_tests::process::{Program, executable, wait_for};
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::{Value, json};
 
@@ -99,10 +100,11 @@ fn ipv6_cluster_works_and_migrates_both_ways() -> Result<()> {
         }
         cluster.wait_until_whole()?;
         for (side, before) in Side::BOTH.into_iter().zip(before) {
-            ensure!(
-                converged(cluster, side)? == before?,
-                "{side:?}: the rows have changed"
-            );
+            // A new leader applies the last entries of the old one only after its own first entry.
+            let before = before?;
+            wait_for(&format!("the same rows of {side:?}"), TIMEOUT, || {
+                Ok((converged(cluster, side)? == before).then_some(()))
+            })?;
         }
         for node in 0..cluster.size() {
             insert(cluster, node, &format!("ovsdb-server {node}"))?;

@@ -13,7 +13,7 @@ use serde_json::json;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn version(cluster: &Cluster, node: usize, side: Side) -> Result<String> {
-    let mut client = Client::unix(&cluster.node(node).socket(side))?;
+    let mut client = cluster.client(node, side)?;
     let schema = client.call("get_schema", json!([side.database()]))?;
     let version = schema["version"].as_str().context("no version")?;
     Ok(version.to_owned())
@@ -73,9 +73,8 @@ fn schema_upgrade_waits_for_legacy_members_and_fitting_data() -> Result<()> {
         cluster.start_as(2, Kind::OvnIcDb)?;
         cluster.wait_until_whole()?;
         let after = wait_for("the newer northbound schema", TIMEOUT, || {
-            // A conversion closes the sessions of clients that are not aware of conversions.
-            let after = versions(cluster, Side::Northbound).ok();
-            Ok(after.filter(|after| after.iter().all(|v| *v != nb_before[0])))
+            let after = versions(cluster, Side::Northbound)?;
+            Ok(after.iter().all(|v| *v != nb_before[0]).then_some(after))
         })?;
         ensure!(
             after.iter().all(|version| *version == after[0]),

@@ -116,6 +116,7 @@ fn large_snapshot_does_not_delay_clients() -> Result<()> {
             let count = fill(&socket(leader), megabytes)?;
             println!("{count} rows of {ROW} bytes in {:?}", started.elapsed());
             let term = cluster.status(leader, SIDE)?.term;
+            let filled = announced(&socket(leader), SIDE)?.index;
 
             let stop = Arc::new(AtomicBool::new(false));
             let write = |name: &'static str| {
@@ -162,11 +163,8 @@ fn large_snapshot_does_not_delay_clients() -> Result<()> {
                 "the data at the node that has lost its disk",
                 TIMEOUT,
                 || {
-                    let goal = index(leader);
-                    Ok(
-                        (goal.is_some() && index(lost) >= goal.map(|goal| goal - 100))
-                            .then_some(()),
-                    )
+                    let goal = index(leader).map(|last| last - 100).max(filled);
+                    Ok((goal.is_some() && index(lost) >= goal).then_some(()))
                 },
             )?;
             println!("{megabytes} MB received after {:?}", started.elapsed());

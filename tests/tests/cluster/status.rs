@@ -1,9 +1,9 @@
 //! `ovn-ic-db status` on a cluster of ovn-ic-db and `ovsdb-server` members, some of which fail.
 
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::{Cluster, Kind, Options, Wiring, run};
 use ovn_ic_db_tests::process::{Program, executable, wait_for};
 use ovn_ic_db_tests::world::interconnect::Side;
@@ -21,6 +21,24 @@ fn status(cluster: &Cluster) -> Result<(Value, Option<i32>)> {
     Ok((report[0].clone(), output.status.code()))
 }
 
+/// Waits for a report with an exit status, in which these nodes have answered. A busy machine may delay an answer beyond
+/// the command's timeout.
+fn wait_for_report(
+    cluster: &Cluster,
+    code: i32,
+    nodes: &[usize],
+    fits: impl Fn(&Value) -> bool,
+) -> Result<Value> {
+    let mut last = (Value::Null, None);
+    wait_for("the expected report", TIMEOUT, || {
+        last = status(cluster)?;
+        let has_answered = |node: &usize| last.0["answers"][node]["error"].is_null();
+        let is_expected = last.1 == Some(code) && nodes.iter().all(has_answered) && fits(&last.0);
+        Ok(is_expected.then(|| last.0.clone()))
+    })
+    .with_context(|| format!("exit status {:?}: {}", last.1, last.0))
+}
+
 #[test]
 fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
     let options = Options {
@@ -28,8 +46,7 @@ fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
         ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
     };
     run(&options, |cluster| {
-        let (report, code) = status(cluster)?;
-        ensure!(code == Some(0), "{report}");
+        let report = wait_for_report(cluster, 0, &[0, 1, 2], |_| true)?;
         let answers = &report["answers"];
         let member = &answers[0]["report"]["member"];
         let server = &answers[1]["server"];
@@ -53,11 +70,7 @@ fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
         cluster.node_mut(2).kill9()?;
         cluster.wait_for_leader(Side::Northbound, |leader| leader != 2)?;
         cluster.wait_for_leader(Side::Southbound, |leader| leader != 2)?;
-        let timeout = Duration::from_secs(30);
-        let served = wait_for("a known leader", timeout, || {
-            let (report, code) = status(cluster)?;
-            Ok((code == Some(0)).then_some(report))
-        })?;
+        let served = wait_for_report(cluster, 0, &[0, 1], |_| true)?;
         ensure!(
             served["answers"][2]["error"] == "Connection refused",
             "{served}"
@@ -65,16 +78,15 @@ fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
 
         // A frozen node accepts connections and sends no reply. The last node has no quorum and reports that.
         cluster.node_mut(1).freeze()?;
-        let isolated = wait_for("a member without a quorum", timeout, || {
-            let (report, code) = status(cluster)?;
-            Ok((code == Some(1) && report["served"] == false).then_some(report))
+        let isolated = wait_for_report(cluster, 1, &[0], |report| {
+            let member = &report["answers"][0]["report"]["member"];
+            report["served"] == false && member["standing"] == "disconnected"
         })?;
         ensure!(
             isolated["answers"][1]["error"] == "no answer within 1 s",
             "{isolated}"
         );
         let member = &isolated["answers"][0]["report"]["member"];
-        ensure!(member["standing"] == "disconnected", "{isolated}");
         ensure!(member["leader"].is_null(), "{isolated}");
         cluster.node_mut(1).thaw()?;
         cluster.start(2)?;

@@ -147,9 +147,9 @@ fn downgraded_node_votes_for_ovn_ic_db() -> Result<()> {
         cluster.node_mut(2).stop()?;
         cluster.start_as(2, Kind::OvsdbServer)?;
         cluster.wait_until_whole()?;
-        let leader = cluster.wait_for_leader(side, |leader| leader != 2)?;
         // Node 2 lacks this write, so only the other node can be elected.
         cluster.node_mut(2).stop()?;
+        let leader = cluster.wait_for_leader(side, |_| true)?;
         let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "late"}});
         let mut client = Client::unix(&cluster.node(leader).socket(side))?;
         let results = client.transact(side.database(), &[insert])?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use ovn_ic_db_tests::container::docker::TIMEOUT;
-use ovn_ic_db_tests::container::writers::{Writers, names};
+use ovn_ic_db_tests::container::writers::{Writers, wait_for_names};
 use ovn_ic_db_tests::container::{Nodes, old};
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
@@ -62,9 +62,8 @@ fn cluster_loses_no_writes_during_faults_and_upgrade() -> Result<()> {
 fn installer_variables_configure_cluster() -> Result<()> {
     let nodes = Nodes::new(installer_variables)?;
     for place in &nodes.places {
-        wait_for("three transit switches", TIMEOUT, || {
-            let names = names(place, Side::Northbound, "Transit_Switch")?;
-            Ok((names == ["ts", "ts1", "ts2"]).then_some(()))
+        wait_for_names(place, Side::Northbound, "Transit_Switch", |names| {
+            names == ["ts", "ts1", "ts2"]
         })?;
     }
     let socket = "/var/run/ovn/ovn_ic_nb_db.ctl";

@@ -154,10 +154,12 @@ fn pod_labels_name_leaders() -> Result<()> {
                 .filter(|_| whole))
         })?;
         pods[leader].exec(&[tool, "show"])?;
-        pods[leader].exec(&[tool, "--timeout=5", "init"])?;
+        pods[leader].exec(&[tool, "--timeout=30", "init"])?;
     }
-    let switches = pods[0].exec(&["ovn-ic-nbctl", "--no-leader-only", "ts-list"])?;
-    ensure!(switches.lines().count() == 3, "{switches}");
+    wait_for("three transit switches", TIMEOUT, || {
+        let switches = pods[0].exec(&["ovn-ic-nbctl", "--no-leader-only", "ts-list"])?;
+        Ok((switches.lines().count() == 3).then_some(()))
+    })?;
     for (number, container) in pods.iter().enumerate() {
         let (_, status) = container.stop()?;
         ensure!(status == 0, "{}", container.logs()?);

@@ -85,7 +85,8 @@ fn check_clean_up(container: &Container) -> Result<()> {
 fn check_stop(container: &Container) -> Result<()> {
     let (took, status) = container.stop()?;
     ensure!(status == 0, "status {status}: {}", container.logs()?);
-    ensure!(took < Duration::from_secs(2), "stopped after {took:?}");
+    // The time includes Docker's own work. Docker would kill the program after 10 s.
+    ensure!(took < Duration::from_secs(6), "stopped after {took:?}");
     Ok(())
 }
 

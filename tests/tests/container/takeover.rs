@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::container::writers::names;
+use ovn_ic_db_tests::container::writers::{names, wait_for_names};
 use ovn_ic_db_tests::container::{Container, Place, Sandbox, old};
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::json;
@@ -132,7 +132,14 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
         .collect();
     let list = format!("--db={}", remotes.join(","));
     let before = start_old("before")?;
-    before[0].wait_for(&["ovn-ic-nbctl", "--timeout=5", &list, "ts-add", "kept"])?;
+    before[0].wait_for(&[
+        "ovn-ic-nbctl",
+        "--timeout=5",
+        &list,
+        "--may-exist",
+        "ts-add",
+        "kept",
+    ])?;
     for container in &before {
         container.stop()?;
     }
@@ -165,10 +172,9 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
 
     let after = start_old("after")?;
     after[2].wait_for(&["ovn-ic-nbctl", "--timeout=5", &list, "show"])?;
-    let switches = names(&places[2], Side::Northbound, "Transit_Switch")?;
-    ensure!(
-        switches.contains(&"kept".to_owned()) && switches.contains(&"new".to_owned()),
-        "{switches:?}"
-    );
-    Ok(())
+    wait_for_names(&places[2], Side::Northbound, "Transit_Switch", |switches| {
+        ["kept", "new"]
+            .iter()
+            .all(|name| switches.iter().any(|switch| switch == name))
+    })
 }

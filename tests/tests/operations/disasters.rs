@@ -1,8 +1,8 @@
 //! Nodes that are lost: one, most, all.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use ovn_ic_db_tests::container::docker::TIMEOUT;
-use ovn_ic_db_tests::container::writers::{Writers, names};
+use ovn_ic_db_tests::container::writers::{Writers, wait_for_names};
 use ovn_ic_db_tests::operations::Site;
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
@@ -31,13 +31,16 @@ fn wait_for_members(site: &Site, machines: &str) -> Result<()> {
     Ok(())
 }
 
-/// Whether all of these machines have these switches, and the zone.
+/// Waits until all of these machines have these switches, and the zone.
 fn check(site: &Site, machines: &str, switches: &[&str]) -> Result<()> {
     for machine in machines.chars() {
-        let there = names(site.place(machine), Side::Northbound, "Transit_Switch")?;
-        ensure!(there == switches, "{machine}: {there:?}");
-        let zones = names(site.place(machine), Side::Southbound, "Availability_Zone")?;
-        ensure!(zones == ["az1"], "{machine}: {zones:?}");
+        let place = site.place(machine);
+        wait_for_names(place, Side::Northbound, "Transit_Switch", |there| {
+            there == switches
+        })?;
+        wait_for_names(place, Side::Southbound, "Availability_Zone", |zones| {
+            zones == ["az1"]
+        })?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Install, upgrade, back up, restore.
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::container::writers::{Writers, names};
+use ovn_ic_db_tests::container::writers::{Writers, names, wait_for_names};
 use ovn_ic_db_tests::operations::Site;
 use ovn_ic_db_tests::world::interconnect::Side;
 
@@ -22,17 +22,25 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
     let site = Site::new()?;
     site.follow(PREPARE)?;
     site.follow(INSTALL_THREE)?;
-    let switches = |machine| names(site.place(machine), Side::Northbound, "Transit_Switch");
+    let wait_for_switches = |expected: &[&str]| {
+        let mut places = site.places("ABC").into_iter();
+        places.try_for_each(|place| {
+            wait_for_names(&place, Side::Northbound, "Transit_Switch", |names| {
+                names == expected
+            })
+        })
+    };
     let nbctl = |line: [&str; 2]| {
         let fixed = ["ovn-ic-nbctl", "--no-leader-only", "--timeout=20"];
         site.container('B').exec(&[&fixed[..], &line].concat())
     };
     nbctl(["ts-add", "copied"])?;
+    wait_for_switches(&["copied", "ts"])?;
     site.follow(BACKUP)?;
     nbctl(["ts-del", "copied"])?;
     nbctl(["ts-add", "mistake"])?;
     site.follow(RESTORE)?;
-    ensure!(switches('B')? == ["copied", "ts"], "{:?}", switches('B')?);
+    wait_for_switches(&["copied", "ts"])?;
 
     let places = site.places("ABC");
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::container::writers::{Writers, names};
+use ovn_ic_db_tests::container::writers::{Writers, wait_for_names};
 use ovn_ic_db_tests::operations::{Old, Site};
 use ovn_ic_db_tests::world::interconnect::Side;
 
@@ -21,14 +21,17 @@ fn write(site: &Site, machine: char, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Whether these and no other zones are there, and at least these switches.
+/// Waits until these and no other zones are there, and at least these switches.
 fn check(site: &Site, machines: &str, expected: &[&str]) -> Result<()> {
     for place in site.places(machines) {
-        let switches = names(&place, Side::Northbound, "Transit_Switch")?;
-        let there = |name: &&str| switches.iter().any(|switch| switch == name);
-        ensure!(expected.iter().all(there), "{switches:?}");
-        let zones = names(&place, Side::Southbound, "Availability_Zone")?;
-        ensure!(zones == expected, "{zones:?}");
+        wait_for_names(&place, Side::Northbound, "Transit_Switch", |switches| {
+            expected
+                .iter()
+                .all(|name| switches.iter().any(|switch| switch == name))
+        })?;
+        wait_for_names(&place, Side::Southbound, "Availability_Zone", |zones| {
+            zones == expected
+        })?;
     }
     Ok(())
 }

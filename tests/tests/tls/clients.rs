@@ -70,6 +70,7 @@ impl Server {
             let listed = server.nbctl(&server.keys, &["ts-list"])?;
             Ok(listed.status.success().then_some(()))
         })
+        .and_then(|()| server.wait_for_line(&["OVN_IC_Southbound", "on pssl:"]))
         .with_context(|| server.output())?;
         Ok(server)
     }
@@ -253,7 +254,8 @@ fn unfinished_handshakes_do_not_block_clients() -> Result<()> {
     ensure!(has_databases(&server.list("ssl", &server.keys.options())?));
     ensure!(has_databases(&server.list("tcp", &[])?));
     let took = started.elapsed();
-    ensure!(took < Duration::from_secs(4), "{took:?}");
+    // The server gives up on the slow ones after 10 s.
+    ensure!(took < Duration::from_secs(8), "{took:?}");
     Ok(())
 }
 

@@ -31,7 +31,7 @@ fn check_tls_addresses(cluster: &Cluster) -> Result<()> {
 fn check_replication(cluster: &Cluster, round: &str) -> Result<()> {
     for node in 0..cluster.size() {
         let name = format!("{round}{node}");
-        let mut client = Client::unix(&cluster.node(node).socket(Side::Northbound))?;
+        let mut client = cluster.client(node, Side::Northbound)?;
         client.deadline = TIMEOUT;
         let insert = json!(["OVN_IC_Northbound", {
             "op": "insert", "table": "Transit_Switch", "row": {"name": name}
@@ -40,7 +40,7 @@ fn check_replication(cluster: &Cluster, round: &str) -> Result<()> {
         ensure!(answer[0]["uuid"].is_array(), "{answer}");
         for other in 0..cluster.size() {
             wait_for("the row", TIMEOUT, || {
-                let mut client = Client::unix(&cluster.node(other).socket(Side::Northbound))?;
+                let mut client = cluster.client(other, Side::Northbound)?;
                 let select = json!(["OVN_IC_Northbound", {
                     "op": "select", "table": "Transit_Switch", "where": [["name", "==", name]]
                 }]);
@@ -194,7 +194,9 @@ fn untrusted_nodes_do_not_create_clusters() -> Result<()> {
     let member = |number: u8| {
         wait_for("a member", TIMEOUT, || {
             let mut client = Client::unix(&at(number, "run/ovn_ic_nb_db.ctl"))?;
-            let status = client.call("cluster/status", json!(["OVN_IC_Northbound"]))?;
+            // The command fails while the node changes from waiting to its new file.
+            let status = client.call("cluster/status", json!(["OVN_IC_Northbound"]));
+            let status = status.unwrap_or_default();
             let status = status.as_str().unwrap_or_default();
             let is =
                 status.contains("Status: cluster member") && !status.contains("Leader: unknown");

@@ -133,16 +133,17 @@ fn retry_after_of_the_api_is_respected() -> Result<()> {
     wait_for_labels(&mut program, &api, BOTH)?;
     api.set_behaviour(Behaviour::Busy(3));
     wait_for_requests(&mut program, &api, 1, |_, code| code == 429)?;
-    let begun = Instant::now();
     api.edit(POD, |labels| labels.clear());
     api.set_behaviour(Behaviour::Well);
     wait_for_labels(&mut program, &api, BOTH)?;
-    let rest = begun.elapsed();
-    // The pause was 3 s, but its start was noticed with a delay.
-    ensure!(
-        rest > Duration::from_millis(2500),
-        "asked again after {rest:?}"
-    );
+    let seen = api.seen();
+    for pair in seen.windows(2).filter(|pair| pair[0].code == 429) {
+        let pause = pair[1].time - pair[0].time;
+        ensure!(
+            pause >= Duration::from_secs(3),
+            "asked again after {pause:?}"
+        );
+    }
     program.stop()
 }
 

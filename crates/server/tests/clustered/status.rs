@@ -73,7 +73,10 @@ async fn status_follows_leadership_and_quorum() {
     let expected = "Status: disconnected from the cluster (election timeout)\nRole: candidate\n";
     assert!(text.contains(expected), "{text}");
     cluster.restart(leader).await;
-    wait_for("a new leader", || status(&cluster, last).leader.is_some()).await;
-    assert_eq!(status(&cluster, last).state, MemberState::Member);
+    wait_for("a member with a new leader", || {
+        let status = status(&cluster, last);
+        status.leader.is_some() && status.state == MemberState::Member
+    })
+    .await;
     cluster.stop_all().await;
 }

@@ -214,7 +214,8 @@ impl Cluster {
         };
         for n in 0..count {
             let path = cluster.dir.path().join(format!("{n}.db"));
-            let listen = free_address("127.0.0.1");
+            // Outgoing connections of other tests take ports of 127.0.0.1, also while a member restarts.
+            let listen = free_address(&format!("127.0.120.{}", n + 1));
             let lock = Lock::acquire(&path).expect("lock");
             let server_id = Uuid::new_v4();
             let local_address = format!("tcp:{listen}");

@@ -1,16 +1,13 @@
 //! A zone is stopped, its rows are removed, and it is started again.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::registration::converged;
 use super::routes::new_route;
 use crate::process::wait_for;
+use crate::world::database::DEADLINE;
 use crate::world::{Report, World};
-
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Kills the second zone, checks the first one without it, removes the second zone's rows as Kube-OVN's script does,
 /// and starts the second zone again.
@@ -35,7 +32,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     report.check("clean-up: the commands succeed", || clean_up(world, "az2"))?;
     report.check("clean-up: only the other zone remains", || {
         // A follower of a cluster may lag.
-        wait_for("one row of each table", TIMEOUT, || {
+        wait_for("one row of each table", DEADLINE, || {
             let zones = world.sb.select("Availability_Zone", json!([]))?;
             let ports = world.sb.select("Port_Binding", json!([]))?;
             let gateways = world.sb.select("Gateway", json!([]))?;
