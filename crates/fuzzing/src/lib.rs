@@ -6,6 +6,7 @@ mod integrity;
 mod sample_database;
 mod update_check;
 
+pub mod certificates;
 pub mod clustered_files;
 pub mod config_files;
 pub mod control_requests;
@@ -24,7 +25,8 @@ pub mod upstream;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzzers.
-pub const TARGETS: [Target; 13] = [
+pub const TARGETS: [Target; 14] = [
+    ("certificates", certificates::run),
     ("clustered_files", clustered_files::run),
     ("config_files", config_files::run),
     ("control_requests", control_requests::run),

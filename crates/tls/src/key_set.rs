@@ -8,7 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ovsdb_text::path as name;
 use rustls::DistinguishedName;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
@@ -16,11 +16,12 @@ use crate::certificate::Certificate;
 use crate::chain::TrustStore;
 use crate::parameters::TlsParameters;
 use crate::pem_text::{EMPTY, Section, sections};
+use crate::rejection::SUPPORTED_KEYS;
 
 /// The maximum size of a file in bytes. A bundle of many authorities is far smaller.
 const MAX_FILE_SIZE: u64 = 4 << 20;
 /// The maximum number of authorities that are listed in the log.
-const MAX_LISTED_AUTHORITIES: usize = 5;
+pub(crate) const MAX_LISTED_AUTHORITIES: usize = 5;
 const NO_CERTIFICATE: &str = "there is no certificate in it";
 
 /// The paths of the files, all in PEM form.
@@ -163,9 +164,7 @@ impl KeySet {
     /// # Errors
     /// Returns the reason why they cannot be used, with advice.
     pub fn load(files: &Files, parameters: &TlsParameters) -> Result<KeySet, LoadError> {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
-        KeySet::load_at(files, parameters, now)
+        KeySet::load_at(files, parameters, current_time())
     }
 
     /// Like [`KeySet::load`], but checks the validity at another time, in seconds since 1970.
@@ -177,7 +176,7 @@ impl KeySet {
         parameters: &TlsParameters,
         now: i64,
     ) -> Result<KeySet, LoadError> {
-        let mut provider = ring::default_provider();
+        let mut provider = aws_lc_rs::default_provider();
         provider
             .cipher_suites
             .retain(|suite| parameters.allows(suite));
@@ -192,7 +191,7 @@ impl KeySet {
             invalid_content(
                 &files.key,
                 PemFileRole::Key,
-                "it is damaged, or of an unsupported type (supported: RSA of at least 2048 bits, ECDSA P-256 and P-384, Ed25519)",
+                &format!("it is damaged, or of an unsupported type (supported: {SUPPORTED_KEYS})"),
             )
         })?;
         let Some(certificate) = chain.first().cloned() else {
@@ -225,7 +224,7 @@ impl KeySet {
         let trust = TrustStore::new(authorities, provider.signature_verification_algorithms);
         let roots = chain
             .last()
-            .map_or_else(Vec::new, |last| trust.issuers_of(last));
+            .map_or_else(Vec::new, |last| trust.issuers_of(last, now));
         let intermediates = chain.iter().skip(1).cloned();
         let issuers = intermediates.chain(roots.iter().cloned()).collect();
         let sent_authorities = match &files.peer_authorities {
@@ -293,6 +292,12 @@ impl fmt::Display for KeySet {
             rest => write!(f, ", and {rest} more"),
         }
     }
+}
+
+/// Returns the current time in seconds since 1970.
+pub(crate) fn current_time() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX))
 }
 
 /// Checks that a certificate is valid at a time, in seconds since 1970.

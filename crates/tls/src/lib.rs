@@ -13,9 +13,10 @@
 mod bootstrap;
 pub mod certificate;
 pub mod chain;
+mod chain_warnings;
 pub mod error_words;
 mod expiry;
-mod key_set;
+pub mod key_set;
 mod parameters;
 mod pem_text;
 mod pending_connections;

@@ -209,7 +209,7 @@ mod tests {
 
     fn allowed(protocols: &str, ciphers: &str, suites: &str) -> Vec<String> {
         let parameters = TlsParameters::parse(protocols, ciphers, suites);
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
         let all = provider.cipher_suites.iter();
         let allowed = all.filter(|suite| parameters.allows(suite));
         allowed

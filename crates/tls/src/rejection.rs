@@ -2,6 +2,10 @@
 
 use rustls::CertificateError;
 
+/// The supported types of keys, for messages.
+pub(crate) const SUPPORTED_KEYS: &str =
+    "RSA of 2048 to 8192 bits, ECDSA P-256, P-384 and P-521, Ed25519";
+
 /// The reason why a peer's certificate is rejected. In the log, its text follows the peer's
 /// address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,9 +51,15 @@ pub enum CertificateRejection {
         /// The issuer that the certificate names.
         issuer: String,
     },
-    /// The type of the key or signature is not supported.
+    /// The type or size of the certificate's key is not supported.
+    #[error("the certificate \"{subject}\" has an unsupported key (supported: {SUPPORTED_KEYS})")]
+    UnsupportedKey {
+        /// The subject of the certificate.
+        subject: String,
+    },
+    /// The type of the signature is not supported.
     #[error(
-        "the certificate \"{subject}\" has an unsupported signature algorithm (supported: SHA-256, -384 and -512 with RSA of at least 2048 bits, ECDSA P-256 and P-384, Ed25519)"
+        "the certificate \"{subject}\" has an unsupported signature algorithm (supported: SHA-256, -384 and -512, and Ed25519; RSA-PSS only with a salt of the digest's length)"
     )]
     UnsupportedAlgorithm {
         /// The subject of the certificate.
@@ -63,8 +73,36 @@ pub enum CertificateRejection {
         /// The violated rule.
         what: &'static str,
     },
-    /// The certificate has a critical extension that this program does not support.
-    #[error("the certificate \"{subject}\" has the unsupported critical extension {extension}")]
+    /// A name of the certificate violates the name constraints of an authority above it.
+    #[error(
+        "the certificate \"{subject}\" violates the name constraints of \"{authority}\" with {name}"
+    )]
+    NameNotPermitted {
+        /// The subject of the certificate.
+        subject: String,
+        /// The subject of the authority.
+        authority: String,
+        /// A description of the name.
+        name: String,
+    },
+    /// An extension that restricts the certificate cannot be parsed, or is repeated.
+    #[error("the certificate \"{subject}\" has a malformed or repeated extension {extension}")]
+    MalformedExtension {
+        /// The subject of the certificate.
+        subject: String,
+        /// The object identifier of the extension.
+        extension: String,
+    },
+    /// webpki rejects the chain, although it meets the rules of OpenSSL.
+    #[error("the chain of the certificate \"{subject}\" is invalid: {why}")]
+    InvalidChain {
+        /// The subject of the certificate.
+        subject: String,
+        /// The violated rule.
+        why: &'static str,
+    },
+    /// The certificate has an extension that this program neither supports nor may ignore.
+    #[error("the certificate \"{subject}\" has the unsupported extension {extension}")]
     UnsupportedExtension {
         /// The subject of the certificate.
         subject: String,
@@ -105,15 +143,19 @@ impl CertificateRejection {
     /// receives.
     pub(crate) fn to_tls(&self) -> CertificateError {
         match self {
-            CertificateRejection::Unreadable(_) => CertificateError::BadEncoding,
+            CertificateRejection::Unreadable(_)
+            | CertificateRejection::MalformedExtension { .. } => CertificateError::BadEncoding,
             CertificateRejection::Expired { .. } => CertificateError::Expired,
             CertificateRejection::NotYetValid { .. } => CertificateError::NotValidYet,
             CertificateRejection::UntrustedAuthority { .. }
             | CertificateRejection::ChainTooLong { .. }
+            | CertificateRejection::NameNotPermitted { .. }
+            | CertificateRejection::InvalidChain { .. }
             | CertificateRejection::NoCaCertificate { .. }
             | CertificateRejection::NotBootstrapped { .. } => CertificateError::UnknownIssuer,
             CertificateRejection::BadSignature { .. } => CertificateError::BadSignature,
             CertificateRejection::UnsupportedAlgorithm { .. }
+            | CertificateRejection::UnsupportedKey { .. }
             | CertificateRejection::WrongPurpose { .. } => CertificateError::InvalidPurpose,
             CertificateRejection::UnsupportedExtension { .. } => {
                 CertificateError::UnhandledCriticalExtension

@@ -3,10 +3,10 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use crate::expiry::ExpiryWarning;
-use crate::key_set::{Files, KeySet};
+use crate::key_set::{Files, KeySet, current_time};
 use crate::tls::Tls;
 
 /// The interval at which the files are checked for changes. Changed files are loaded once they stay
@@ -49,6 +49,7 @@ impl Tls {
     /// Watches the files until it is cancelled. A valid new set is used for new connections. If a
     /// new set is invalid, the log says why, and the old one stays in use.
     pub async fn watch(self: Arc<Self>) {
+        log_chain_warnings(&self.current());
         let mut state = State {
             // The files may have changed since they were loaded, so they are loaded again.
             loaded: None,
@@ -122,8 +123,10 @@ impl Tls {
                 self.files.authorities.display()
             )),
             Ok(new) => {
+                let new = Arc::new(new);
+                self.current.store(Arc::clone(&new));
                 tracing::info!("TLS: certificates reloaded: {new}");
-                self.current.store(Arc::new(new));
+                log_chain_warnings(&new);
                 Ok(())
             }
             Err(error) => Err(format!(
@@ -135,14 +138,18 @@ impl Tls {
 
     /// Logs a warning if a certificate in use expires soon or has expired.
     fn log_expiry_warnings(&self) {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = now.map_or(0, |now| i64::try_from(now.as_secs()).unwrap_or(i64::MAX));
-        for warning in self.current().expiry_warnings(now) {
+        for warning in self.current().expiry_warnings(current_time()) {
             match warning {
                 ExpiryWarning::ExpiresSoon(line) => tracing::warn!("TLS: {line}"),
                 ExpiryWarning::Expired(line) => tracing::error!("TLS: {line}"),
             }
         }
+    }
+}
+
+fn log_chain_warnings(keys: &KeySet) {
+    for warning in keys.chain_warnings(current_time()) {
+        tracing::warn!("TLS: {warning}");
     }
 }
 

@@ -1,6 +1,7 @@
 //! Writes initial inputs for the fuzzers, from this repository's test data, to a directory:
 //! `cargo run -p ovsdb-fuzzing --example seeds -- fuzz/corpus`.
 
+mod certificates;
 mod messages;
 
 use std::collections::BTreeMap;
@@ -43,6 +44,7 @@ fn texts(directory: &str) -> Result<Vec<String>> {
     for entry in fs::read_dir(repository(directory))? {
         paths.push(entry?.path());
     }
+    paths.retain(|path| path.is_file());
     paths.sort();
     paths
         .into_iter()
@@ -284,6 +286,7 @@ fn main() -> Result<()> {
     add_conversations(&mut seeds)?;
     add_operations(&mut seeds);
     add_files(&mut seeds)?;
+    certificates::add(&mut seeds)?;
     messages::updates(&mut seeds)?;
     messages::upstream(&mut seeds)?;
     messages::passed_on(&mut seeds)?;

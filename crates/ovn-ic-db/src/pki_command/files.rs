@@ -11,6 +11,8 @@ use anyhow::{Context, bail};
 pub enum Content {
     /// A private key, only readable by its owner.
     Key(String),
+    /// The server's private key. Its group can read it, too, so that `chgrp` gives it to the user of the service.
+    ServerKey(String),
     /// A certificate, readable by everyone.
     Certificate(String),
 }
@@ -51,7 +53,7 @@ impl NewFiles {
         let directory = self.directory.display();
         DirBuilder::new()
             .recursive(true)
-            .mode(0o700)
+            .mode(0o750)
             .create(&self.directory)
             .with_context(|| format!("{directory}: cannot create the directory"))?;
         let mut created = Vec::new();
@@ -78,6 +80,7 @@ impl NewFiles {
 fn write(path: &Path, content: &Content) -> std::io::Result<()> {
     let (text, mode) = match content {
         Content::Key(text) => (text, 0o600),
+        Content::ServerKey(text) => (text, 0o640),
         Content::Certificate(text) => (text, 0o644),
     };
     let mut file = OpenOptions::new()

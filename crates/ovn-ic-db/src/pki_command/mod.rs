@@ -36,7 +36,7 @@ fn create(flags: &PkiFlags) -> anyhow::Result<String> {
     let mut files = NewFiles::in_directory(directory);
     files.add("cakey", Content::Key(authority.key_pem()));
     files.add("cacert", Content::Certificate(authority.certificate_pem()));
-    files.add("key", Content::Key(own.key));
+    files.add("key", Content::ServerKey(own.key));
     files.add("cert", Content::Certificate(own.certificate));
     for name in &flags.name {
         let pair = issue(name)?;

@@ -132,7 +132,7 @@ fn tls(authorities: &Path) -> Result<ClientConfig, Failure> {
     if roots.is_empty() {
         return Err(failure(&"contains no certificate"));
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = config.map_err(|error| failure(&error))?;

@@ -45,7 +45,11 @@ fn pki_never_replaces_files() -> Result<()> {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
         let mode = entry.metadata()?.permissions().mode() & 0o777;
-        let right = if name.contains("key") { 0o600 } else { 0o644 };
+        let right = match name.as_str() {
+            "key" => 0o640,
+            name if name.contains("key") => 0o600,
+            _ => 0o644,
+        };
         ensure!(mode == right, "{name}: {mode:o}");
         names.push(name);
     }
@@ -86,6 +90,19 @@ fn pki_never_replaces_files() -> Result<()> {
         ensure!(!refused.status.success(), "{name}");
     }
     Ok(())
+}
+
+#[test]
+fn own_certificate_of_another_ca_is_a_warning() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (own, other) = (directory.path().join("own"), directory.path().join("other"));
+    create_pki(&own)?;
+    Authority::new(&other)?.issue("other")?.put(&other)?;
+    fs::copy(other.join("cacert"), own.join("cacert"))?;
+    let mut program = with_tls(Program::new()?, &own);
+    program.start()?;
+    program.wait_for_output("reject this program's certificate")?;
+    program.stop()
 }
 
 #[test]

@@ -1,10 +1,16 @@
 //! Parses the parts of a certificate that the checks need (RFC 5280 section 4.1).
 
+pub(crate) mod extensions;
+pub(crate) mod names;
+
 use rustls::pki_types::CertificateDer;
-use x509_parser::asn1_rs::{Any, FromDer};
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::asn1_rs::{Any, FromDer, Tag};
 use x509_parser::prelude::X509Certificate;
-use x509_parser::x509::{X509Name, X509Version};
+use x509_parser::public_key::PublicKey;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name, X509Version};
+
+use extensions::Extensions;
+use names::CanonicalName;
 
 /// The maximum number of characters of a name in messages. Longer names are cut off.
 const MAX_NAME_LENGTH: usize = 200;
@@ -30,6 +36,13 @@ pub struct Certificate {
     pub begin: String,
     pub(crate) subject_der: Vec<u8>,
     pub(crate) issuer_der: Vec<u8>,
+    pub(crate) subject_name: CanonicalName,
+    pub(crate) issuer_name: CanonicalName,
+    /// All common names of the subject; `None` if one is not text.
+    pub(crate) common_names: Option<Vec<String>>,
+    /// The e-mail addresses in the subject; `None` if one is not an `IA5String`.
+    pub(crate) email_addresses: Option<Vec<String>>,
+    serial: Vec<u8>,
     /// The signed part of the certificate.
     pub(crate) signed: Vec<u8>,
     pub(crate) signature: Vec<u8>,
@@ -38,32 +51,11 @@ pub struct Certificate {
     /// The content of the `AlgorithmIdentifier` of the subject's key.
     pub(crate) key_algorithm: Vec<u8>,
     pub(crate) key: Vec<u8>,
+    /// The length of an RSA key's modulus in bytes; `None` for other keys.
+    pub(crate) rsa_length: Option<usize>,
     /// Whether it is of X.509 version 1, which has no extensions.
     pub(crate) is_version_1: bool,
-    /// The extension `basicConstraints`: whether it is an authority, and the maximum number of
-    /// authorities below it. `None` if the certificate does not have the extension.
-    pub(crate) authority: Option<(bool, Option<u32>)>,
-    pub(crate) key_usage: Option<KeyUsage>,
-    pub(crate) extended_usage: Option<ExtendedKeyUsage>,
-    /// The first critical extension that is not supported.
-    pub(crate) unknown_critical: Option<String>,
-}
-
-/// The uses that the extension `keyUsage` permits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct KeyUsage {
-    pub(crate) signs_certificates: bool,
-    /// Whether it permits signatures or key agreement, as a client needs.
-    pub(crate) client: bool,
-    /// Whether it permits these or key encipherment, as a server needs.
-    pub(crate) server: bool,
-}
-
-/// The uses that the extension `extendedKeyUsage` permits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ExtendedKeyUsage {
-    pub(crate) client: bool,
-    pub(crate) server: bool,
+    pub(crate) extensions: Extensions,
 }
 
 impl Certificate {
@@ -84,7 +76,15 @@ impl Certificate {
         }
         let signature_algorithm = algorithm(&der, 1).ok_or_else(unreadable)?;
         let key_algorithm = algorithm(tbs.subject_pki.raw, 0).ok_or_else(unreadable)?;
-        let mut certificate = Certificate {
+        let rsa_length = match tbs.subject_pki.parsed() {
+            Ok(PublicKey::RSA(key)) => Some(key.modulus.iter().skip_while(|b| **b == 0).count()),
+            _ => None,
+        };
+        let text = |attribute: &AttributeTypeAndValue<'_>| names::text(attribute.attr_value());
+        let address = |attribute: &AttributeTypeAndValue<'_>| {
+            text(attribute).filter(|_| attribute.attr_value().tag() == Tag::Ia5String)
+        };
+        Ok(Certificate {
             subject: printable(&tbs.subject.to_string()),
             common_name: common_name(&tbs.subject),
             issuer: printable(&tbs.issuer.to_string()),
@@ -94,77 +94,46 @@ impl Certificate {
             end: printable(&tbs.validity.not_after.to_string()),
             subject_der: tbs.subject.as_raw().to_vec(),
             issuer_der: tbs.issuer.as_raw().to_vec(),
+            subject_name: CanonicalName::new(&tbs.subject),
+            issuer_name: CanonicalName::new(&tbs.issuer),
+            common_names: tbs.subject.iter_common_name().map(text).collect(),
+            email_addresses: tbs.subject.iter_email().map(address).collect(),
+            serial: tbs.raw_serial().to_vec(),
             signed: tbs.as_ref().to_vec(),
             signature: parsed.signature_value.data.to_vec(),
             signature_algorithm,
             key_algorithm,
             key: tbs.subject_pki.subject_public_key.data.to_vec(),
+            rsa_length,
             is_version_1: tbs.version == X509Version::V1,
-            authority: None,
-            key_usage: None,
-            extended_usage: None,
-            unknown_critical: None,
+            extensions: Extensions::parse(tbs.extensions()),
             der: der.clone(),
-        };
-        for extension in tbs.extensions() {
-            certificate.add_extension(extension.parsed_extension(), || {
-                extension
-                    .critical
-                    .then(|| printable(&extension.oid.to_id_string()))
-            })?;
-        }
-        Ok(certificate)
-    }
-
-    /// Stores an extension. `critical` returns its name if it is critical.
-    fn add_extension(
-        &mut self,
-        extension: &ParsedExtension<'_>,
-        critical: impl FnOnce() -> Option<String>,
-    ) -> Result<(), String> {
-        let reject_duplicate = |is_duplicate: bool| match is_duplicate {
-            true => Err("it has an extension twice".to_owned()),
-            false => Ok(()),
-        };
-        match extension {
-            ParsedExtension::BasicConstraints(constraints) => {
-                let value = (constraints.ca, constraints.path_len_constraint);
-                reject_duplicate(self.authority.replace(value).is_some())
-            }
-            ParsedExtension::KeyUsage(usage) => {
-                let client = usage.digital_signature() || usage.key_agreement();
-                let usage = KeyUsage {
-                    signs_certificates: usage.key_cert_sign(),
-                    client,
-                    server: client || usage.key_encipherment(),
-                };
-                reject_duplicate(self.key_usage.replace(usage).is_some())
-            }
-            ParsedExtension::ExtendedKeyUsage(usage) => {
-                let usage = ExtendedKeyUsage {
-                    client: usage.any || usage.client_auth,
-                    server: usage.any || usage.server_auth,
-                };
-                reject_duplicate(self.extended_usage.replace(usage).is_some())
-            }
-            // Names are not checked, so these extensions are ignored even if they are critical.
-            ParsedExtension::SubjectAlternativeName(_)
-            | ParsedExtension::IssuerAlternativeName(_)
-            | ParsedExtension::SubjectKeyIdentifier(_)
-            | ParsedExtension::AuthorityKeyIdentifier(_)
-            | ParsedExtension::CertificatePolicies(_) => Ok(()),
-            _ => {
-                if let Some(name) = critical() {
-                    self.unknown_critical.get_or_insert(name);
-                }
-                Ok(())
-            }
-        }
+        })
     }
 
     /// Returns whether subject and issuer are the same.
     pub(crate) fn is_self_issued(&self) -> bool {
-        self.subject_der == self.issuer_der
+        self.subject_name == self.issuer_name
+    }
+
+    /// Returns whether it is valid at a time, in seconds since 1970.
+    pub(crate) fn is_valid_at(&self, now: i64) -> bool {
+        (self.not_before..=self.not_after).contains(&now)
+    }
+
+    /// Returns whether its `authorityKeyIdentifier`, if it has one, agrees with a certificate.
+    pub(crate) fn has_issuer_id_of(&self, issuer: &Certificate) -> bool {
+        let id = &self.extensions.issuer_id;
+        let keys = id.key_id.as_ref().zip(issuer.extensions.key_id.as_ref());
+        keys.is_none_or(|(named, actual)| named == actual)
+            && id
+                .serial
+                .as_ref()
+                .is_none_or(|named| *named == issuer.serial)
+            && id
+                .issuer
+                .as_ref()
+                .is_none_or(|named| *named == issuer.issuer_name)
     }
 }
 
@@ -177,20 +146,26 @@ fn common_name(subject: &X509Name<'_>) -> Option<String> {
     is_name.then(|| name.to_owned())
 }
 
+/// Splits DER into its consecutive values. Returns `None` if it is malformed.
+fn elements(mut der: &[u8]) -> Option<Vec<Any<'_>>> {
+    let mut found = Vec::new();
+    while !der.is_empty() {
+        let (rest, element) = Any::from_der(der).ok()?;
+        found.push(element);
+        der = rest;
+    }
+    Some(found)
+}
+
 /// Returns the content of the `AlgorithmIdentifier` at an index of a DER sequence.
 fn algorithm(der: &[u8], index: usize) -> Option<Vec<u8>> {
     let (_, outer) = Any::from_der(der).ok()?;
-    let mut rest = outer.data;
-    for _ in 0..index {
-        (rest, _) = Any::from_der(rest).ok()?;
-    }
-    let (_, found) = Any::from_der(rest).ok()?;
-    Some(found.data.to_vec())
+    Some(elements(outer.data)?.get(index)?.data.to_vec())
 }
 
 /// Escapes text of an untrusted certificate for quotation marks in a log line, and limits its
 /// length.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let escaped = ovsdb_text::line(text).replace('"', "\\\"");
     match escaped.char_indices().nth(MAX_NAME_LENGTH) {
         Some((end, _)) => format!("{}...", &escaped[..end]),

@@ -1,5 +1,13 @@
 //! Compares the result for each chain with `openssl verify`, as `ovsdb-server` uses OpenSSL.
 
+mod own;
+mod pki;
+mod random;
+mod shapes;
+#[path = "../support/mod.rs"]
+#[allow(dead_code)]
+mod support;
+
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -8,7 +16,6 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ovsdb_tls::CertificateRejection;
 use ovsdb_tls::certificate::Certificate;
 use ovsdb_tls::chain::{Purpose, TrustStore};
-use proptest::prelude::*;
 use rcgen::{
     BasicConstraints, CertificateParams, CustomExtension, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P384_SHA384, PKCS_ED25519,
@@ -70,7 +77,8 @@ fn check(
     own: &str,
     purpose: Purpose,
 ) -> Result<(), CertificateRejection> {
-    let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let algorithms =
+        rustls::crypto::aws_lc_rs::default_provider().signature_verification_algorithms;
     let trust = TrustStore::new(parse(trusted), algorithms);
     trust.check(&parse(own)[0], &parse(others), now(), purpose)
 }
@@ -93,13 +101,8 @@ fn must(dir: &Path, program: &str, line: &str) {
     assert!(succeeded, "{program} {line}: {said}");
 }
 
-/// Checks that OpenSSL and this crate agree, and returns the result of this crate.
-fn check_with_openssl(
-    trusted: &str,
-    others: &str,
-    own: &str,
-    purpose: Purpose,
-) -> Result<(), CertificateRejection> {
+/// Returns whether OpenSSL accepts a chain, and its output.
+fn ask_openssl(trusted: &str, others: &str, own: &str, purpose: Purpose) -> (bool, String) {
     let dir = tempfile::tempdir().expect("a directory");
     let dir = dir.path();
     fs::write(dir.join("ca"), trusted).expect("written");
@@ -113,9 +116,23 @@ fn check_with_openssl(
         fs::write(dir.join("others"), others).expect("written");
         line += " -untrusted others";
     }
-    let (openssl_accepts, said) = run(dir, "openssl", &(line + " own"));
+    run(dir, "openssl", &(line + " own"))
+}
+
+/// Checks that OpenSSL and this crate agree, and returns the result of this crate.
+fn check_with_openssl(
+    trusted: &str,
+    others: &str,
+    own: &str,
+    purpose: Purpose,
+) -> Result<(), CertificateRejection> {
+    let (openssl_accepts, said) = ask_openssl(trusted, others, own, purpose);
     let result = check(trusted, others, own, purpose);
-    assert_eq!(result.is_ok(), openssl_accepts, "{result:?} {said}");
+    assert_eq!(
+        result.is_ok(),
+        openssl_accepts,
+        "{result:?} {said}\ntrusted:\n{trusted}sent:\n{own}{others}"
+    );
     result
 }
 
@@ -124,6 +141,7 @@ fn client(trusted: &str, others: &str, own: &str) -> Result<(), String> {
         .map_err(|rejection| rejection.to_string())
 }
 
+#[track_caller]
 fn assert_rejected(result: Result<(), String>, words: &str) {
     let said = result.expect_err(words);
     assert!(said.contains(words), "{said}");
@@ -332,16 +350,4 @@ fn search_ends_with_many_candidates() {
         ),
         "{said}"
     );
-}
-
-proptest! {
-    #[test]
-    fn parser_does_not_panic(at: usize, byte: u8, cut: usize) {
-        let top = root(authority("top", None));
-        let mut der = parse(&top.pem)[0].der.to_vec();
-        let length = der.len();
-        der[at % length] = byte;
-        der.truncate(length - cut % 2 * (cut % length));
-        let _ = Certificate::parse(der.into());
-    }
 }

@@ -1,0 +1,32 @@
+//! TCP ports for programs that cannot report a port of their own choice.
+
+use std::net::{Ipv4Addr, TcpListener};
+use std::ops::Range;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+use anyhow::{Result, bail};
+
+/// The ports. They are above OVN's, and below those of test clusters and those that Linux gives to outgoing connections
+/// and to listeners on port 0.
+const PORTS: Range<u16> = 7_100..10_000;
+
+/// Returns a free TCP port that no other test gets while this process runs. So it stays free until a program listens
+/// on it, and while that program restarts.
+///
+/// # Errors
+/// If there is no free port.
+pub fn free_port() -> Result<u16> {
+    let first = fastrand::u16(PORTS);
+    for port in (first..PORTS.end).chain(PORTS.start..first) {
+        // Like a port, an abstract name belongs to a network namespace, and the kernel releases it with the process.
+        let name = SocketAddr::from_abstract_name(format!("ovn-ic-db-test-port-{port}"))?;
+        if let Ok(reservation) = UnixDatagram::bind_addr(&name)
+            && TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok()
+        {
+            std::mem::forget(reservation);
+            return Ok(port);
+        }
+    }
+    bail!("no free port in {PORTS:?}")
+}
