@@ -7,6 +7,10 @@ use rustls::Error;
 /// Returns the name of an enum's variant as words: `UnknownCA` becomes `unknown CA`. Its fields are left out.
 pub(crate) fn words(variant: &dyn Debug) -> String {
     let debug = format!("{variant:?}");
+    // A value without a name is `TYPE(0xNUMBER)`.
+    if let Some((_, number)) = debug.split_once("(0x") {
+        return format!("0x{}", number.trim_end_matches(')'));
+    }
     let name: Vec<char> = debug
         .chars()
         .take_while(char::is_ascii_alphanumeric)
@@ -54,7 +58,7 @@ mod tests {
     #[test]
     fn names_become_words() {
         assert_eq!(words(&AlertDescription::UnknownCA), "unknown CA");
-        assert_eq!(words(&AlertDescription::Unknown(200)), "unknown");
+        assert_eq!(words(&AlertDescription::Unknown(200)), "0xc8");
         let error = Error::PeerIncompatible(PeerIncompatible::NoCipherSuitesInCommon);
         let expected = "its TLS settings are incompatible: no cipher suites in common";
         assert_eq!(describe(&error).as_deref(), Some(expected));
