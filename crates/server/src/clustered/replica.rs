@@ -9,6 +9,7 @@ use ovsdb_cluster::replica::{Leadership, Replica};
 use ovsdb_cluster::wire::message::{ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_cluster::wire::transport::MessageMemory;
 use ovsdb_engine::Version;
+use ovsdb_runtime::blocking::block_if_large;
 
 use super::ClusteredDatabase;
 use super::conversion_protocol::{CONVERT, CONVERTED};
@@ -77,7 +78,9 @@ impl Replica for ClusteredDatabase {
     fn received(&self, from: ServerId, message: ExtensionMessage, held: MessageMemory) {
         match &*message.kind {
             TRANSACTIONS => self.receive_transactions(from, message.data, held),
-            ANSWERS => self.receive_answers(from, &message.data),
+            ANSWERS => block_if_large(message.data.len(), || {
+                self.receive_answers(from, &message.data)
+            }),
             CONVERT => self.receive_conversion_request(from, message.data, held),
             CONVERTED => self.receive_converted(&message.data),
             other => tracing::debug!(
