@@ -301,6 +301,8 @@ fn flood_of_tcp_connections_leaves_room_for_local_clients() -> Result<()> {
         Duration::from_secs(30),
         || Ok(server.said().contains("accept failed").then_some(())),
     )?;
+    let open = server.open_files()?;
+    ensure!(open < 450, "{open} of 512 descriptors are in use");
     Witness::start(&server)?.check()?;
     server.control("ovsdb-server/compact", &[])?;
     drop(flood);

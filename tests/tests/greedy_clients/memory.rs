@@ -244,7 +244,7 @@ fn old_versions_of_clients_that_do_not_read_count() -> Result<()> {
 
 #[test]
 fn sent_bytes_are_freed_while_a_client_keeps_a_backlog() -> Result<()> {
-    const REPLIES: usize = 20_000;
+    const REPLIES: usize = 4000;
     beside_witness(|server| {
         let mut reader = UnixStream::connect(server.socket())?;
         reader.set_read_timeout(Some(Duration::from_secs(30)))?;
@@ -255,13 +255,21 @@ fn sent_bytes_are_freed_while_a_client_keeps_a_backlog() -> Result<()> {
             writer.write_all(&requests)?;
             writer.shutdown(std::net::Shutdown::Write)
         });
+        let before = server.resident_bytes()?;
+        let mut peak = before;
         let (mut received, mut buffer) = (0, [0; 16 << 10]);
         while let count @ 1.. = reader.read(&mut buffer)? {
             received += count;
-            std::thread::sleep(Duration::from_micros(50));
+            std::thread::sleep(Duration::from_millis(1));
+            peak = peak.max(server.resident_bytes()?);
         }
         writing.join().expect("no panic")?;
         ensure!(received > REPLIES * 15 * 700, "only {received} bytes");
+        ensure!(
+            peak - before < 12 * MIB,
+            "memory grew by {} MiB",
+            (peak - before) / MIB
+        );
         Ok(())
     })
 }
