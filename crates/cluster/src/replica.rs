@@ -17,7 +17,7 @@ pub struct Leadership {
     pub leader: Option<ServerId>,
     /// Current term.
     pub term: Term,
-    /// Whether the server is connected to a quorum.
+    /// Whether the server is connected to a quorum, and has applied what was committed before it connected.
     pub connected: bool,
 }
 

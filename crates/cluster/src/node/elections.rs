@@ -46,6 +46,17 @@ impl Inner {
         }
     }
 
+    /// Reports to the core which members have made progress with long messages.
+    pub(super) fn note_progress(&self, instance: &RaftInstance) {
+        for server in instance.members().into_keys() {
+            if let Some(at) = self.wire.peers.progress(server).by_peer() {
+                self.decide(instance, |core, raft, _| {
+                    core.on_progress(raft, server, at, chance())
+                });
+            }
+        }
+    }
+
     async fn start_election(&self, instance: &RaftInstance) {
         self.counters.elections_by_timeout.increment();
         if let Some(suppressed) = self.election_log_limit.allow() {
@@ -76,6 +87,7 @@ impl Inner {
         }
         let is_legacy = self.wire.peers.announcement(from).is_none();
         let decision = self.decide(&instance, |core, raft, now| {
+            core.on_candidate(raft, from, &request);
             core.on_vote_request(raft, &request, is_legacy, now)
         });
         match decision {

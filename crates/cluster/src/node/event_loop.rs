@@ -161,12 +161,16 @@ async fn handle_events(
     events: &mut Events,
 ) -> ExitReason {
     let mut server_metrics = instance.raft.server_metrics();
+    let mut metrics = instance.raft.metrics();
     let mut ticks = tokio::time::interval(TICK_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut last_requests = Instant::now();
     loop {
         let is_leader = instance.is_leader();
-        let deadline = inner.core.lock().deadline(is_leader);
+        let (deadline, is_catching_up) = {
+            let core = inner.core.lock();
+            (core.deadline(is_leader), core.leadership.is_catching_up())
+        };
         tokio::select! {
             () = inner.stop.cancelled() => return ExitReason::Stopped,
             event = events.recv() => match event {
@@ -183,7 +187,12 @@ async fn handle_events(
                 inner.update_leadership(instance);
             }
             () = inner.wake.notified() => inner.update_leadership(instance),
+            Ok(()) = metrics.changed(), if is_catching_up => {
+                metrics.borrow_and_update();
+                inner.update_leadership(instance);
+            }
             () = tokio::time::sleep_until(deadline.into()) => {
+                inner.note_progress(instance);
                 let action = inner.decide(instance, |core, raft, now| core.on_deadline(raft, now, chance()));
                 inner.on_timer(instance, action).await;
             }
@@ -197,6 +206,7 @@ async fn handle_events(
                 // Errors need no handling here: a failed log also rejects the next entry, and a full one is retried at
                 // the next tick.
                 let _ = instance.store.write_commit();
+                inner.note_progress(instance);
                 inner.update_leadership(instance);
                 inner.transfer_if_requested(instance);
                 inner.compact_if_due(instance);

@@ -55,9 +55,13 @@ impl Inner {
         let (inner, raft_instance) = (self.clone(), instance.clone());
         match message.body {
             Body::AppendRequest(_) => self.queue_append(instance, message, memory),
-            Body::AppendReply(_) | Body::InstallSnapshotReply(_) => {
+            Body::AppendReply(ref reply) => {
+                if reply.result != AppendResult::IoError && reply.term == instance.store.term() {
+                    self.core.lock().on_append_reply(from, Instant::now());
+                }
                 self.wire.replies.deliver(from, message.body);
             }
+            Body::InstallSnapshotReply(_) => self.wire.replies.deliver(from, message.body),
             Body::VoteReply(reply) => {
                 let body = Body::VoteReply(reply.clone());
                 if !reply.is_prevote {
@@ -218,7 +222,7 @@ impl Inner {
                 .timer
                 .appended(Instant::now(), heartbeat, chance());
             let quorum_lost = head.comment.as_deref() == Some(NO_QUORUM_COMMENT);
-            let is_new = self.core.lock().leadership.leader_reports(quorum_lost);
+            let is_new = (self.core.lock().leadership).leader_reports(quorum_lost, leader_commit);
             if is_new {
                 self.wake.notify_one();
             }

@@ -22,9 +22,10 @@ use crate::wire::Body;
 use crate::wire::message::{AddServerReply, RemoveServerReply, RemoveServerRequest};
 use crate::wire::transport::ConnectionId;
 
-/// Time to wait until a joining server has installed its first snapshot. Large snapshots have more time.
+/// Time to wait for a joining server's reply after the transfer of its first snapshot has last made progress.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
-/// Size of a snapshot, in bytes, that adds one second to [`CATCH_UP_TIMEOUT`].
+/// Size of a snapshot, in bytes, that adds one second to [`CATCH_UP_TIMEOUT`]. The server shows no progress while it
+/// reads and stores a snapshot that it has received.
 const CATCH_UP_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Maximum number of servers that are being added. Requests of further servers are dropped; those servers repeat them.
 const MAX_JOINING_SERVERS: usize = 32;
@@ -198,6 +199,10 @@ impl Inner {
         server: ServerId,
     ) -> Result<(), ReconfigureError> {
         let failed = |why: String| ReconfigureError::Failed(why);
+        let log_start = instance.store.ends().0.index;
+        if self.core.lock().first_snapshots.suffices(server, log_start) {
+            return Ok(());
+        }
         let snapshot = match instance.raft.get_snapshot().await {
             Ok(Some(snapshot)) => snapshot.snapshot,
             Ok(None) => return Err(failed("there is no snapshot to send".to_owned())),
@@ -209,8 +214,9 @@ impl Inner {
         };
         // The store's term may already be that of the next leader.
         let term = instance.leads_in().ok_or(ReconfigureError::NotLeader)?;
+        let index = snapshot.meta.index;
         let key = ReplyKey::Snapshot {
-            index: snapshot.meta.index,
+            index,
             term: snapshot.meta.term,
         };
         let body = self.wire.snapshot_message(term, snapshot).await;
@@ -225,7 +231,10 @@ impl Inner {
                 instance.take_term(reply.term).await;
                 Err(ReconfigureError::NotLeader)
             }
-            _ => Ok(()),
+            _ => {
+                self.core.lock().first_snapshots.installed(server, index);
+                Ok(())
+            }
         }
     }
 

@@ -5,6 +5,7 @@
 //! another leader. A new instance starts when the file can be opened again. A joining server has no instance before it
 //! has received its first snapshot, only connections.
 
+mod append_client;
 mod compaction;
 mod core;
 mod counters;
@@ -25,6 +26,7 @@ mod pipeline;
 mod raft_instance;
 mod removed_offline;
 mod replica_inbox;
+mod replication;
 mod rpc;
 mod shutdown;
 mod snapshots;
@@ -56,7 +58,7 @@ use crate::entry::{Index, ServerId, Servers, Term};
 use crate::file::Identity;
 use crate::raft::ProposalCommand;
 use crate::replica::Replica;
-use crate::wire::transport::{ConnectionEvent, ConnectionId, SendError};
+use crate::wire::transport::{ConnectionEvent, ConnectionId, Progress, SendError};
 use crate::wire::{Announcement, Body};
 use ovsdb_runtime::LogRateLimiter;
 use ovsdb_sockets::address::Address;
@@ -268,6 +270,11 @@ impl Node {
     /// Returns whether another member is connected.
     pub fn is_connected(&self, server: ServerId) -> bool {
         self.inner.wire.peers.is_connected(server)
+    }
+
+    /// Returns the last progress of long messages from and to a server.
+    pub fn progress(&self, server: ServerId) -> Progress {
+        self.inner.wire.peers.progress(server)
     }
 
     /// Returns the members of other clusters that were rejected. For each address, only the last one is included.

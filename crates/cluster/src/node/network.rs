@@ -1,44 +1,42 @@
 //! openraft's network: converts its calls to OVSDB's messages, and replies to its responses.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::Stream;
+use futures_util::{Stream, StreamExt};
 use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::impls::BasicNode;
 use openraft::network::{Backoff, RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use ovsdb_counters::Histogram;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::append_client::AppendClient;
 use super::pending_requests::ReplyKey;
-use super::pipeline::{self, AppendTransport, AwaitResponse, StreamResponse};
-use super::rpc::{PendingReply, RpcClient, RpcFailure};
+use super::pipeline::{AwaitResponse, StreamResponse, range_of};
+use super::replication::Replication;
+use super::rpc::{RpcClient, RpcFailure};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{Index, ServerId, Term};
 use crate::failure_test::FailureTest;
+use crate::file::Store;
 use crate::raft::state_machine::Snapshot;
-use crate::raft::{LeaderId, TypeConfig, Vote, from_raft};
+use crate::raft::{LeaderId, TypeConfig, Vote};
 use crate::wire::Body;
-use crate::wire::message::{
-    AppendRequest, AppendResult, BecomeLeader, EntryBatch, VoteRequest as WireVote,
-};
+use crate::wire::message::{BecomeLeader, VoteRequest as WireVote};
 
 /// Time between attempts to reach a peer that is not connected. A new connection ends the wait.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// Time to wait for the reply to a snapshot. It is long because a snapshot may be large. A lost connection ends the
-/// wait.
+/// Time to wait for the reply to a snapshot after its transfer has last made progress. It is long because the
+/// installation shows no progress. A peer that rejects a snapshot closes the connection, which ends the wait.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Minimum time after the reply to a snapshot before the same snapshot is sent to the peer again.
 const SNAPSHOT_RESEND_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum time for which a new commit index waits for entries to be sent with. Clients of an ovn-ic-db peer do not
-/// wait longer for it: the replies to forwarded transactions contain the commit index too.
-const MAX_COMMIT_DELAY: Duration = Duration::from_millis(4);
 
 /// Returns the vote for a term without a candidate. It represents the higher term in a reply.
 pub(super) fn bare(term: Term) -> Vote {
@@ -53,21 +51,29 @@ pub(super) fn bare(term: Term) -> Vote {
 
 /// Creates a [`PeerNetwork`] for each peer.
 #[derive(Debug)]
-pub(super) struct NetworkFactory(pub(super) Arc<RpcClient>);
+pub(super) struct NetworkFactory {
+    pub(super) wire: Arc<RpcClient>,
+    pub(super) store: Arc<Store>,
+}
 
 impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = PeerNetwork;
 
-    async fn new_client(
-        &mut self,
-        target: ServerId,
-        _: &openraft::impls::BasicNode,
-    ) -> PeerNetwork {
+    async fn new_client(&mut self, target: ServerId, _: &BasicNode) -> PeerNetwork {
+        let client = AppendClient::new(self.wire.clone(), target);
         PeerNetwork {
-            wire: self.0.clone(),
+            wire: self.wire.clone(),
             target,
-            round_trips: OnceLock::new(),
+            replication: Replication::new(client, self.store.clone()),
+            sends_heartbeats: false,
             last_snapshot: None,
+        }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: ServerId, node: &BasicNode) -> PeerNetwork {
+        PeerNetwork {
+            sends_heartbeats: true,
+            ..self.new_client(target, node).await
         }
     }
 }
@@ -77,8 +83,9 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 pub(super) struct PeerNetwork {
     wire: Arc<RpcClient>,
     target: ServerId,
-    /// Round-trip times of append requests. Not set until the peer is a member.
-    round_trips: OnceLock<Arc<Histogram>>,
+    replication: Replication,
+    /// Whether openraft uses this client for heartbeats, and so for nothing else.
+    sends_heartbeats: bool,
     /// Index of the last snapshot that was sent, and the time at which its reply was received or given up.
     last_snapshot: Option<(Index, Instant)>,
 }
@@ -91,7 +98,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         rpc: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        self.send_append(rpc)?.response().await
+        self.replication.client.send(rpc)?.response().await
     }
 
     fn stream_append<'s, S>(
@@ -102,7 +109,16 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
-        let responses: BoxStream<'s, _> = Box::pin(pipeline::responses(self, requests));
+        let client = &self.replication.client;
+        let heartbeat = move |request| async move {
+            let (prev, last) = range_of(&request);
+            let response = client.heartbeat(request).await?;
+            Ok(response.into_stream_result(prev, last))
+        };
+        let responses = match self.sends_heartbeats {
+            true => requests.then(heartbeat).boxed(),
+            false => self.replication.responses(requests),
+        };
         Box::pin(std::future::ready(Ok(responses)))
     }
 
@@ -170,7 +186,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         tokio::select! {
             reply = send => reply.map_err(|failure| match failure {
                 RpcFailure::NotConnected => StreamingError::Unreachable(Unreachable::new(&failure)),
-                RpcFailure::Failed(_) => StreamingError::Network(NetworkError::new(&failure)),
+                _ => StreamingError::Network(NetworkError::new(&failure)),
             }),
             closed = cancel => Err(StreamingError::Closed(closed)),
         }
@@ -204,47 +220,6 @@ impl PeerNetwork {
         }
     }
 
-    /// Sends an append request without waiting for the reply.
-    fn send_append(
-        &self,
-        rpc: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<PendingAppend, RpcFailure> {
-        let term = rpc.vote.leader_id.term;
-        let (prev_term, prev_index) = rpc
-            .prev_log_id
-            .map_or((0, 0), |id| (id.leader_id, id.index));
-        let count = rpc.entries.len() as u64;
-        let body = Body::AppendRequest(AppendRequest {
-            term,
-            prev_log_index: prev_index,
-            prev_log_term: prev_term,
-            leader_commit: rpc.leader_commit.map_or(0, |id| id.index),
-            log: EntryBatch::new(rpc.entries.into_iter().map(from_raft).collect()),
-        });
-        let key = ReplyKey::Append {
-            prev_index,
-            prev_term,
-            count,
-        };
-        let timeout = self.wire.reply_timeout();
-        Ok(PendingAppend {
-            reply: self.wire.send_request(self.target, key, &body, timeout)?,
-            term,
-            prev_index,
-            sent_at: Instant::now(),
-            round_trips: self.round_trips(),
-        })
-    }
-
-    /// Returns the histogram of round-trip times, or `None` if the peer is not a member yet.
-    fn round_trips(&self) -> Option<Arc<Histogram>> {
-        if let Some(known) = self.round_trips.get() {
-            return Some(known.clone());
-        }
-        let found = self.wire.counters.round_trips().of(self.target)?;
-        Some(self.round_trips.get_or_init(|| found).clone())
-    }
-
     /// Sends a snapshot and waits for the reply.
     async fn send_snapshot(
         &mut self,
@@ -270,67 +245,6 @@ impl PeerNetwork {
                 Ok(SnapshotResponse::new(bare(reply.term)))
             }
             _ => Ok(SnapshotResponse::new(vote)),
-        }
-    }
-}
-
-/// Reply to an append request that was sent.
-#[derive(Debug)]
-pub(super) struct PendingAppend {
-    reply: PendingReply,
-    term: Term,
-    prev_index: Index,
-    sent_at: Instant,
-    round_trips: Option<Arc<Histogram>>,
-}
-
-impl AwaitResponse for PendingAppend {
-    async fn response(
-        &mut self,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let Body::AppendReply(reply) = self.reply.reply().await? else {
-            return Err(RpcFailure::Failed("unexpected reply".to_owned()).into());
-        };
-        if let Some(histogram) = &self.round_trips {
-            histogram.observe(self.sent_at.elapsed());
-        }
-        match reply.result {
-            // The reply may be to a request that this server sent as leader of that term, with other entries at the
-            // same indexes.
-            _ if reply.term < self.term => {
-                Err(RpcFailure::Failed("reply from an earlier term".to_owned()).into())
-            }
-            _ if reply.term > self.term => Ok(AppendEntriesResponse::HigherVote(bare(reply.term))),
-            AppendResult::Ok => Ok(AppendEntriesResponse::Success),
-            AppendResult::Inconsistency if self.prev_index > 0 => {
-                Ok(AppendEntriesResponse::Conflict)
-            }
-            // Without a preceding entry there can be no conflict, and openraft has no earlier entry to go back to.
-            AppendResult::Inconsistency => {
-                Err(RpcFailure::Failed("the peer rejected the first log entry".to_owned()).into())
-            }
-            AppendResult::IoError => {
-                Err(RpcFailure::Failed("the peer cannot write its log".to_owned()).into())
-            }
-        }
-    }
-}
-
-impl AppendTransport for PeerNetwork {
-    type Sent = PendingAppend;
-
-    fn send(
-        &self,
-        request: AppendEntriesRequest<TypeConfig>,
-    ) -> Result<PendingAppend, RPCError<TypeConfig>> {
-        Ok(self.send_append(request)?)
-    }
-
-    fn max_commit_delay(&self) -> Duration {
-        match self.wire.peers.has_extensions(self.target) {
-            true => MAX_COMMIT_DELAY,
-            // An `ovsdb-server` does not accept its clients' next transaction before it receives the commit index.
-            false => Duration::ZERO,
         }
     }
 }

@@ -93,6 +93,8 @@ pub struct NodeStatus {
     pub is_candidate: bool,
     /// Whether the server was connected to a quorum at any time since its start.
     pub was_connected: bool,
+    /// Whether the server is connected to a quorum, but lacks entries that were committed before.
+    pub is_catching_up: bool,
     /// Leadership as reported to clients.
     pub place: Leadership,
     /// Server that received this server's vote in the current term, if any.
@@ -235,6 +237,7 @@ impl Node {
         let core = inner.core.lock();
         let (leadership, election) = (core.leadership.reported().clone(), core.election.clone());
         let (leaving, left) = (core.removal.is_leaving, core.removal.has_left);
+        let is_catching_up = core.leadership.is_catching_up();
         drop(core);
         let connections = inner.wire.peers.links();
         let report = inner.report.lock();
@@ -247,6 +250,7 @@ impl Node {
             is_leader: false,
             is_candidate: false,
             was_connected: report.was_connected,
+            is_catching_up,
             place: leadership,
             vote: None,
             election,
@@ -301,6 +305,10 @@ impl Node {
         status.log = (first, instance.store.ends().1.index + 1);
         status.committed = instance.store.commit_index();
         status.applied = instance.shared.last().index;
+        if is_catching_up {
+            let text = "catching up with the leader; clients use other members until then";
+            status.troubles.push(text.to_owned());
+        }
         status
     }
 

@@ -27,6 +27,11 @@ pub(super) enum ReplyKey {
 }
 
 impl ReplyKey {
+    /// Returns whether the request is an append request with entries.
+    pub(super) fn has_entries(&self) -> bool {
+        matches!(self, ReplyKey::Append { count: 1.., .. })
+    }
+
     /// Returns the key of the request that a message replies to, or `None` if the message is not a reply.
     pub(super) fn of(reply: &Body) -> Option<ReplyKey> {
         Some(match reply {
@@ -72,6 +77,13 @@ impl PendingRequests {
         }
         waiting.push_back((key, sender));
         receiver
+    }
+
+    /// Returns whether an append request with entries waits for a peer's reply.
+    pub(super) fn has_entries_in_flight(&self, peer: ServerId) -> bool {
+        let all = self.0.lock();
+        let mut waiting = all.get(&peer).into_iter().flatten();
+        waiting.any(|(key, sender)| key.has_entries() && !sender.is_closed())
     }
 
     /// Delivers a reply to the oldest request with the same key.

@@ -2,7 +2,8 @@
 //!
 //! New entries are not sent before the reply to the preceding ones. Those that arrive meanwhile are sent together, and
 //! the peer syncs its disk once for them. A request without entries delays no other request: it only contains the
-//! commit index.
+//! commit index. Nor does a large one, which is worth a sync by itself: a peer that catches up must not wait a round
+//! trip for each.
 //!
 //! While entries follow each other closely, a new commit index waits a moment and is sent with the next entries. A lone
 //! client mostly sends its next transaction right after the reply to the last one, so this saves both sides a message.
@@ -12,11 +13,12 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
+use openraft::EntryPayload;
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 use tokio::time::{Instant, Sleep};
 
-use crate::raft::{LogId, TypeConfig};
+use crate::raft::{LogId, ProposalCommand, TypeConfig};
 
 /// openraft's result of one request.
 pub(super) type StreamResponse = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
@@ -26,6 +28,13 @@ type Response = Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Maximum number of requests without a reply. When it is reached, no further request is taken from openraft.
 const MAX_IN_FLIGHT_APPENDS: usize = 16;
+/// Size of the entries without a reply, in bytes, from which no further request is taken. It is what Linux lets a TCP
+/// connection have in flight by default.
+const MAX_IN_FLIGHT_BYTES: usize = 4 << 20;
+/// Size of the entries of a request, in bytes, from which later entries do not wait for its reply.
+const LARGE_REQUEST_BYTES: usize = 128 << 10;
+/// Approximate size of an entry in a message without its data, in bytes.
+const ENTRY_OVERHEAD_BYTES: usize = 64;
 
 /// Sends append requests to one peer.
 pub(super) trait AppendTransport: Sync {
@@ -50,7 +59,8 @@ struct InFlightAppend<A> {
     sent: A,
     prev: Option<LogId>,
     last: Option<LogId>,
-    has_entries: bool,
+    /// Approximate size of the entries in bytes, or 0 if there are none.
+    bytes: usize,
 }
 
 /// A request without entries that is not sent yet. The next request replaces it, and the response to that one counts
@@ -157,9 +167,11 @@ where
     }
 
     fn can_send(&self) -> bool {
+        let sizes = || self.in_flight.iter().map(|append| append.bytes);
         !self.requests_ended
             && self.in_flight.len() < MAX_IN_FLIGHT_APPENDS
-            && !self.in_flight.iter().any(|append| append.has_entries)
+            && sizes().all(|bytes| bytes == 0 || bytes >= LARGE_REQUEST_BYTES)
+            && sizes().sum::<usize>() < MAX_IN_FLIGHT_BYTES
     }
 
     fn send_or_delay(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
@@ -209,14 +221,12 @@ where
     }
 
     fn send(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
-        let prev = request.prev_log_id;
-        let last = request.entries.last().map(|entry| entry.log_id).or(prev);
-        let has_entries = !request.entries.is_empty();
+        let ((prev, last), bytes) = (range_of(&request), size_of_entries(&request));
         self.in_flight.push_back(InFlightAppend {
             sent: self.transport.send(request)?,
             prev,
             last,
-            has_entries,
+            bytes,
         });
         Ok(())
     }
@@ -226,6 +236,20 @@ where
         let InFlightAppend { prev, last, .. } = self.in_flight.pop_front()?;
         Some(response.map(|response| response.into_stream_result(prev, last)))
     }
+}
+
+/// Returns the entry before those of a request, and its last one. They are the same if it has no entries.
+pub(super) fn range_of(request: &Request) -> (Option<LogId>, Option<LogId>) {
+    let last = request.entries.last().map(|entry| entry.log_id);
+    (request.prev_log_id, last.or(request.prev_log_id))
+}
+
+fn size_of_entries(request: &Request) -> usize {
+    let data = request.entries.iter().map(|entry| match &entry.payload {
+        EntryPayload::Normal(ProposalCommand::Data { data, .. }) => data.len(),
+        _ => 0,
+    });
+    data.map(|bytes| bytes + ENTRY_OVERHEAD_BYTES).sum()
 }
 
 #[cfg(test)]

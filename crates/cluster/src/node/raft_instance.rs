@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::ClientWriteError;
 use openraft::{Config, Raft, SnapshotPolicy};
@@ -92,8 +91,12 @@ impl RaftInstance {
         let machine = StateMachine::new(replica, store.clone(), shared.clone(), file_snapshot);
         let log = LogStore::new(store.clone());
         let own = store.identity().server_id;
+        let network = NetworkFactory {
+            wire,
+            store: store.clone(),
+        };
         // openraft's task inherits the current span, so its log lines name the database.
-        let raft = Raft::new(own, config, NetworkFactory(wire), log, machine)
+        let raft = Raft::new(own, config, network, log, machine)
             .await
             .map_err(|error| crate::raft::error_text(&error))?;
         Ok(RaftInstance {
@@ -120,7 +123,6 @@ impl RaftInstance {
             applied_index: applied.index,
             members,
             applied_members,
-            quorum_silence: metrics.last_quorum_acked.map(|acked| acked.elapsed()),
             unhandled_bytes,
         }
     }

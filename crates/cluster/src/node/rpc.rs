@@ -20,14 +20,14 @@ use crate::raft::TypeConfig;
 use crate::wire::Body;
 use crate::wire::extension::PRE_VOTE;
 use crate::wire::message::InstallSnapshotRequest;
-use crate::wire::transport::{PeerConnections, SendError};
+use crate::wire::transport::{ConnectionId, PeerConnections, SendError};
 use ovsdb_runtime::blocking::spawn_blocking_work;
 
 /// Comment in the append requests of a leader that has lost its quorum. An ovn-ic-db follower then knows that it has no
 /// quorum either.
 pub(super) const NO_QUORUM_COMMENT: &str = "no majority";
-/// Minimum time to wait for a reply, in milliseconds. It applies if the election timer is shorter.
-const MIN_REPLY_TIMEOUT: u64 = 1000;
+/// Minimum time to wait for a reply while nothing makes progress. It applies if the election timer is shorter.
+const MIN_REPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Client for requests to all peers.
 #[derive(Debug)]
@@ -39,8 +39,8 @@ pub(super) struct RpcClient {
     /// Whether this server is a leader that has lost its quorum.
     quorum_lost: AtomicBool,
     pub(super) counters: Arc<Counters>,
-    /// Time to wait for a reply, in milliseconds.
-    reply_timeout: AtomicU64,
+    /// Election timer in milliseconds.
+    election_timer: AtomicU64,
     /// Members without announcement that have sent a pre-vote request, and so support pre-votes.
     pre_voters: Mutex<BTreeSet<ServerId>>,
 }
@@ -58,15 +58,18 @@ impl RpcClient {
             failing: ActiveFailureTest::default(),
             quorum_lost: AtomicBool::new(false),
             counters,
-            reply_timeout: AtomicU64::new(DEFAULT_ELECTION_TIMER),
+            election_timer: AtomicU64::new(DEFAULT_ELECTION_TIMER),
             pre_voters: Mutex::default(),
         }
     }
 
-    /// Sets the time to wait for a reply to the election timer, in milliseconds.
+    /// Sets the election timer, in milliseconds.
     pub(super) fn set_election_timer(&self, timer: u64) {
-        let timeout = timer.max(MIN_REPLY_TIMEOUT);
-        self.reply_timeout.store(timeout, Ordering::Relaxed);
+        self.election_timer.store(timer, Ordering::Relaxed);
+    }
+
+    pub(super) fn election_timer(&self) -> Duration {
+        Duration::from_millis(self.election_timer.load(Ordering::Relaxed))
     }
 
     /// Sets whether this server is a leader that has lost its quorum.
@@ -80,7 +83,7 @@ impl RpcClient {
     }
 
     pub(super) fn reply_timeout(&self) -> Duration {
-        Duration::from_millis(self.reply_timeout.load(Ordering::Relaxed))
+        self.election_timer().max(MIN_REPLY_TIMEOUT)
     }
 
     /// Records that a server has sent a pre-vote request.
@@ -102,28 +105,36 @@ impl RpcClient {
             || self.pre_voters.lock().contains(&server)
     }
 
-    /// Sends a request without waiting for the reply. The timeout begins now.
+    /// Sends a request without waiting for the reply. Without `link`, the transport selects the connection.
     pub(super) fn send_request(
         self: &Arc<Self>,
         peer: ServerId,
+        link: Option<ConnectionId>,
         key: ReplyKey,
         body: &Body,
         timeout: Duration,
     ) -> Result<PendingReply, RpcFailure> {
-        let has_entries = matches!(key, ReplyKey::Append { count: 1.., .. });
+        let has_entries = key.has_entries();
         if has_entries {
             let test = FailureTest::CrashBeforeSendingAppendRequest;
             self.failing.crash_if(test);
         }
         let comment = self.comment(&key);
         let reply = self.replies.register(peer, key);
-        match self.peers.send(peer, body, comment) {
+        let sent = match link {
+            Some(link) => self.peers.send_on(link, body, comment),
+            None => self.peers.send(peer, body, comment),
+        };
+        match sent {
             Ok(()) => {
                 if has_entries {
                     self.entries_sent();
                 }
                 Ok(PendingReply {
+                    wire: self.clone(),
+                    peer,
                     reply,
+                    timeout,
                     deadline: Instant::now() + timeout,
                 })
             }
@@ -140,7 +151,8 @@ impl RpcClient {
         body: Body,
         timeout: Duration,
     ) -> Result<Body, RpcFailure> {
-        self.send_request(peer, key, &body, timeout)?.reply().await
+        let mut pending = self.send_request(peer, None, key, &body, timeout)?;
+        pending.reply().await
     }
 
     /// Creates the message for a snapshot. Encodes the data on a blocking thread, as it may be large.
@@ -170,19 +182,28 @@ impl RpcClient {
 /// Reply to a request that was sent.
 #[derive(Debug)]
 pub(super) struct PendingReply {
+    wire: Arc<RpcClient>,
+    peer: ServerId,
     reply: oneshot::Receiver<Body>,
+    timeout: Duration,
     deadline: Instant,
 }
 
 impl PendingReply {
     /// Waits for the reply. Cancel safe: if the future is dropped, a later call still returns the reply.
+    ///
+    /// The timeout measures a lack of progress. It begins again while a long message from or to the peer advances, which
+    /// may be the request itself, or one that the request or its reply waits behind.
     pub(super) async fn reply(&mut self) -> Result<Body, RpcFailure> {
-        match tokio::time::timeout_at(self.deadline, &mut self.reply).await {
-            Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(_)) => Err(RpcFailure::Failed("connection lost".to_owned())),
-            Err(_) => Err(RpcFailure::Failed(
-                "timed out waiting for the reply".to_owned(),
-            )),
+        loop {
+            if let Ok(reply) = tokio::time::timeout_at(self.deadline, &mut self.reply).await {
+                return reply.map_err(|_| RpcFailure::Failed("connection lost".to_owned()));
+            }
+            let progress = self.wire.peers.progress(self.peer).latest();
+            match progress.map(|at| Instant::from_std(at) + self.timeout) {
+                Some(deadline) if deadline > self.deadline => self.deadline = deadline,
+                _ => return Err(RpcFailure::TimedOut),
+            }
         }
     }
 }
@@ -192,6 +213,8 @@ impl PendingReply {
 pub(super) enum RpcFailure {
     #[error("not connected")]
     NotConnected,
+    #[error("timed out waiting for the reply")]
+    TimedOut,
     #[error("{0}")]
     Failed(String),
 }
@@ -200,7 +223,9 @@ impl From<RpcFailure> for RPCError<TypeConfig> {
     fn from(failure: RpcFailure) -> Self {
         match failure {
             RpcFailure::NotConnected => RPCError::Unreachable(Unreachable::new(&failure)),
-            RpcFailure::Failed(_) => RPCError::Network(NetworkError::new(&failure)),
+            RpcFailure::TimedOut | RpcFailure::Failed(_) => {
+                RPCError::Network(NetworkError::new(&failure))
+            }
         }
     }
 }

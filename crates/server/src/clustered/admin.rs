@@ -177,6 +177,9 @@ fn member_state(status: &node::NodeStatus) -> MemberState {
         MemberState::Joining
     } else if status.leaving {
         MemberState::Leaving
+    } else if status.is_catching_up {
+        // Kube-OVN's health check restarts a disconnected member, which would begin the transfer again.
+        MemberState::Member
     } else if has_lost_quorum(status) && (status.was_connected || status.election.is_some()) {
         MemberState::Disconnected
     } else {

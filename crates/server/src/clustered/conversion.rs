@@ -159,7 +159,7 @@ impl ClusteredDatabase {
             .is_some_and(|version| is_converted(&version, schema))
     }
 
-    /// Waits until the committed data meets a condition, at most for `timeout`.
+    /// Waits until the committed data meets a condition, or until nothing has made progress for `timeout`.
     async fn wait_for_data(&self, timeout: Duration, mut condition: impl FnMut(&Version) -> bool) {
         let wait = async {
             loop {
@@ -173,7 +173,21 @@ impl ClusteredDatabase {
                 changed.await;
             }
         };
-        let _ = tokio::time::timeout(timeout, wait).await;
+        self.unless_stalled(timeout, wait).await;
+    }
+
+    /// Waits for a future. Returns false if `timeout` passes in which no long message from or to the leader makes
+    /// progress. The converted data is one message, which takes any time on a slow link.
+    async fn unless_stalled(&self, timeout: Duration, wait: impl Future) -> bool {
+        tokio::pin!(wait);
+        while tokio::time::timeout(timeout, &mut wait).await.is_err() {
+            let leader = self.leadership.borrow().leader;
+            let progress = leader.and_then(|leader| self.node.get()?.progress(leader).latest());
+            if progress.is_none_or(|at| at.elapsed() >= timeout) {
+                return false;
+            }
+        }
+        true
     }
 }
 
@@ -242,11 +256,7 @@ async fn run_step(
             }
         }
         ConversionStep::AwaitReply(timeout) => {
-            if tokio::time::timeout(timeout, replies.changed())
-                .await
-                .is_ok()
-                && *replies.borrow()
-            {
+            if clustered.unless_stalled(timeout, replies.changed()).await && *replies.borrow() {
                 return ConversionEvent::Committed;
             }
         }

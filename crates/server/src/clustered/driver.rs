@@ -27,6 +27,8 @@ use crate::commit_log::LossKind;
 
 /// Delay before transactions are sent again to a leader that has not accepted them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Time after a receipt for which the leader counts as receiving a long message.
+const RECEIPT_VALIDITY: Duration = Duration::from_millis(500);
 /// Maximum number of events that are handled before messages are sent. Messages with several transactions cost less.
 const MAX_EVENTS: usize = 256;
 
@@ -94,8 +96,18 @@ impl ClusteredDatabase {
             Event::TakeOver(term) => run_blocking(|| self.take_over(&mut self.core(), term)),
             Event::Continue => {}
             Event::ResumeReplies => self.core().requests.resume(),
+            // Each request that is still on its way may be rejected too. Sending all transactions again for each
+            // rejection would fill a slow link with copies, faster than it carries them.
+            Event::Retry if self.is_leader_receiving() => {}
             Event::Retry => self.core().retry_rejected(),
         }
+    }
+
+    /// Returns whether the leader is in the middle of a long message from this server.
+    fn is_leader_receiving(&self) -> bool {
+        let leader = self.leadership.borrow().leader;
+        let receipt = leader.and_then(|leader| self.node.get()?.progress(leader).receipt);
+        receipt.is_some_and(|at| at.elapsed() < RECEIPT_VALIDITY)
     }
 
     /// Proposes an executed transaction to the log.

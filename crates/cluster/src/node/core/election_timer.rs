@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use super::observed_timer::ObservedTimer;
 
-/// Maximum random addition to the election timer, so that members do not start elections at the same time.
+/// Maximum random addition to the election timer, so that members do not start elections at the same time. It is
+/// shorter in proportion for timers below a second.
 const MAX_JITTER: Duration = Duration::from_millis(300);
-/// Maximum time to transfer and handle one message of the leader, in election timers. After that, its heartbeats count
-/// as missing.
-const MAX_TRANSFER_TIMERS: u32 = 8;
+/// Maximum time to handle a received message of the leader, in election timers. After that, its heartbeats count as
+/// missing.
+const MAX_HANDLING_TIMERS: u32 = 8;
 /// Delay between the elections of consecutive members after the leader's process has ended.
 const RANK_DELAY: Duration = Duration::from_millis(60);
 
@@ -23,7 +24,7 @@ pub(in crate::node) struct ElectionTimer {
     observed: Option<ObservedTimer>,
     /// Time of the leader's last message. Before the first one, the time at which the server started.
     last_heard: Instant,
-    /// Whether there is no leader: none was heard yet, or its process has ended.
+    /// Whether there is no leader: none was heard yet, its process has ended, or it has become a candidate.
     leader_gone: bool,
     /// Time at which the server last was connected to a quorum, as follower or leader. `None` if it never was.
     last_quorum: Option<Instant>,
@@ -43,7 +44,7 @@ impl ElectionTimer {
             leader_gone: true,
             last_quorum: None,
             delayed: false,
-            deadline: now + timer + MAX_JITTER.mul_f64(chance),
+            deadline: now + timer + jitter(timer, chance),
         }
     }
 
@@ -68,7 +69,20 @@ impl ElectionTimer {
         self.last_heard = now;
         self.leader_gone = false;
         self.last_quorum = Some(now);
-        self.deadline = now + self.leader_timer() + MAX_JITTER.mul_f64(chance) + self.delay();
+        self.deadline = now + self.leader_timer() + jitter(self.timer, chance) + self.delay();
+    }
+
+    /// Postpones the election because a long message from or to the leader has made progress. That shows that the server
+    /// runs, but not that it leads, so it does not bring back a leader that is gone.
+    pub(in crate::node) fn progressed(&mut self, at: Instant, chance: f64) {
+        if !self.leader_gone && at > self.last_heard {
+            self.heard(at, chance);
+        }
+    }
+
+    /// Records that the leader runs, but no longer leads.
+    pub(in crate::node) fn leader_resigned(&mut self) {
+        self.leader_gone = true;
     }
 
     /// Postpones the election because of an append request of the leader. `heartbeat` is whether the request is only a
@@ -88,7 +102,7 @@ impl ElectionTimer {
     pub(in crate::node) fn set_delayed(&mut self, delayed: bool, now: Instant, chance: f64) {
         self.delayed = delayed;
         if delayed {
-            self.deadline = now + self.timer + MAX_JITTER.mul_f64(chance) + self.delay();
+            self.deadline = now + self.timer + jitter(self.timer, chance) + self.delay();
         }
     }
 
@@ -130,7 +144,7 @@ impl ElectionTimer {
     /// Returns whether heartbeats of the leader may have arrived but not been read yet, because a long message precedes
     /// them.
     pub(in crate::node) fn may_have_unread_heartbeats(&self, now: Instant) -> bool {
-        !self.leader_gone && self.silence(now) < self.leader_timer() * MAX_TRANSFER_TIMERS
+        !self.leader_gone && self.silence(now) < self.leader_timer() * MAX_HANDLING_TIMERS
     }
 
     /// Postpones the election while heartbeats may be unread.
@@ -174,6 +188,10 @@ impl ElectionTimer {
     }
 }
 
+fn jitter(timer: Duration, chance: f64) -> Duration {
+    MAX_JITTER.mul_f64(timer.as_secs_f64().min(1.0) * chance)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -190,6 +208,13 @@ mod tests {
         assert_eq!(timer.deadline(), later + TIMER + MAX_JITTER / 2);
         assert!(timer.has_leader(later + Duration::from_millis(999)));
         assert!(!timer.has_leader(later + TIMER));
+    }
+
+    #[test]
+    fn short_timer_has_short_jitter() {
+        let start = Instant::now();
+        let timer = ElectionTimer::new(TIMER / 2, start, 1.0);
+        assert_eq!(timer.deadline(), start + TIMER / 2 + MAX_JITTER / 2);
     }
 
     #[test]

@@ -117,13 +117,22 @@ impl MemberCore {
     /// Returns whether there is a leader that is alive, which may be this server.
     pub fn has_leader(&self, raft: &RaftState, now: Instant) -> bool {
         match raft.is_leader {
-            true => self.has_replies_of_quorum(raft),
+            true => self.has_replies_of_quorum(raft, now),
             false => self.timer.has_leader(now) || self.may_have_unread_heartbeats(raft, now),
         }
     }
 
     fn may_have_unread_heartbeats(&self, raft: &RaftState, now: Instant) -> bool {
         raft.unhandled_bytes >= LARGE_BACKLOG_BYTES && self.timer.may_have_unread_heartbeats(now)
+    }
+
+    /// Records that a server is a candidate. A leader that asks for the votes of a later term no longer leads.
+    pub fn on_candidate(&mut self, raft: &RaftState, from: ServerId, request: &VoteRequest) {
+        // A pre-vote request contains the term before the election.
+        let election_term = request.term.saturating_add(request.is_prevote.into());
+        if raft.leader == Some(from) && election_term > raft.stored_term {
+            self.timer.leader_resigned();
+        }
     }
 
     /// Decides about a candidate's request. `is_legacy` is whether the candidate is an `ovsdb-server`.

@@ -22,7 +22,7 @@ impl LastSeen {
     /// Stores that a message from a server has arrived. Does nothing if the server is not a member.
     pub(in crate::node) fn heard(&mut self, server: ServerId, now: Instant) {
         if let Some(last) = self.0.get_mut(&server) {
-            *last = Some(now);
+            *last = Some(now).max(*last);
         }
     }
 

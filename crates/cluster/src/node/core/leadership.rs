@@ -3,17 +3,33 @@
 use std::time::Instant;
 
 use super::{MemberCore, RaftState};
-use crate::entry::ServerId;
+use crate::entry::{Index, ServerId};
 use crate::replica::Leadership;
 
 /// Time after which a member without messages from a quorum counts as disconnected, in election timers.
 const QUORUM_TIMEOUT_TIMERS: u32 = 2;
+
+/// How far a member's data is from what was committed when it connected to a quorum.
+///
+/// Until it has that, its clients must use other members: after a start or a partition its data can be arbitrarily old,
+/// and stays so for minutes on a slow link. A member that falls behind later remains connected, or each large
+/// transaction would disconnect its clients.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+enum CatchUp {
+    /// No leader has sent its commit index since the member was last without a quorum.
+    #[default]
+    Unknown,
+    /// The member has yet to apply the entry with this index.
+    Until(Index),
+    Done,
+}
 
 /// The last report, and what else it depends on.
 #[derive(Debug, Default)]
 pub(in crate::node) struct LeadershipState {
     reported: Leadership,
     has_quorum: bool,
+    catch_up: CatchUp,
     /// Whether the member is reported to clients as disconnected, because another cluster has the majority.
     pub(in crate::node) is_suspended: bool,
     /// Whether the leadership is being transferred. Proposals are rejected meanwhile.
@@ -51,7 +67,7 @@ impl MemberCore {
         let has_quorum = match raft.is_leader {
             // The followers of a new leader may not have replied yet.
             true => {
-                self.has_replies_of_quorum(raft)
+                self.has_replies_of_quorum(raft, now)
                     || self.became_leader_within(QUORUM_TIMEOUT_TIMERS, now)
             }
             false => {
@@ -64,6 +80,12 @@ impl MemberCore {
         }
         let state = &mut self.leadership;
         state.has_quorum = has_quorum;
+        state.catch_up = match state.catch_up {
+            _ if !has_quorum => CatchUp::Unknown,
+            _ if raft.is_leader => CatchUp::Done,
+            CatchUp::Until(index) if raft.applied_index >= index => CatchUp::Done,
+            unchanged => unchanged,
+        };
         let has_new_leader = raft
             .leader
             .is_some_and(|leader| state.last_leader.replace(leader) != Some(leader));
@@ -74,7 +96,9 @@ impl MemberCore {
             leader: raft.leader.filter(|leader| *leader != self.own_id),
             term: raft.term,
             // Clients of a server that is leaving or suspended should use another server.
-            connected: has_quorum && !self.removal.is_leaving && !state.is_suspended,
+            connected: state.catch_up == CatchUp::Done
+                && !self.removal.is_leaving
+                && !state.is_suspended,
         };
         LeadershipUpdate {
             previous: (state.reported != leadership)
@@ -85,10 +109,20 @@ impl MemberCore {
         }
     }
 
+    /// Handles a member's reply to an append request of this leader's term. A late reply counts too.
+    pub fn on_append_reply(&mut self, from: ServerId, now: Instant) {
+        self.last_replies.heard(from, now);
+    }
+
     /// Returns whether this leader has recently received replies from a quorum.
-    pub(super) fn has_replies_of_quorum(&self, raft: &RaftState) -> bool {
+    pub(super) fn has_replies_of_quorum(&self, raft: &RaftState, now: Instant) -> bool {
         let limit = self.timer.timer() * QUORUM_TIMEOUT_TIMERS;
-        raft.members.len() <= 1 || raft.quorum_silence.is_some_and(|silence| silence < limit)
+        let has_replied = |server: &&ServerId| {
+            let last = self.last_replies.last(**server);
+            **server == self.own_id || last.is_some_and(|at| now - at < limit)
+        };
+        raft.members.len() <= 1
+            || raft.members.keys().filter(has_replied).count() > raft.members.len() / 2
     }
 }
 
@@ -98,12 +132,23 @@ impl LeadershipState {
         self.reported.leading = None;
         self.reported.leader = None;
         self.reported.connected = false;
+        (self.has_quorum, self.catch_up) = (false, CatchUp::Unknown);
         &self.reported
     }
 
-    /// Records whether the leader has lost its quorum, as it reports with its heartbeats. Returns whether that is new.
-    pub(in crate::node) fn leader_reports(&mut self, quorum_lost: bool) -> bool {
-        std::mem::replace(&mut self.leader_lost_quorum, quorum_lost) != quorum_lost
+    /// Records what a leader reports with an append request: whether it has lost its quorum, and its commit index.
+    /// Returns whether that may change the report to clients.
+    pub(in crate::node) fn leader_reports(&mut self, quorum_lost: bool, committed: Index) -> bool {
+        let is_first = self.catch_up == CatchUp::Unknown;
+        if is_first {
+            self.catch_up = CatchUp::Until(committed);
+        }
+        std::mem::replace(&mut self.leader_lost_quorum, quorum_lost) != quorum_lost || is_first
+    }
+
+    /// Returns whether this member is connected to a quorum, but lacks entries that were committed before.
+    pub(in crate::node) fn is_catching_up(&self) -> bool {
+        self.has_quorum && self.catch_up != CatchUp::Done
     }
 
     /// Returns the last report.

@@ -2,9 +2,14 @@
 //!
 //! One server is added or removed at a time (Raft dissertation, section 4.1).
 
+use std::collections::VecDeque;
+
 use ovsdb_sockets::address::same_address;
 
-use crate::entry::{ServerId, Servers};
+use crate::entry::{Index, ServerId, Servers};
+
+/// Maximum number of joining servers whose first snapshot is remembered. The oldest one is forgotten then.
+const MAX_FIRST_SNAPSHOTS: usize = 32;
 
 /// Reason why a change of membership failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -55,6 +60,29 @@ pub(in crate::node) fn decide_add_request(
         AddDecision::AlreadyMember
     } else {
         AddDecision::Add
+    }
+}
+
+/// The snapshots that joining servers have received from this server.
+///
+/// Adding a server can fail after its snapshot: the server that it replaces still counts as alive, or a new leader has
+/// yet to commit an entry. It repeats its request each second then, and must not get a snapshot each time.
+#[derive(Debug, Default)]
+pub(in crate::node) struct FirstSnapshots(VecDeque<(ServerId, Index)>);
+
+impl FirstSnapshots {
+    /// Records that a server has installed the snapshot of the entries up to `index`.
+    pub(in crate::node) fn installed(&mut self, server: ServerId, index: Index) {
+        if self.0.len() == MAX_FIRST_SNAPSHOTS {
+            self.0.pop_front();
+        }
+        self.0.push_back((server, index));
+    }
+
+    /// Returns whether a server needs only entries of a log whose entries follow the index `log_start`.
+    pub(in crate::node) fn suffices(&self, server: ServerId, log_start: Index) -> bool {
+        let mut all = self.0.iter();
+        all.any(|(known, index)| *known == server && *index >= log_start)
     }
 }
 
@@ -157,6 +185,16 @@ mod tests {
         assert!(alive.contains("is alive at"), "{alive}");
         let own = replaced("tcp:10.0.0.1:6647", false).expect_err("own address");
         assert!(own.contains("leader's address"), "{own}");
+    }
+
+    #[test]
+    fn first_snapshot_suffices_while_the_log_has_the_later_entries() {
+        let mut snapshots = FirstSnapshots::default();
+        snapshots.installed(NEW, 40);
+        assert!(snapshots.suffices(NEW, 40));
+        assert!(!snapshots.suffices(NEW, 41) && !snapshots.suffices(B, 1));
+        (0..MAX_FIRST_SNAPSHOTS).for_each(|_| snapshots.installed(B, 50));
+        assert!(!snapshots.suffices(NEW, 40));
     }
 
     #[test]

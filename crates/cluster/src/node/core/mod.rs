@@ -10,10 +10,12 @@
 //! | What do its clients learn about the leader and the quorum? | `leadership` |
 //! | Which server is added, replaced or removed? | `membership` |
 //! | When is a removed server notified, and when does it accept that? | `removal` |
+//! | Which entries does a follower need? | `follower_log` |
 //! | Which snapshot of a leader is installed? | `install_queue` |
 
 mod election_timer;
 pub(super) mod elections;
+pub(super) mod follower_log;
 pub(super) mod install_queue;
 pub(super) mod last_seen;
 pub(super) mod leadership;
@@ -29,6 +31,7 @@ use self::election_timer::ElectionTimer;
 use self::elections::LastElection;
 use self::last_seen::LastSeen;
 use self::leadership::LeadershipState;
+use self::membership::FirstSnapshots;
 use self::removal::RemovalState;
 use crate::entry::{Index, ServerId, Servers, Term};
 
@@ -51,8 +54,6 @@ pub(super) struct RaftState {
     pub members: Servers,
     /// The members as of the last applied entry.
     pub applied_members: Servers,
-    /// Time since a quorum has replied to this leader. `None` if none has.
-    pub quorum_silence: Option<Duration>,
     /// Size of the messages that are being received or handled, in bytes.
     pub unhandled_bytes: usize,
 }
@@ -67,6 +68,9 @@ pub(super) struct MemberCore {
     /// The last election that this server has started, if any.
     pub election: Option<LastElection>,
     pub last_seen: LastSeen,
+    /// Time at which each member last showed this leader that it follows.
+    last_replies: LastSeen,
+    pub first_snapshots: FirstSnapshots,
     pub leadership: LeadershipState,
     pub removal: RemovalState,
 }
@@ -85,6 +89,8 @@ impl MemberCore {
             next_heartbeat: now,
             election: None,
             last_seen: LastSeen::default(),
+            last_replies: LastSeen::default(),
+            first_snapshots: FirstSnapshots::default(),
             leadership: LeadershipState::default(),
             removal: RemovalState::default(),
         }
@@ -101,9 +107,23 @@ impl MemberCore {
             self.removal.is_join_entry_lost = false;
         }
         self.last_seen.set_members(&raft.members);
+        self.last_replies.set_members(&raft.members);
         self.timer.set_timer(election_timer);
         if raft.members.keys().eq([&self.own_id]) && !raft.is_leader {
             self.timer.expire(now);
+        }
+    }
+
+    /// Handles the progress of a long message from or to a member, which the member has shown at the time `at`.
+    ///
+    /// Heartbeats and their replies may wait behind that message for any time, so its progress replaces them. A member
+    /// that has failed shows none, and a message has an end, so this hides no failure for longer than a transfer.
+    pub fn on_progress(&mut self, raft: &RaftState, server: ServerId, at: Instant, chance: f64) {
+        self.last_seen.heard(server, at);
+        if raft.is_leader {
+            self.last_replies.heard(server, at);
+        } else if raft.leader == Some(server) {
+            self.timer.progressed(at, chance);
         }
     }
 

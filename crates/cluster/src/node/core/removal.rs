@@ -77,7 +77,8 @@ impl MemberCore {
     pub fn on_removal_notice(&mut self, raft: &RaftState, notice: RemovalNotice) -> NoticeAction {
         let is_outdated = notice.term < raft.stored_term
             || notice.index.is_some_and(|index| index < raft.applied_index);
-        if raft.is_leader || self.leadership.reported().connected || is_outdated {
+        let has_quorum = self.leadership.reported().connected || self.leadership.is_catching_up();
+        if raft.is_leader || has_quorum || is_outdated {
             return NoticeAction::Ignore;
         }
         // Only a committed entry proves that this server was added.

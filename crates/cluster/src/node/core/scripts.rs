@@ -71,9 +71,13 @@ fn handle(
         }
         "heartbeat" => {
             core.timer.appended(now, None, 0.0);
-            core.leadership.leader_reports(line.has("no-quorum"));
+            let committed = line.value("committed").unwrap_or(0);
+            core.leadership
+                .leader_reports(line.has("no-quorum"), committed);
         }
         "message" => core.last_seen.heard(server(), now),
+        "reply" => core.on_append_reply(server(), now),
+        "progress" => core.on_progress(raft, server(), now, 0.0),
         "process-ended" => core.on_process_ended(raft, server(), now, 0.0),
         "removal-reply" => core.on_removal_reply(raft, server(), now),
         "leave" => core.removal.is_leaving = true,
@@ -101,6 +105,7 @@ fn handle(
                 leadership_transfer: line.has("transfer"),
                 is_prevote: kind == "pre-vote",
             };
+            core.on_candidate(raft, id(line.value("from").unwrap_or(3)), &request);
             return shown(&core.on_vote_request(raft, &request, line.has("ovsdb-server"), now));
         }
         "notice" => {
@@ -130,9 +135,6 @@ fn change(raft: &mut RaftState, line: Line<'_>) {
     }
     if let Some(members) = line.list("applied-members") {
         raft.applied_members = servers(members);
-    }
-    if let Some(silence) = line.value("quorum-silence") {
-        raft.quorum_silence = Some(Duration::from_millis(silence));
     }
     if let Some(bytes) = line.value("unhandled-bytes") {
         raft.unhandled_bytes = bytes as usize;

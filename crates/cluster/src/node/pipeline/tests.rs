@@ -249,3 +249,17 @@ async fn requests_in_flight_are_limited() {
     run_other_tasks().await;
     assert_eq!(pipeline.peer.unanswered(), MAX_IN_FLIGHT_APPENDS);
 }
+
+#[tokio::test]
+async fn large_requests_follow_each_other_up_to_the_limit_in_bytes() {
+    let pipeline = TestPipeline::start(MockPeer::default());
+    let entries = (MAX_IN_FLIGHT_BYTES / ENTRY_OVERHEAD_BYTES / 4) as u64;
+    for number in 0..6 {
+        pipeline.request(1 + number * entries, entries);
+    }
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 4);
+    pipeline.peer.respond(AppendEntriesResponse::Success);
+    run_other_tasks().await;
+    assert_eq!(pipeline.peer.unanswered(), 4);
+}

@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::event::ConnectionId;
 use super::identity::LocalMember;
+use super::progress::SharedProgress;
 use super::send_queue::{OverflowPolicy, SendQueue};
 use crate::entry::{ServerId, Servers};
 use crate::wire::message::{HelloRequest, frame};
@@ -53,6 +54,7 @@ pub(super) struct PeerConnection {
     /// Whether this server opened the connection.
     pub(super) dialled: bool,
     pub(super) queue: Arc<SendQueue>,
+    pub(super) progress: SharedProgress,
     pub(super) stop: CancellationToken,
     pub(super) announcement: Option<Announcement>,
     pub(super) hello_sent: bool,

@@ -1,18 +1,19 @@
 //! Reading, writing and probing one connection.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use bytes::Buf;
 use ovsdb_runtime::blocking::block_if_large;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::time::Instant;
 
+use super::activity::LastActivity;
 use super::budget::MessageMemory;
 use super::event::{CloseReason, ConnectionEvent, ConnectionId};
 use super::identity::PeerRejection;
 use super::message_reader::{MessageReader, ReadLimits, ReceivedMessage};
+use super::progress::{RECEIPT_RESULT, ReceiptTimer, SharedProgress};
 use super::send_queue::{OverflowPolicy, SendQueue};
 use super::shared::{SenderInfo, Shared};
 use super::traffic;
@@ -20,9 +21,6 @@ use crate::entry::ServerId;
 use crate::wire::Message;
 use crate::wire::frame::{Frame, FrameWriter, SendBuffer};
 
-/// Number of unsent bytes above which each successful write counts as activity of the peer. While the peer receives a
-/// large message, it cannot answer a probe that follows the message, but the progress shows that it is reading.
-const LARGE_WRITE: usize = 8 << 20;
 /// Timeout for writing queued messages when this server closes a connection. The rest is lost.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum interval between checks for inactivity, so that a change of the probe interval takes effect soon.
@@ -36,6 +34,7 @@ pub(super) struct ConnectionTask {
     id: ConnectionId,
     queue: Arc<SendQueue>,
     activity: LastActivity,
+    progress: SharedProgress,
     /// Whether the peer is identified: by its first message, or because this server opened the connection.
     identified: AtomicBool,
     /// Whether messages count towards the memory of members: the peer is one, or this server opened the connection.
@@ -43,39 +42,6 @@ pub(super) struct ConnectionTask {
     /// Whether [`ConnectionEvent::Connected`] was sent.
     connected_sent: AtomicBool,
     received_valid_message: AtomicBool,
-}
-
-/// Time when the peer was last known to be active.
-struct LastActivity {
-    start: Instant,
-    /// Time of the last activity in milliseconds since `start`.
-    last_active: AtomicU64,
-    /// Whether reading is paused until earlier messages are handled. Meanwhile the peer does not count as inactive.
-    paused: AtomicBool,
-}
-
-impl LastActivity {
-    fn now(&self) -> u64 {
-        u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX)
-    }
-
-    fn update(&self) {
-        self.last_active.store(self.now(), Ordering::Relaxed);
-    }
-
-    fn set_paused(&self, paused: bool) {
-        self.paused.store(paused, Ordering::Relaxed);
-        self.update();
-    }
-
-    /// Returns the time since the last activity.
-    fn idle_time(&self) -> Duration {
-        if self.paused.load(Ordering::Relaxed) {
-            return Duration::ZERO;
-        }
-        let last_active = self.last_active.load(Ordering::Relaxed);
-        Duration::from_millis(self.now().saturating_sub(last_active))
-    }
 }
 
 impl ConnectionTask {
@@ -86,14 +52,11 @@ impl ConnectionTask {
         dialled: bool,
     ) -> Self {
         ConnectionTask {
+            progress: shared.progress_of(id),
             shared,
             id,
             queue,
-            activity: LastActivity {
-                start: Instant::now(),
-                last_active: AtomicU64::new(0),
-                paused: AtomicBool::new(false),
-            },
+            activity: LastActivity::new(),
             identified: AtomicBool::new(dialled),
             uses_member_memory: AtomicBool::new(dialled),
             connected_sent: AtomicBool::new(dialled),
@@ -135,6 +98,7 @@ impl ConnectionTask {
 
     async fn read(&self, mut read: impl AsyncRead + Unpin) -> CloseReason {
         let mut reader = MessageReader::new();
+        let mut receipts = ReceiptTimer::default();
         loop {
             match read.read_buf(&mut reader.read_buffer()).await {
                 Ok(0) if reader.has_partial_message() => {
@@ -144,16 +108,27 @@ impl ConnectionTask {
                 Ok(_) => self.activity.update(),
                 Err(error) => return close_reason(&error),
             }
+            if reader.has_partial_message() {
+                self.progress.lock().received = Some(Instant::now());
+            }
             self.activity.set_paused(true);
             self.shared.wait_while_halted().await;
             if let Err(reason) = self.handle_all(&mut reader).await {
                 return reason;
             }
             self.activity.set_paused(false);
-            if reader.has_partial_message() {
-                // The rest of a large message may be available at once. Other tasks run first.
-                tokio::task::yield_now().await;
+            if !reader.has_partial_message() {
+                receipts.on_complete_read();
+                continue;
             }
+            if receipts.on_partial_read(Instant::now())
+                && self.uses_member_memory.load(Ordering::Relaxed)
+            {
+                let receipt = echo_reply(RECEIPT_RESULT, PROBE_ID);
+                self.queue.push(OverflowPolicy::Heartbeat, receipt);
+            }
+            // The rest of a large message may be available at once. Other tasks run first.
+            tokio::task::yield_now().await;
         }
     }
 
@@ -213,6 +188,10 @@ impl ConnectionTask {
                 ))
             }
             Rpc::Request { .. } => Err(invalid("expecting notification".into())),
+            Rpc::Reply { result, .. } if result.is_some_and(|it| it.source() == RECEIPT_RESULT) => {
+                self.progress.lock().receipt = Some(Instant::now());
+                Ok(())
+            }
             // A probe reply. Receiving it has already updated the last activity.
             Rpc::Reply { .. } => Ok(()),
         }
@@ -266,12 +245,17 @@ impl ConnectionTask {
         let mut buffer = SendBuffer::default();
         while self.queue.next_batch(&mut buffer).await {
             self.shared.wait_while_halted().await;
+            let mut was_full = false;
             while buffer.has_remaining() {
-                let is_large = buffer.remaining() > LARGE_WRITE;
                 match write.write_buf(&mut buffer).await {
                     Ok(0) => return CloseReason::Failed("the socket accepts no data".into()),
-                    Ok(_) if is_large => self.activity.update(),
-                    Ok(_) => {}
+                    // The socket has room again, so the peer's host has taken data. The peer cannot answer a probe that
+                    // follows a long message.
+                    Ok(_) if was_full => {
+                        self.activity.update();
+                        self.progress.lock().by_kernel = Some(Instant::now());
+                    }
+                    Ok(_) => was_full = true,
                     Err(error) => return close_reason(&error),
                 }
             }
@@ -292,7 +276,7 @@ impl ConnectionTask {
         loop {
             let interval = self.shared.probe_interval();
             if !self.identified.load(Ordering::Relaxed) {
-                let age = self.activity.start.elapsed();
+                let age = self.activity.age();
                 let remaining = self.shared.config.first_message_timeout.saturating_sub(age);
                 if remaining.is_zero() {
                     return CloseReason::Refused(PeerRejection::NoMessage.into());
@@ -304,7 +288,7 @@ impl ConnectionTask {
                 self.shared.wait_while_halted().await;
                 self.activity.update();
             }
-            let last_active = self.activity.last_active.load(Ordering::Relaxed);
+            let last_active = self.activity.last_active();
             let idle_time = self.activity.idle_time();
             if idle_time < interval {
                 tokio::time::sleep((interval - idle_time).min(MAX_CHECK_INTERVAL)).await;

@@ -12,6 +12,7 @@ use super::backoff::Backoff;
 use super::connection_table::DialTarget;
 use super::connection_task::ConnectionTask;
 use super::event::{CloseReason, ConnectionEvent};
+use super::progress::limit_unsent_bytes;
 use super::shared::Shared;
 
 /// Duration after which a connection counts as a success, so that the retry delay is reset.
@@ -87,6 +88,11 @@ async fn connect(shared: &Shared, target: &DialTarget) -> Result<DialedConnectio
         connect::connect(&target.address, &config.base_dir, tls.as_ref(), timeouts).await;
     if connected.as_ref().is_err_and(|failure| failure.no_tls) {
         shared.failed_handshakes.increment();
+    }
+    match &connected {
+        Ok(RawConnection::Plain(stream)) => limit_unsent_bytes(stream),
+        Ok(RawConnection::Tls(stream)) => limit_unsent_bytes(stream.get_ref().0),
+        Ok(RawConnection::Unix(_)) | Err(_) => {}
     }
     connected.map(DialedConnection::Socket)
 }

@@ -10,6 +10,7 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Mutex;
 
 use super::network::{Incoming, ListenAddress, Network};
+use super::progress::limit_unsent_bytes;
 
 /// Maximum number of connections that the kernel queues until they are accepted.
 const LISTEN_BACKLOG: i32 = 128;
@@ -57,6 +58,7 @@ impl Listener {
                 let (stream, from) = listener.accept().await?;
                 // A failure only delays small messages.
                 let _ = stream.set_nodelay(true);
+                limit_unsent_bytes(&stream);
                 Ok(IncomingStream::Tcp(stream, from))
             }
             Listener::Unix { listener, .. } => {

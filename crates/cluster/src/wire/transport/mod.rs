@@ -9,6 +9,7 @@
 //! connection on which it was received.
 
 mod accept;
+mod activity;
 mod backoff;
 mod budget;
 mod config;
@@ -21,6 +22,7 @@ mod listen;
 mod message_reader;
 mod network;
 mod peer_connections;
+mod progress;
 mod send_queue;
 mod shared;
 mod traffic;
@@ -31,3 +33,4 @@ pub use event::{CloseReason, ConnectionEvent, ConnectionId};
 pub use identity::{LocalMember, PeerRejection};
 pub use network::{Connecting, Incoming, ListenAddress, Network};
 pub use peer_connections::{ConnectionInfo, PeerConnections, SendError};
+pub use progress::Progress;

@@ -18,6 +18,7 @@ use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::LocalMember;
 use super::listen::Listener;
 use super::network::ListenAddress;
+use super::progress::Progress;
 use super::send_queue::{OverflowPolicy, SendQueue};
 use super::shared::Shared;
 use super::traffic;
@@ -245,6 +246,22 @@ impl PeerConnections {
         state
             .connection_for(server, OverflowPolicy::Other)
             .map(|(id, _)| id)
+    }
+
+    /// Returns the connection that snapshots take to a server, or `None` if it is not connected. Usually that is not the
+    /// one for other messages.
+    pub fn spare_link_to(&self, server: ServerId) -> Option<ConnectionId> {
+        let state = self.shared.state.lock();
+        let spare = state.connection_for(server, OverflowPolicy::Snapshot);
+        spare.map(|(id, _)| id)
+    }
+
+    /// Returns the last progress of long messages from and to a server, on its open connections.
+    pub fn progress(&self, server: ServerId) -> Progress {
+        let state = self.shared.state.lock();
+        let connections = state.connections_with(server);
+        let all = connections.map(|(_, connection)| *connection.progress.lock());
+        all.fold(Progress::default(), Progress::merge)
     }
 
     /// Returns whether there is a connection with a server.

@@ -17,6 +17,7 @@ use super::config::TransportConfig;
 use super::connection_table::{ConnectionTable, DialTarget, PeerConnection};
 use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::{LocalMember, PeerRejection, check_sender};
+use super::progress::SharedProgress;
 use super::send_queue::{QueueLimits, SendQueue};
 use crate::entry::{ServerId, Servers};
 use crate::wire::{Announcement, Body, Message};
@@ -127,6 +128,13 @@ impl Shared {
         connection.map_or_else(String::new, |connection| connection.address.clone())
     }
 
+    /// Returns the record of a connection's progress.
+    pub(super) fn progress_of(&self, id: ConnectionId) -> SharedProgress {
+        let state = self.state.lock();
+        let connection = state.connections.get(&id);
+        connection.map_or_else(SharedProgress::default, |it| it.progress.clone())
+    }
+
     /// Returns whether the rate limit permits another log line that a non-member can cause.
     pub(super) fn may_log(&self) -> bool {
         self.may_log_by(&self.log_limiter)
@@ -179,6 +187,7 @@ impl Shared {
             address,
             dialled: target.is_some(),
             queue: queue.clone(),
+            progress: SharedProgress::default(),
             stop: stop.clone(),
             announcement: None,
             hello_sent: false,

@@ -1,0 +1,144 @@
+//! One append request to a peer, and its reply.
+
+use std::sync::{Arc, OnceLock};
+
+use openraft::error::RPCError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use ovsdb_counters::Histogram;
+use tokio::time::Instant;
+
+use super::network::bare;
+use super::pending_requests::ReplyKey;
+use super::pipeline::AwaitResponse;
+use super::rpc::{PendingReply, RpcClient, RpcFailure};
+use crate::entry::{Index, ServerId, Term};
+use crate::raft::{TypeConfig, from_raft};
+use crate::wire::Body;
+use crate::wire::message::{AppendRequest, AppendResult, EntryBatch};
+use crate::wire::transport::ConnectionId;
+
+type Request = AppendEntriesRequest<TypeConfig>;
+type Response = AppendEntriesResponse<TypeConfig>;
+
+/// Sender of append requests to one peer.
+#[derive(Debug)]
+pub(super) struct AppendClient {
+    pub(super) wire: Arc<RpcClient>,
+    pub(super) target: ServerId,
+    /// Round-trip times of append requests. Not set until the peer is a member.
+    round_trips: OnceLock<Arc<Histogram>>,
+}
+
+impl AppendClient {
+    pub(super) fn new(wire: Arc<RpcClient>, target: ServerId) -> AppendClient {
+        AppendClient {
+            wire,
+            target,
+            round_trips: OnceLock::new(),
+        }
+    }
+
+    /// Sends a request without waiting for the reply.
+    pub(super) fn send(&self, request: Request) -> Result<PendingAppend, RpcFailure> {
+        self.send_on(None, request)
+    }
+
+    /// Sends a heartbeat and waits for the response.
+    ///
+    /// While entries are in flight, the heartbeat takes the other connection with the peer, where it does not wait behind
+    /// them. Overtaking is safe: a heartbeat refers to an entry that the peer has confirmed.
+    pub(super) async fn heartbeat(&self, request: Request) -> Result<Response, RpcFailure> {
+        let wire = &self.wire;
+        let link = match wire.replies.has_entries_in_flight(self.target) {
+            true => wire.peers.spare_link_to(self.target),
+            false => None,
+        };
+        let mut pending = self.send_on(link, request)?;
+        // openraft sends the next heartbeat only after this one has ended, and the peer must receive it in time even if
+        // its replies are late. They still count for the quorum.
+        let reply = tokio::time::timeout(wire.election_timer() / 2, pending.reply()).await;
+        let (response, _) = reply.map_err(|_| RpcFailure::TimedOut)??;
+        Ok(response)
+    }
+
+    fn send_on(
+        &self,
+        link: Option<ConnectionId>,
+        request: Request,
+    ) -> Result<PendingAppend, RpcFailure> {
+        let term = request.vote.leader_id.term;
+        let (prev_term, prev_index) = request
+            .prev_log_id
+            .map_or((0, 0), |id| (id.leader_id, id.index));
+        let key = ReplyKey::Append {
+            prev_index,
+            prev_term,
+            count: request.entries.len() as u64,
+        };
+        let body = Body::AppendRequest(AppendRequest {
+            term,
+            prev_log_index: prev_index,
+            prev_log_term: prev_term,
+            leader_commit: request.leader_commit.map_or(0, |id| id.index),
+            log: EntryBatch::new(request.entries.into_iter().map(from_raft).collect()),
+        });
+        let (wire, timeout) = (&self.wire, self.wire.reply_timeout());
+        Ok(PendingAppend {
+            reply: wire.send_request(self.target, link, key, &body, timeout)?,
+            term,
+            prev_index,
+            sent_at: Instant::now(),
+            round_trips: self.round_trips(),
+        })
+    }
+
+    /// Returns the histogram of round-trip times, or `None` if the peer is not a member yet.
+    fn round_trips(&self) -> Option<Arc<Histogram>> {
+        if let Some(known) = self.round_trips.get() {
+            return Some(known.clone());
+        }
+        let found = self.wire.counters.round_trips().of(self.target)?;
+        Some(self.round_trips.get_or_init(|| found).clone())
+    }
+}
+
+/// Reply to an append request that was sent.
+#[derive(Debug)]
+pub(super) struct PendingAppend {
+    reply: PendingReply,
+    term: Term,
+    prev_index: Index,
+    sent_at: Instant,
+    round_trips: Option<Arc<Histogram>>,
+}
+
+impl PendingAppend {
+    /// Waits for the reply. Returns its meaning, and the index after the peer's last entry. Cancel safe.
+    pub(super) async fn reply(&mut self) -> Result<(Response, Index), RpcFailure> {
+        let failed = |why: &str| Err(RpcFailure::Failed(why.to_owned()));
+        let Body::AppendReply(reply) = self.reply.reply().await? else {
+            return failed("unexpected reply");
+        };
+        if let Some(histogram) = &self.round_trips {
+            histogram.observe(self.sent_at.elapsed());
+        }
+        let response = match reply.result {
+            // The reply may be to a request that this server sent as leader of that term, with other entries at the
+            // same indexes.
+            _ if reply.term < self.term => return failed("reply from an earlier term"),
+            _ if reply.term > self.term => Response::HigherVote(bare(reply.term)),
+            AppendResult::Ok => Response::Success,
+            AppendResult::Inconsistency if self.prev_index > 0 => Response::Conflict,
+            // Without a preceding entry there can be no conflict, and openraft has no earlier entry to go back to.
+            AppendResult::Inconsistency => return failed("the peer rejected the first log entry"),
+            AppendResult::IoError => return failed("the peer cannot write its log"),
+        };
+        Ok((response, reply.log_end))
+    }
+}
+
+impl AwaitResponse for PendingAppend {
+    async fn response(&mut self) -> Result<Response, RPCError<TypeConfig>> {
+        Ok(self.reply().await?.0)
+    }
+}

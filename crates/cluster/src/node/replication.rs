@@ -1,0 +1,181 @@
+//! Replication to one follower: finds the end of its log, and sends only the entries after it.
+//!
+//! `core::follower_log` decides what is asked and what is sent, and `pipeline` when entries are sent.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{Stream, StreamExt, stream};
+use openraft::base::BoxStream;
+use openraft::error::RPCError;
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError};
+use parking_lot::Mutex;
+
+use super::append_client::{AppendClient, PendingAppend};
+use super::core::follower_log::{AppendStep, FollowerLog};
+use super::pipeline::{self, AppendTransport, StreamResponse};
+use super::rpc::RpcFailure;
+use crate::entry::Index;
+use crate::file::Store;
+use crate::raft::{LogId, TypeConfig};
+
+type Request = AppendEntriesRequest<TypeConfig>;
+type Response = AppendEntriesResponse<TypeConfig>;
+
+/// Maximum time for which a new commit index waits for entries to be sent with. Clients of an ovn-ic-db peer do not
+/// wait longer for it: the replies to forwarded transactions contain the commit index too.
+const MAX_COMMIT_DELAY: Duration = Duration::from_millis(4);
+
+/// A leader's replication to one follower, in one term.
+#[derive(Debug)]
+pub(super) struct Replication {
+    pub(super) client: AppendClient,
+    store: Arc<Store>,
+    follower: Mutex<FollowerLog>,
+}
+
+/// Outcome of comparing a request with the follower's log.
+enum Comparison {
+    /// The request needs no entries to be sent, and has this response.
+    Answered(Response),
+    /// The follower needs the entries after this index.
+    SendAfter(Index),
+}
+
+impl Replication {
+    pub(super) fn new(client: AppendClient, store: Arc<Store>) -> Replication {
+        Replication {
+            client,
+            store,
+            follower: Mutex::default(),
+        }
+    }
+
+    /// Handles consecutive requests of openraft, and returns their responses in order. The stream ends after the first
+    /// response that is not a success.
+    pub(super) fn responses<'a, S>(&'a self, requests: S) -> BoxStream<'a, StreamResponse>
+    where
+        S: Stream<Item = Request> + Send + Unpin + 'a,
+    {
+        // Requests are compared one at a time up to the first one with new entries. The pipeline gets all from there on.
+        let parts = stream::unfold(Some(requests), move |requests| async move {
+            let mut requests = requests?;
+            let mut request = requests.next().await?;
+            let (prev, last) = pipeline::range_of(&request);
+            let response = match self.compare(&request).await {
+                Ok(Comparison::SendAfter(index)) => {
+                    skip_through(&mut request, index);
+                    let rest = stream::iter([request]).chain(requests);
+                    let responses = pipeline::responses(self, rest);
+                    return Some((responses.map(|it| self.on_response(it)).boxed(), None));
+                }
+                Ok(Comparison::Answered(response)) => Ok(response.into_stream_result(prev, last)),
+                Err(failure) => Err(failure.into()),
+            };
+            let requests = self.note_success(&response).then_some(requests);
+            Some((stream::iter([response]).boxed(), requests))
+        });
+        parts.flatten().boxed()
+    }
+
+    /// Asks the follower until it is known which entries of a request it needs.
+    async fn compare(&self, request: &Request) -> Result<Comparison, RpcFailure> {
+        let (prev, last) = pipeline::range_of(request);
+        let [prev, last] = [prev, last].map(|id| id.map_or(0, |id| id.index));
+        if prev == last {
+            let (response, _) = self.ask(request, prev).await?;
+            return Ok(Comparison::Answered(response));
+        }
+        self.follower.lock().begin(prev);
+        loop {
+            let log_end = self.store.ends().1.index;
+            let step = self.follower.lock().next_step(prev, last, log_end);
+            let index = match step {
+                AppendStep::Ask(index) => index,
+                AppendStep::Confirm => return Ok(Comparison::Answered(Response::Success)),
+                AppendStep::SendAfter(index) => return Ok(Comparison::SendAfter(index)),
+            };
+            match self.ask(request, index).await? {
+                (Response::Success, _) => self.follower.lock().on_present(index),
+                (Response::Conflict, log_end) => {
+                    self.follower.lock().on_absent(index, log_end);
+                    if index == prev {
+                        return Ok(Comparison::Answered(Response::Conflict));
+                    }
+                }
+                (other, _) => return Ok(Comparison::Answered(other)),
+            }
+        }
+    }
+
+    /// Asks whether the follower has the entry at an index, which is not below the preceding entry of `request`.
+    async fn ask(&self, request: &Request, index: Index) -> Result<(Response, Index), RpcFailure> {
+        let prev_log_id = match request.prev_log_id {
+            prev if prev.map_or(0, |id| id.index) == index => prev,
+            _ => {
+                // In a later term, the log may have another leader's entry at the index.
+                let is_own = |_: &_| self.store.term() == request.vote.leader_id.term;
+                let term = self.store.term_at(index).filter(is_own);
+                let gone = || RpcFailure::Failed(format!("entry {index} is not in the log"));
+                Some(LogId::new(term.ok_or_else(gone)?, index))
+            }
+        };
+        let question = Request {
+            vote: request.vote,
+            prev_log_id,
+            entries: Vec::new(),
+            leader_commit: request.leader_commit,
+        };
+        self.client.send(question)?.reply().await
+    }
+
+    /// Records a response of the pipeline, and returns the one for openraft.
+    fn on_response(&self, response: StreamResponse) -> StreamResponse {
+        if let Ok(Err(StreamAppendError::Conflict(at))) = &response {
+            // The follower has dropped a request, or has lost entries. openraft would take the conflict for one with its
+            // own request, which may have begun earlier. After a failure it repeats that request, which is compared anew.
+            *self.follower.lock() = FollowerLog::default();
+            let why = format!("the peer lacks entry {}", at.index);
+            return Err(RpcFailure::Failed(why).into());
+        }
+        self.note_success(&response);
+        response
+    }
+
+    /// Records the entries that a response confirms. Returns whether it is a success.
+    fn note_success(&self, response: &StreamResponse) -> bool {
+        if let Ok(Ok(Some(last))) = response {
+            self.follower.lock().on_reported(last.index);
+        }
+        matches!(response, Ok(Ok(_)))
+    }
+}
+
+/// Removes the entries up to an index from a request.
+fn skip_through(request: &mut Request, index: Index) {
+    let entries = &mut request.entries;
+    let known = entries.partition_point(|entry| entry.log_id.index <= index);
+    debug_assert!(known < entries.len());
+    if let Some(last) = entries.drain(..known).next_back() {
+        request.prev_log_id = Some(last.log_id);
+    }
+}
+
+impl AppendTransport for Replication {
+    type Sent = PendingAppend;
+
+    fn send(&self, request: Request) -> Result<PendingAppend, RPCError<TypeConfig>> {
+        if let Some(last) = request.entries.last() {
+            self.follower.lock().on_sent(last.log_id.index);
+        }
+        Ok(self.client.send(request)?)
+    }
+
+    fn max_commit_delay(&self) -> Duration {
+        match self.client.wire.peers.has_extensions(self.client.target) {
+            true => MAX_COMMIT_DELAY,
+            // An `ovsdb-server` does not accept its clients' next transaction before it receives the commit index.
+            false => Duration::ZERO,
+        }
+    }
+}
