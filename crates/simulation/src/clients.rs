@@ -42,6 +42,8 @@ pub enum TransactionKind {
     Move,
     /// Waits for the row of the preceding transaction.
     Wait,
+    /// No other operation, but the row has a text of this number of bytes.
+    Large(usize),
 }
 
 /// The results that all clients received.
@@ -256,7 +258,7 @@ fn transaction(work: TransactionKind, number: i64) -> String {
     };
     let before = match work {
         TransactionKind::Begin => format!("{ACCOUNTS},"),
-        TransactionKind::Insert => String::new(),
+        TransactionKind::Insert | TransactionKind::Large(_) => String::new(),
         TransactionKind::Increment => add("count", 1),
         TransactionKind::Move => add("left", -number) + &add("right", number),
         TransactionKind::Wait => format!(
@@ -264,7 +266,13 @@ fn transaction(work: TransactionKind, number: i64) -> String {
             number - 1
         ),
     };
-    format!(r#"["Story",{before}{{"op":"insert","table":"Row","row":{{"number":{number}}}}}]"#)
+    let text = match work {
+        TransactionKind::Large(bytes) => format!(r#","text":"{}""#, "x".repeat(bytes)),
+        _ => String::new(),
+    };
+    format!(
+        r#"["Story",{before}{{"op":"insert","table":"Row","row":{{"number":{number}{text}}}}}]"#
+    )
 }
 
 fn integers(version: &Version, table: &str, column: &str) -> Vec<i64> {

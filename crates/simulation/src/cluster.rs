@@ -10,13 +10,14 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bootstrap::{LeaderIp, NodeSettings, address, new_cluster};
 use crate::checks::promises::Promises;
+use crate::checks::steady_leader::Steadiness;
 use crate::clients::{Clients, TransactionKind, has_accounts};
 use crate::draws::draws;
 use crate::legacy::LegacyMember;
 use crate::member::Member;
 use crate::network::SimulatedNetwork;
 use crate::sessions::{Conversions, Locks, SessionClient};
-use crate::story::Story;
+use crate::story::{Action, Story};
 use crate::trace::Trace;
 
 /// Time between two calls of [`Cluster::maintain`].
@@ -60,6 +61,7 @@ pub struct Cluster {
     next_check: Instant,
     /// The members with disk faults, and when the faults end.
     pub(crate) faulty_disks: Vec<(Instant, usize)>,
+    pub(crate) steadiness: Steadiness,
 }
 
 /// Plays a story, ends all faults, and checks that the cluster recovers.
@@ -74,8 +76,24 @@ pub async fn play(story: &Story, trace: Trace) {
     }
     if !cluster.trace.has_fault() {
         cluster.end_faults().await;
-        cluster.check_end(RECOVERY_TIMEOUT).await;
+        cluster
+            .check_end(RECOVERY_TIMEOUT + transfer_time(story))
+            .await;
     }
+}
+
+/// Returns the time that the large transactions of a story may need on its links: to the leader, and from there to a
+/// follower.
+fn transfer_time(story: &Story) -> Duration {
+    let sizes = story.steps.iter().map(|step| match step.action {
+        Action::Write {
+            work: TransactionKind::Large(bytes),
+            ..
+        } => bytes as u64,
+        _ => 0,
+    });
+    let bytes: u64 = sizes.sum();
+    Duration::from_secs(story.bandwidth.map_or(0, |bandwidth| 2 * bytes / bandwidth))
 }
 
 impl Cluster {
@@ -104,6 +122,7 @@ impl Cluster {
             faults_end: Instant::now(),
             next_check: Instant::now(),
             faulty_disks: Vec::new(),
+            steadiness: Steadiness::Unchecked,
         }
     }
 
@@ -164,7 +183,12 @@ impl Cluster {
         self.set_delays(story);
     }
 
-    fn set_delays(&self, story: &Story) {
+    fn set_delays(&mut self, story: &Story) {
+        self.network.set_bandwidth(story.bandwidth);
+        if story.bandwidth.is_some() {
+            self.promises.forbid_repeats();
+            self.steadiness = Steadiness::Disturbed(Instant::now());
+        }
         self.network.set_max_delay(story.network);
         for member in &self.members {
             member.disk_delay.set_max_delay(story.disk);
@@ -212,6 +236,7 @@ impl Cluster {
                 return;
             }
             self.trace.note(format_args!("STEP: {}", step.action));
+            self.expect_elections_for(&step.action);
             self.run_action(&step.action).await;
         }
     }
@@ -231,6 +256,7 @@ impl Cluster {
         if is_check_due {
             self.next_check = now + CHECK_INTERVAL;
             self.reconnect_clients();
+            self.check_steady_leader();
             if !self.has_accounts {
                 self.create_accounts();
             }

@@ -9,7 +9,7 @@ pub fn schema(version: &str, unused: usize) -> String {
     let unused: String = unused.collect();
     format!(
         r#"{{"name":"Story","version":"{version}","tables":{{
-"Row":{{"isRoot":true,"columns":{{"number":{{"type":"integer"}}{unused}}}}},
+"Row":{{"isRoot":true,"columns":{{"number":{{"type":"integer"}},"text":{{"type":"string"}}{unused}}}}},
 "Account":{{"isRoot":true,"columns":{{"name":{{"type":"string"}},"value":{{"type":"integer"}}}},"indexes":[["name"]]}}}}}}"#
     )
 }

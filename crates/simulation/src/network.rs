@@ -1,5 +1,5 @@
-//! The simulated network between members. It delays data, keeps its order, and can block directions and close
-//! connections.
+//! The simulated network between members. It delays and paces data, keeps its order, and can block directions and
+//! close connections.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,6 +19,8 @@ use crate::draws::{delay, draws};
 
 /// Capacity of a connection's buffer in each direction, in bytes. When full, the sender has to wait.
 const BUFFER_SIZE: usize = 1 << 20;
+/// Size of the pieces in which data takes a link with a bandwidth, in bytes. Pieces of several connections alternate.
+const PACKET_SIZE: usize = 1400;
 /// Maximum duration of a connection attempt.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time between two checks whether a host is up again.
@@ -61,6 +63,10 @@ struct State {
     directions: u64,
     /// The usual maximum delay in microseconds, see [`delay`].
     max_delay: u64,
+    /// The bytes per second from each member to each other one, or `None` if there is no limit.
+    bandwidth: Option<u64>,
+    /// When the links with a bandwidth have carried the packets so far.
+    busy_until: BTreeMap<(usize, usize), Instant>,
 }
 
 /// The network of all members.
@@ -124,6 +130,11 @@ impl SimulatedNetwork {
         self.state.lock().max_delay = max;
     }
 
+    /// Sets the bytes per second from each member to each other one. `None` is no limit.
+    pub fn set_bandwidth(&self, bandwidth: Option<u64>) {
+        self.state.lock().bandwidth = bandwidth;
+    }
+
     /// Blocks data from one member to another for some time.
     pub fn block(&self, from: usize, to: usize, time: Duration) {
         let until = Instant::now() + time;
@@ -155,6 +166,34 @@ impl SimulatedNetwork {
                 _ => return,
             }
         }
+    }
+
+    /// Writes data to its receiver as fast as the link permits. The sender notices nothing of that, as if its kernel had
+    /// buffers of any size.
+    async fn deliver(
+        &self,
+        (from, to): (usize, usize),
+        bytes: &[u8],
+        write: &mut WriteHalf<DuplexStream>,
+    ) -> io::Result<()> {
+        let bandwidth = self.state.lock().bandwidth;
+        for packet in bytes.chunks(bandwidth.map_or(usize::MAX, |_| PACKET_SIZE)) {
+            if let Some(bandwidth) = bandwidth {
+                let time = Duration::from_micros(packet.len() as u64 * 1_000_000 / bandwidth);
+                sleep_until(self.occupy((from, to), time)).await;
+            }
+            self.wait_unblocked(from, to).await;
+            write.write_all(packet).await?;
+        }
+        Ok(())
+    }
+
+    /// Occupies a link for some time, as soon as it is free. Returns the end of that time.
+    fn occupy(&self, link: (usize, usize), time: Duration) -> Instant {
+        let (mut state, now) = (self.state.lock(), Instant::now());
+        let busy_until = state.busy_until.entry(link).or_insert(now);
+        *busy_until = now.max(*busy_until) + time;
+        *busy_until
     }
 
     fn delay(&self, direction: &Direction, message: u64) -> Duration {
@@ -202,8 +241,7 @@ impl SimulatedNetwork {
         let writing = async {
             while let Some((at, bytes)) = receiver.recv().await {
                 sleep_until(at).await;
-                self.wait_unblocked(from, to).await;
-                if write.write_all(&bytes).await.is_err() {
+                if self.deliver((from, to), &bytes, &mut write).await.is_err() {
                     return;
                 }
             }

@@ -25,6 +25,10 @@ pub struct Story {
     pub election_timer: u64,
     /// The usual maximum delay of a message, in microseconds.
     pub network: u64,
+    /// The bytes per second from each member to each other one, or `None` if there is no limit. A story with a limit
+    /// also checks that no data is sent twice, and that there is no election without a cause.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<u64>,
     /// The usual maximum delay of a disk write, in microseconds.
     pub disk: u64,
     /// The steps, ordered by time.
@@ -202,6 +206,9 @@ impl fmt::Display for Story {
             network / 1000,
             disk / 1000
         )?;
+        if let Some(bandwidth) = self.bandwidth {
+            writeln!(f, "links carry {bandwidth} bytes per second")?;
+        }
         for Step { at, action } in &self.steps {
             writeln!(f, "{at:>7} ms  {action}")?;
         }

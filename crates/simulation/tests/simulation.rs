@@ -9,10 +9,11 @@ use ovsdb_simulation::story::Story;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
-/// Number of seeds for each mixture, 304 in total. `make simulate` plays others.
+/// Number of seeds for each mixture, 342 in total. `make simulate` plays others.
 const SEEDS: u64 = 38;
-/// The duration of the stories, in milliseconds. Later steps are removed.
+/// The duration of the stories, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would remain.
 const LENGTH: u64 = 6_000;
+const MIN_STEPS: usize = 60;
 
 #[test]
 fn cluster_recovers_from_elections() {
@@ -54,9 +55,15 @@ fn cluster_with_ovsdb_server_recovers() {
     check_seeds("legacy");
 }
 
+#[test]
+fn cluster_with_slow_links_keeps_its_leader_and_repeats_nothing() {
+    check_seeds("far");
+}
+
 fn story(mixture: &Mixture, seed: u64) -> Story {
     let mut story = mixture.story(seed);
-    story.steps.retain(|step| step.at < LENGTH);
+    let early = story.steps.partition_point(|step| step.at < LENGTH);
+    story.steps.truncate(early.max(MIN_STEPS));
     story
 }
 

@@ -2,4 +2,6 @@
 
 mod end;
 pub mod promises;
+mod repeats;
+pub mod steady_leader;
 mod synced_log;

@@ -12,10 +12,14 @@ use ovsdb_cluster::wire::{Body, Message};
 use ovsdb_log::testing::SimulatedDisk;
 use parking_lot::Mutex;
 
+use super::repeats::SentData;
 use super::synced_log::{RowLocations, SyncedLog, add_row_location};
 use crate::legacy::LegacyRaft;
 use crate::network::Observer;
 use crate::trace::Trace;
+
+/// Maximum length of a message in the trace. The rest is left out.
+const MAX_TRACED_CHARS: usize = 4096;
 
 /// Checks all messages between members, and all acknowledgments to clients.
 pub struct Promises {
@@ -36,6 +40,8 @@ struct State {
     leaders: BTreeMap<Term, ServerId>,
     /// The candidate that each server has reported as its vote in a term.
     votes: BTreeMap<(ServerId, Term), ServerId>,
+    /// The data that leaders have sent, or `None` if they may repeat it.
+    sent: Option<SentData>,
 }
 
 impl Promises {
@@ -45,6 +51,11 @@ impl Promises {
             trace,
             state: Mutex::default(),
         }
+    }
+
+    /// Makes it a fault from now on if a leader sends data twice.
+    pub fn forbid_repeats(&self) {
+        self.state.lock().sent = Some(SentData::default());
     }
 
     /// Adds a member's disk, which replaces an earlier one.
@@ -162,6 +173,18 @@ impl Promises {
         }
     }
 
+    fn check_repeats(&self, state: &mut State, connection: u64, to: usize, message: &Message) {
+        let Some(sent) = &mut state.sent else {
+            return;
+        };
+        if let Some(log) = state.logs.get_mut(&to) {
+            log.update(&mut state.numbers);
+        }
+        if let Some(text) = sent.check(connection, message, state.logs.get(&to)) {
+            self.trace.fault(text);
+        }
+    }
+
     fn check_leader(&self, state: &mut State, server: ServerId, term: Term) {
         let leader = *state.leaders.entry(term).or_insert(server);
         if leader != server {
@@ -227,9 +250,13 @@ impl Observer for Promises {
             let message = Bytes::from(std::mem::replace(&mut text, rest));
             scanner = Scanner::new();
             let readable = String::from_utf8_lossy(&message);
-            self.trace.note(format_args!("{from} > {to} {readable}"));
+            self.trace
+                .note(format_args!("{from} > {to} {readable:.MAX_TRACED_CHARS$}"));
             match Message::parse(&message) {
-                Ok(message) => self.check_message(&mut state, from, &message),
+                Ok(message) => {
+                    self.check_message(&mut state, from, &message);
+                    self.check_repeats(&mut state, connection, to, &message);
+                }
                 // Inactivity probes are plain JSON-RPC messages, not Raft messages.
                 Err(_) if readable.contains("\"echo\"") => {}
                 Err(error) => self.trace.note(format_args!("invalid message: {error}")),

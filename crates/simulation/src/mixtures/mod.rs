@@ -1,7 +1,10 @@
 //! Mixtures: kinds of actions and their frequencies, with the cluster settings that make their faults effective.
 
+mod table;
+
 use ovsdb_log::testing::Random;
 
+pub use self::table::MIXTURES;
 use crate::bootstrap::LeaderIp;
 use crate::clients::TransactionKind;
 use crate::draws::draws;
@@ -10,6 +13,8 @@ use crate::story::{Action, Step, Story};
 
 /// Number of clients with monitors and locks in a story.
 const SESSION_CLIENTS: usize = 3;
+/// Maximum size of a large transaction, in bytes.
+const MAX_LARGE_BYTES: usize = 160_000;
 
 /// The ranges from which a seed selects a story.
 #[derive(Debug)]
@@ -25,6 +30,8 @@ pub struct Mixture {
     election_timers: &'static [u64],
     /// Usual maximum delays of messages, in microseconds.
     networks: &'static [u64],
+    /// Bytes per second of each link, or `None` for no limit.
+    bandwidths: &'static [Option<u64>],
     /// Usual maximum delays of disk writes, in microseconds.
     disks: &'static [u64],
     /// The duration of all steps, in milliseconds.
@@ -40,6 +47,7 @@ pub struct Mixture {
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Write,
+    WriteLarge,
     Read,
     Connect,
     Monitor,
@@ -62,223 +70,6 @@ enum Kind {
     Date,
 }
 
-/// All mixtures.
-pub const MIXTURES: &[Mixture] = &[
-    // Many elections, with disks that are slower than the election timer.
-    Mixture {
-        name: "elections",
-        members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[100],
-        networks: &[500, 2_000, 20_000],
-        disks: &[100_000, 400_000],
-        length: 20_000,
-        pause: 25,
-        max_fault: 150,
-        kinds: &[
-            (Kind::Write, 100),
-            (Kind::Read, 5),
-            (Kind::Connect, 2),
-            (Kind::WriteAsOwner, 5),
-            (Kind::Crash, 3),
-            (Kind::Restart, 1),
-            (Kind::Isolate, 30),
-            (Kind::Transfer, 3),
-        ],
-    },
-    Mixture {
-        name: "disks",
-        members: &[1, 3, 3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000],
-        disks: &[1_000, 4_000, 50_000],
-        length: 20_000,
-        pause: 40,
-        max_fault: 2_000,
-        kinds: &[
-            (Kind::Write, 180),
-            (Kind::Read, 5),
-            (Kind::Connect, 4),
-            (Kind::Monitor, 5),
-            (Kind::WriteAsOwner, 10),
-            (Kind::Convert, 1),
-            (Kind::Crash, 10),
-            (Kind::Restart, 3),
-            (Kind::FailingDisk, 6),
-            (Kind::FullDisk, 4),
-            (Kind::Compact, 10),
-        ],
-    },
-    Mixture {
-        name: "partitions",
-        members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 20_000, 200_000],
-        disks: &[1_000, 10_000],
-        length: 20_000,
-        pause: 40,
-        max_fault: 2_000,
-        kinds: &[
-            (Kind::Write, 180),
-            (Kind::Read, 10),
-            (Kind::Connect, 4),
-            (Kind::Monitor, 5),
-            (Kind::WriteAsOwner, 10),
-            (Kind::Convert, 1),
-            (Kind::Crash, 2),
-            (Kind::Block, 15),
-            (Kind::Isolate, 5),
-            (Kind::Reset, 10),
-            (Kind::Stall, 5),
-            (Kind::Transfer, 5),
-            (Kind::Date, 1),
-        ],
-    },
-    // Connections that are replaced while messages are in flight, also by those of the member's next process.
-    Mixture {
-        name: "connections",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[1000, 2000],
-        networks: &[20_000, 100_000],
-        disks: &[1_000],
-        length: 15_000,
-        pause: 25,
-        max_fault: 100,
-        kinds: &[
-            (Kind::Write, 200),
-            (Kind::Connect, 2),
-            (Kind::Monitor, 2),
-            (Kind::Crash, 10),
-            (Kind::Restart, 2),
-            (Kind::Block, 10),
-            (Kind::Reset, 40),
-            (Kind::Transfer, 2),
-        ],
-    },
-    // Schema conversions during changes of the leader.
-    Mixture {
-        name: "conversions",
-        members: &[3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300],
-        networks: &[500, 2_000, 20_000],
-        disks: &[1_000, 10_000],
-        length: 15_000,
-        pause: 40,
-        max_fault: 800,
-        kinds: &[
-            (Kind::Write, 180),
-            (Kind::Connect, 4),
-            (Kind::Monitor, 4),
-            (Kind::WriteAsOwner, 5),
-            (Kind::Convert, 20),
-            (Kind::Crash, 5),
-            (Kind::Isolate, 10),
-            (Kind::Reset, 5),
-            (Kind::Transfer, 10),
-        ],
-    },
-    Mixture {
-        name: "members",
-        members: &[1, 3, 3],
-        legacy: &[&[]],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        disks: &[1_000, 10_000],
-        length: 30_000,
-        pause: 60,
-        max_fault: 2_000,
-        kinds: &[
-            (Kind::Write, 180),
-            (Kind::Read, 5),
-            (Kind::Connect, 4),
-            (Kind::Monitor, 5),
-            (Kind::WriteAsOwner, 10),
-            (Kind::Convert, 1),
-            (Kind::Crash, 5),
-            (Kind::Restart, 5),
-            (Kind::Isolate, 2),
-            (Kind::Compact, 5),
-            (Kind::Transfer, 5),
-            (Kind::Join, 6),
-            (Kind::Leave, 2),
-            (Kind::Kick, 2),
-            (Kind::Wipe, 4),
-        ],
-    },
-    // Nodes that decide which one creates the cluster. All faults are shorter than the time after which an unreachable
-    // node counts as having no cluster: after that time, a second cluster is correct behavior.
-    Mixture {
-        name: "bootstrap",
-        members: &[3, 3, 5],
-        legacy: &[&[]],
-        bootstrap: &[
-            Some(LeaderIp::Unset),
-            Some(LeaderIp::First),
-            Some(LeaderIp::FirstOnOthers),
-        ],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        disks: &[1_000, 10_000],
-        length: 20_000,
-        pause: 50,
-        max_fault: 800,
-        kinds: &[
-            (Kind::Write, 150),
-            (Kind::Read, 5),
-            (Kind::Connect, 2),
-            (Kind::WriteAsOwner, 5),
-            (Kind::Crash, 15),
-            (Kind::Restart, 5),
-            (Kind::Isolate, 10),
-            (Kind::Reset, 5),
-            (Kind::Compact, 2),
-            (Kind::Transfer, 10),
-            (Kind::Wipe, 15),
-        ],
-    },
-    // Members that run ovsdb-server. Each cluster has at most one with confused pre-votes: two of them can elect two
-    // leaders for one term.
-    Mixture {
-        name: "legacy",
-        members: &[2],
-        legacy: &[
-            &[PreVotes::None],
-            &[PreVotes::Confused],
-            &[PreVotes::Correct],
-            &[PreVotes::None, PreVotes::Correct, PreVotes::Correct],
-            &[PreVotes::None, PreVotes::None, PreVotes::Confused],
-        ],
-        bootstrap: &[None],
-        election_timers: &[300, 1000],
-        networks: &[500, 2_000, 20_000],
-        disks: &[1_000, 10_000],
-        length: 20_000,
-        pause: 40,
-        max_fault: 1_000,
-        kinds: &[
-            (Kind::Write, 100),
-            (Kind::Read, 5),
-            (Kind::Connect, 2),
-            (Kind::WriteAsOwner, 5),
-            (Kind::Crash, 5),
-            (Kind::Restart, 3),
-            (Kind::Isolate, 5),
-            (Kind::Reset, 5),
-            (Kind::Transfer, 5),
-        ],
-    },
-];
-
 impl Mixture {
     /// Returns the mixture with a name, or `None` if there is none.
     pub fn find(name: &str) -> Option<&'static Mixture> {
@@ -294,6 +85,7 @@ impl Mixture {
         let members = self.members[random.index(self.members.len())];
         let legacy = self.legacy[random.index(self.legacy.len())];
         let bootstrap = self.bootstrap[random.index(self.bootstrap.len())];
+        let bandwidth = self.bandwidths[random.index(self.bandwidths.len())];
         let steps = (0..self.length / self.pause).map(|number| {
             // Each step has its own random numbers, so that a shorter story has the same first steps.
             let mut random = draws(seed, &[1, number]);
@@ -309,6 +101,7 @@ impl Mixture {
             bootstrap,
             election_timer,
             network,
+            bandwidth,
             disk,
             steps: steps.collect(),
         }
@@ -329,7 +122,7 @@ impl Mixture {
         // Clients only use ovn-ic-db members.
         let is_for_client = matches!(
             kind,
-            Kind::Write | Kind::Read | Kind::Connect | Kind::Convert
+            Kind::Write | Kind::WriteLarge | Kind::Read | Kind::Connect | Kind::Convert
         );
         let members = if is_for_client {
             members
@@ -351,6 +144,12 @@ impl Mixture {
                 ][random.index(4)],
                 number: i64::try_from(10 + number * 10).unwrap_or(0),
                 count: 1 + i64::try_from(random.below(4)).unwrap_or(0),
+            },
+            Kind::WriteLarge => Action::Write {
+                member,
+                work: TransactionKind::Large(random.index(MAX_LARGE_BYTES)),
+                number: i64::try_from(10 + number * 10).unwrap_or(0),
+                count: 1,
             },
             Kind::Read => Action::Read { member },
             Kind::Connect => Action::Connect { client, member },
