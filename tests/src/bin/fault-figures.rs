@@ -8,7 +8,7 @@
 
 use anyhow::{Context, Result, bail};
 use ovn_ic_db_tests::cluster::Kind;
-use ovn_ic_db_tests::cluster::figures::{Figures, beyond_limits, measure, table};
+use ovn_ic_db_tests::cluster::figures::{Figures, beyond_limits, measure, measure_far, table};
 
 fn main() -> Result<()> {
     let mut rounds = 10;
@@ -24,10 +24,15 @@ fn main() -> Result<()> {
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
         // Debian's `ovsdb-server` 3.1 sometimes crashes after it was frozen. Its measurements until then count.
-        if let Err(error) = measure(Kind::OvsdbServer, &mut reference) {
-            eprintln!("ovsdb-server: {:#}", error.root_cause());
+        // It also loses its leader over a large write on far links.
+        for measure in [measure, measure_far] {
+            if let Err(error) = measure(Kind::OvsdbServer, &mut reference) {
+                eprintln!("ovsdb-server: {:#}", error.root_cause());
+            }
         }
-        outcome = measure(second.0, &mut other).context(second.1);
+        outcome = measure(second.0, &mut other)
+            .and_then(|()| measure_far(second.0, &mut other))
+            .context(second.1);
         if outcome.is_err() && second.0 == Kind::OvnIcDb {
             break;
         }

@@ -4,5 +4,5 @@ use anyhow::Result;
 use ovn_ic_db_tests::cluster::network::slow;
 
 fn main() -> Result<()> {
-    slow::relay(&slow::ports(std::env::args().skip(1))?)
+    slow::main(std::env::args().nth(1).as_deref())
 }

@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::far_sites::{FAR, Lack, catch_up, large_write};
 use super::harness::{Cluster, Options, TIMEOUT, run};
 use super::network::Wiring;
+use super::network::slow::Pace;
 use super::node::Kind;
 use super::session::Aim;
 use super::status::announced;
@@ -37,6 +39,16 @@ pub enum Figure {
     Majority,
     /// Gap of `ovn-ic-nbctl` while a node returns.
     ReturnCtl,
+    /// Time until a node with a new disk has 4,000 routes over a far link, beside small writes.
+    FarJoin,
+    /// Time of a plain TCP copy of as many bytes over that link.
+    FarJoinCopy,
+    /// Time until a node that has missed 2,000 routes has them over a far link, beside small writes.
+    FarReturn,
+    /// Time of a plain TCP copy of as many bytes over that link.
+    FarReturnCopy,
+    /// Time until a transaction of 8,000 routes is acknowledged, if all links are far.
+    FarWrite,
 }
 
 /// Timeout of the raw writers for a reply.
@@ -47,7 +59,7 @@ const FREEZE_TIME: Duration = Duration::from_secs(6);
 
 impl Figure {
     /// All figures, in the order of the table.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 14] = [
         Self::KillCtl,
         Self::KillRaw,
         Self::StopCtl,
@@ -57,6 +69,11 @@ impl Figure {
         Self::Restart,
         Self::Majority,
         Self::ReturnCtl,
+        Self::FarJoin,
+        Self::FarJoinCopy,
+        Self::FarReturn,
+        Self::FarReturnCopy,
+        Self::FarWrite,
     ];
 
     /// Returns the name for the table.
@@ -72,13 +89,21 @@ impl Figure {
             Self::Restart => "killed node is back",
             Self::Majority => "majority is back, first write",
             Self::ReturnCtl => "return of a node, ovn-ic-nbctl",
+            Self::FarJoin => "far link: a new disk has 4,000 routes",
+            Self::FarJoinCopy => "far link: TCP copy of 4,000 routes",
+            Self::FarReturn => "far link: a node has 2,000 missed routes",
+            Self::FarReturnCopy => "far link: TCP copy of 2,000 routes",
+            Self::FarWrite => "far links: a write of 8,000 routes",
         }
     }
 
-    /// Returns the limit for the median of ovn-ic-db, or `None` where only the client's timeout decides.
-    #[must_use]
-    pub fn limit(self) -> Option<Duration> {
+    /// Returns the limit for the median of ovn-ic-db, or `None` where only the client's timeout or the link decides.
+    fn limit(self, figures: &Figures) -> Option<Duration> {
+        let after_copy = |copy| Some(figures.median(copy)? * 3 / 2 + Duration::from_secs(3));
         Some(Duration::from_millis(match self {
+            Self::FarJoin => return after_copy(Self::FarJoinCopy),
+            Self::FarReturn => return after_copy(Self::FarReturnCopy),
+            Self::FarJoinCopy | Self::FarReturnCopy | Self::FarWrite => return None,
             Self::KillCtl | Self::KillRaw => 1000,
             Self::StopCtl | Self::StopRaw | Self::ReturnCtl => 200,
             // A writer leaves the frozen node after [`PATIENT`].
@@ -92,17 +117,21 @@ impl Figure {
 
 /// The measurements of one kind of node.
 #[derive(Clone, Debug, Default)]
-pub struct Figures(BTreeMap<Figure, Vec<Duration>>);
+pub struct Figures {
+    times: BTreeMap<Figure, Vec<Duration>>,
+    /// Number of terms that began during all writes over far links.
+    far_elections: u64,
+}
 
 impl Figures {
     fn add(&mut self, figure: Figure, time: Duration) {
-        self.0.entry(figure).or_default().push(time);
+        self.times.entry(figure).or_default().push(time);
     }
 
     /// Returns the median of a figure, or `None` if it was not measured.
     #[must_use]
     pub fn median(&self, figure: Figure) -> Option<Duration> {
-        let mut times = self.0.get(&figure)?.clone();
+        let mut times = self.times.get(&figure)?.clone();
         times.sort();
         Some((times[times.len() / 2] + times[(times.len() - 1) / 2]) / 2)
     }
@@ -110,7 +139,7 @@ impl Figures {
     /// Returns the smallest and the largest measurement of a figure, or `None` if it was not measured.
     #[must_use]
     pub fn range(&self, figure: Figure) -> Option<(Duration, Duration)> {
-        let times = self.0.get(&figure)?;
+        let times = self.times.get(&figure)?;
         Some((*times.iter().min()?, *times.iter().max()?))
     }
 }
@@ -119,11 +148,13 @@ impl Figures {
 #[must_use]
 pub fn beyond_limits(figures: &Figures) -> Vec<String> {
     let beyond = |figure: &Figure| {
-        let (median, limit) = (figures.median(*figure)?, figure.limit()?);
+        let (median, limit) = (figures.median(*figure)?, figure.limit(figures)?);
         let line = || format!("{}: {median:.2?}, limit {limit:?}", figure.name());
         (median > limit).then(line)
     };
-    Figure::ALL.iter().filter_map(beyond).collect()
+    let elections = (figures.far_elections > 0).then(|| "a write has caused elections".to_owned());
+    let times = Figure::ALL.iter().filter_map(beyond);
+    times.chain(elections).collect()
 }
 
 /// Returns the table of both kinds of node, in seconds. The ratio shows how many times faster the second kind is.
@@ -155,7 +186,8 @@ pub fn table(reference: &Figures, second: &Figures, name: &str) -> String {
             }
         }
     }
-    text
+    let [left, right] = [reference, second].map(|side| side.far_elections);
+    text + &format!("| far links: elections in all these writes | {left} | | {right} | | |\n")
 }
 
 /// Causes every fault once on a new cluster of one kind, adds the measurements, and checks the history.
@@ -182,6 +214,36 @@ pub fn measure(kind: Kind, figures: &mut Figures) -> Result<()> {
         round.restart()?;
         round.majority()?;
         workload.finish(cluster)?;
+        Ok(())
+    })
+}
+
+/// Measures catching up and a large write over far links, on a new cluster of one kind.
+///
+/// # Errors
+/// If a member does not catch up, or the write is not acknowledged.
+pub fn measure_far(kind: Kind, figures: &mut Figures) -> Result<()> {
+    run(&Options::three(kind, Wiring::Namespaces), |cluster| {
+        cluster.network().links()?.start_slow_links()?;
+        for (lack, routes, figure, copy) in [
+            (Lack::Everything, 4000, Figure::FarJoin, Figure::FarJoinCopy),
+            (
+                Lack::Entries,
+                2000,
+                Figure::FarReturn,
+                Figure::FarReturnCopy,
+            ),
+        ] {
+            let member = catch_up(cluster, lack, routes)?;
+            figures.add(figure, member.time);
+            let ((leader, far), links) = (member.nodes, cluster.network().links()?);
+            links.slow_down_at(far, FAR)?;
+            figures.add(copy, links.time_copy(leader, far, member.missed_bytes)?);
+            links.slow_down(Pace::default())?;
+        }
+        let write = large_write(cluster, true, 8000)?;
+        figures.far_elections += write.elections;
+        figures.add(Figure::FarWrite, write.time?);
         Ok(())
     })
 }

@@ -9,6 +9,7 @@ pub mod check;
 pub mod contents;
 pub mod ctl_writer;
 pub mod diary;
+pub mod far_sites;
 pub mod figures;
 pub mod guard;
 pub mod harness;

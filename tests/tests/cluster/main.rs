@@ -6,6 +6,7 @@ mod conversion;
 mod copies;
 mod failure_test;
 mod far_behind;
+mod far_sites;
 mod faults;
 mod files;
 mod five;

@@ -121,8 +121,8 @@ fn flapping_link_does_not_stop_writes() -> Result<()> {
     })
 }
 
-/// Simulates a long distance: a delay of at least 10 ms each way, and sometimes lost data that is sent again 300 ms
-/// later. There are few writers, because writers at a follower that runs `ovsdb-server` starve while others write.
+/// Simulates a long distance: a delay of at least 10 ms each way, and 1 % of the packets lost. There are few writers,
+/// because writers at a follower that runs `ovsdb-server` starve while others write.
 #[test]
 fn slow_lossy_links_do_not_stop_service() -> Result<()> {
     let plan = Plan {
@@ -133,12 +133,12 @@ fn slow_lossy_links_do_not_stop_service() -> Result<()> {
     };
     with_workload(&plan, |cluster, workload| {
         let links = cluster.network().links()?;
-        links.put_relay_between()?;
+        links.start_slow_links()?;
         links.slow_down(Pace {
             delay: Duration::from_millis(10),
             jitter: Duration::from_millis(5),
-            stalls: 10,
-            stall: Duration::from_millis(300),
+            losses: 10,
+            bandwidth: 0,
         })?;
         cluster.wait_until_whole()?;
         workload.wait_until_all_write(cluster, &[])?;

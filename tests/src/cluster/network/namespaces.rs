@@ -8,12 +8,12 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::sync::{Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
-use super::USUAL;
 use super::holder::Holder;
-use super::slow::{Order, Pace, SlowLinks};
+use super::slow::{DEVICE, Pace, SINK_PORT, SlowLinks};
 
 /// The namespaces of one cluster.
 #[derive(Debug)]
@@ -132,16 +132,19 @@ impl Namespaces {
         self.router.ip(&lines)
     }
 
-    /// Sends new connections between the Raft ports of the nodes through a TCP proxy that can be slow. Existing
-    /// connections are lost.
+    /// Sends the packets between nodes through a program that can slow them down. At first it does not.
     ///
     /// # Errors
-    /// If the proxy does not start, or `ip` fails.
-    pub fn put_relay_between(&self) -> Result<()> {
-        let ports = [USUAL.northbound_raft, USUAL.southbound_raft];
-        let proxy = SlowLinks::start(self.at_router(), &ports)?;
-        ensure!(self.slow.set(proxy).is_ok(), "the proxy runs already");
-        let mut lines = "route add local default dev lo table 100\n".to_owned();
+    /// If the program does not start, or `ip` fails.
+    pub fn start_slow_links(&self) -> Result<()> {
+        let program = SlowLinks::start(self.at_router(), "route")?;
+        ensure!(self.slow.set(program).is_ok(), "slow-links runs already");
+        // Packets come back from the device with the source addresses of other links.
+        let accept = format!(
+            "cd /proc/sys/net/ipv4/conf && echo 0 >all/rp_filter && echo 0 >{DEVICE}/rp_filter"
+        );
+        self.router.run(&["sh", "-c", &accept], "")?;
+        let mut lines = format!("link set {DEVICE} up\nroute add default dev {DEVICE} table 100\n");
         for (from, to) in self.pairs() {
             let (source, target) = (Self::address(from), Self::address(to));
             lines +=
@@ -150,19 +153,47 @@ impl Namespaces {
         self.router.ip(&lines)
     }
 
-    /// Sets the delays of every direction of every link. The proxy must run ([`Namespaces::put_relay_between`]).
+    /// Sets the properties of every direction of every link.
     ///
     /// # Errors
-    /// If the proxy does not run.
+    /// Without [`Namespaces::start_slow_links`].
     pub fn slow_down(&self, pace: Pace) -> Result<()> {
-        let proxy = self.slow.get().context("the proxy does not run")?;
-        self.pairs().into_iter().try_for_each(|(from, to)| {
-            proxy.tell(&Order {
-                from: Self::address(from),
-                to: Self::address(to),
-                pace,
-            })
-        })
+        (0..self.nodes.len()).try_for_each(|node| self.slow_down_at(node, pace))
+    }
+
+    /// Sets the properties of both directions of a node's links.
+    ///
+    /// # Errors
+    /// Without [`Namespaces::start_slow_links`].
+    pub fn slow_down_at(&self, node: usize, pace: Pace) -> Result<()> {
+        let program = self.slow.get().context("slow-links does not run")?;
+        let pairs = self.pairs().into_iter();
+        pairs
+            .filter(|(from, to)| [from, to].contains(&&node))
+            .try_for_each(|(from, to)| program.set((Self::address(from), Self::address(to)), pace))
+    }
+
+    /// Returns the size of all packets that a node has received, in bytes.
+    ///
+    /// # Errors
+    /// If the kernel's statistics cannot be read.
+    pub fn received_bytes(&self, node: usize) -> Result<u64> {
+        let text = std::fs::read_to_string(format!("/proc/{}/net/dev", self.nodes[node].pid()))?;
+        let (_, figures) = text.split_once("eth0:").context("no statistics")?;
+        Ok(figures.split_whitespace().next().unwrap_or("").parse()?)
+    }
+
+    /// Copies `bytes` bytes from one node to another on a new TCP connection. Returns the time until all have arrived.
+    ///
+    /// # Errors
+    /// If the copy fails.
+    pub fn time_copy(&self, from: usize, to: usize, bytes: u64) -> Result<Duration> {
+        let mut sink = SlowLinks::start(self.at_node(to), "sink")?;
+        let (start, to) = (Instant::now(), Self::address(to));
+        let script = format!("head -c {bytes} /dev/zero >/dev/tcp/{to}/{SINK_PORT}");
+        self.nodes[from].run(&["bash", "-c", &script], "")?;
+        sink.wait_for_line()?;
+        Ok(start.elapsed())
     }
 
     fn pairs(&self) -> Vec<(usize, usize)> {
@@ -191,8 +222,6 @@ fn rule(verb: &str, from: usize, to: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::super::holder;
     use super::*;
     use crate::process::wait_for;

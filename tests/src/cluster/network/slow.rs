@@ -1,119 +1,90 @@
-//! Slow links: a TCP proxy between the nodes that forwards every piece of data late, and some pieces very late, as a
-//! link with packet loss does.
+//! Slow links: a program that delays, drops and paces the IP packets between the nodes.
 //!
-//! The proxy is a program of its own (`slow-links`), as it runs in the network namespace of the router. The router
-//! delivers the connections between nodes to it.
+//! The program (`slow-links`) runs in the network namespace of the router. The router sends it the packets between nodes
+//! through a tun device, and forwards those that it writes back. So the kernel needs no netem.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::ffi::OsString;
 use std::io::{BufRead, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::net::{Ipv4Addr, TcpListener};
+use std::process::{Child, Stdio};
+use std::sync::mpsc::{Receiver, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use socket2::{Domain, Socket, Type};
+use anyhow::{Context, Result, bail};
+use serde::{Deserialize, Serialize};
+use tun_tap::{Iface, Mode};
 
+use super::holder::command;
 use crate::cluster::guard;
-use crate::process::{built, require};
+use crate::process::built;
 
-/// The delays of one direction of a link.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Name of the router's tun device.
+pub const DEVICE: &str = "slow";
+/// TCP port of a [`sink`].
+pub const SINK_PORT: u16 = 9;
+/// Maximum time for which a packet waits for a busy link. One that would wait longer is dropped.
+const MAX_QUEUE_TIME: Duration = Duration::from_millis(100);
+
+/// The properties of one direction of a link. The default is a perfect link.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Pace {
-    /// Delay of every piece.
+    /// Delay of every packet.
     pub delay: Duration,
-    /// Maximum of the random delay that is added for each piece.
+    /// Maximum of the random delay that is added for each packet. Packets keep their order.
     pub jitter: Duration,
-    /// Number of pieces of a thousand that are delayed by [`Pace::stall`] too.
-    pub stalls: u32,
-    /// Additional delay, like that of a packet which is lost and sent again. Later pieces wait, as TCP keeps the order.
-    pub stall: Duration,
+    /// Number of packets of a thousand that are lost.
+    pub losses: u32,
+    /// Bytes per second, or 0 for no limit.
+    pub bandwidth: u32,
 }
 
-/// The delays for one direction, which the proxy receives as a line of text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Order {
-    /// The sending node.
-    pub from: Ipv4Addr,
-    /// The receiving node.
-    pub to: Ipv4Addr,
-    /// The delays.
-    pub pace: Pace,
-}
+/// The sending and the receiving node.
+pub type Direction = (Ipv4Addr, Ipv4Addr);
 
-impl Order {
-    fn line(&self) -> String {
-        let Pace {
-            delay,
-            jitter,
-            stalls,
-            stall,
-        } = self.pace;
-        let [delay, jitter, stall] = [delay, jitter, stall].map(|time| time.as_micros());
-        format!(
-            "{} {} {delay} {jitter} {stalls} {stall}\n",
-            self.from, self.to
-        )
-    }
-
-    fn parse(line: &str) -> Result<Self> {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let [from, to, delay, jitter, stalls, stall] = words[..] else {
-            anyhow::bail!("invalid line: {line:?}");
-        };
-        let time = |word: &str| -> Result<Duration> { Ok(Duration::from_micros(word.parse()?)) };
-        Ok(Self {
-            from: from.parse()?,
-            to: to.parse()?,
-            pace: Pace {
-                delay: time(delay)?,
-                jitter: time(jitter)?,
-                stalls: stalls.parse()?,
-                stall: time(stall)?,
-            },
-        })
-    }
-}
-
-/// The process of the proxy.
+/// A process of the program `slow-links`, which is killed when this is dropped.
 #[derive(Debug)]
 pub struct SlowLinks {
     child: Child,
 }
 
 impl SlowLinks {
-    /// Starts the proxy in the namespace that `within` enters, for connections to `ports`.
+    /// Starts the program in the namespace that `within` enters, and waits until it is ready. See [`main`] for `mode`.
     ///
     /// # Errors
-    /// If the proxy does not start.
-    pub fn start(within: Vec<OsString>, ports: &[u16]) -> Result<Self> {
+    /// If the program does not start.
+    pub fn start(within: Vec<OsString>, mode: &str) -> Result<Self> {
         let mut line = within;
         line.extend(guard::leash());
-        line.push(built("slow-links")?.into());
-        line.extend(ports.iter().map(|port| port.to_string().into()));
-        let mut command = Command::new(require(&line.remove(0).to_string_lossy(), "util-linux")?);
-        command
-            .args(line)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped());
-        let mut child = guard::spawn(command)?;
-        let mut listening = [0];
-        let stdout = child.stdout.as_mut().context("no output")?;
-        let read = stdout.read_exact(&mut listening);
-        let relay = Self { child };
-        read.context("the proxy does not accept connections")?;
-        Ok(relay)
+        line.extend([built("slow-links")?.into(), mode.into()]);
+        let mut command = command(&line)?;
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut started = Self {
+            child: guard::spawn(command)?,
+        };
+        started.wait_for_line().context("slow-links has exited")?;
+        Ok(started)
     }
 
-    /// Sets the delays of one direction.
+    /// Waits for the program's next line, which is empty.
     ///
     /// # Errors
-    /// If the proxy has ended.
-    pub fn tell(&self, order: &Order) -> Result<()> {
+    /// If the program has exited.
+    pub fn wait_for_line(&mut self) -> Result<()> {
+        let stdout = self.child.stdout.as_mut().context("no output")?;
+        Ok(stdout.read_exact(&mut [0])?)
+    }
+
+    /// Sets the properties of one direction.
+    ///
+    /// # Errors
+    /// If the program has exited.
+    pub fn set(&self, direction: Direction, pace: Pace) -> Result<()> {
         let mut stdin = self.child.stdin.as_ref().context("no input")?;
-        Ok(stdin.write_all(order.line().as_bytes())?)
+        let line = serde_json::to_string(&(direction, pace))? + "\n";
+        Ok(stdin.write_all(line.as_bytes())?)
     }
 }
 
@@ -125,128 +96,106 @@ impl Drop for SlowLinks {
     }
 }
 
-/// The sending and the receiving address.
-type Direction = (IpAddr, IpAddr);
-
-/// The delays of each direction. A direction without an entry has none.
+/// One direction of a link.
 #[derive(Debug, Default)]
-struct Paces(Mutex<BTreeMap<Direction, Pace>>);
+struct Link {
+    pace: Pace,
+    /// Time at which the link has sent all earlier packets. `None` before the first one.
+    free: Option<Instant>,
+    /// Time at which the last packet arrives. `None` before the first one.
+    last_arrival: Option<Instant>,
+}
 
-impl Paces {
-    fn get(&self, direction: Direction) -> Pace {
-        let paces = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        paces.get(&direction).copied().unwrap_or_default()
-    }
-
-    fn set(&self, order: &Order) {
-        let mut paces = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        paces.insert((order.from.into(), order.to.into()), order.pace);
+impl Link {
+    /// Returns the time at which a packet arrives, or `None` if it is lost.
+    fn send(&mut self, bytes: usize, now: Instant, random: &mut fastrand::Rng) -> Option<Instant> {
+        let start = self.free.map_or(now, |free| free.max(now));
+        if random.u32(..1000) < self.pace.losses || start - now > MAX_QUEUE_TIME {
+            return None;
+        }
+        let sent = match self.pace.bandwidth {
+            0 => start,
+            bandwidth => start + Duration::from_secs(bytes as u64) / bandwidth,
+        };
+        self.free = Some(sent);
+        let arrival = sent + self.pace.delay + self.pace.jitter.mul_f64(random.f64());
+        self.last_arrival = self.last_arrival.max(Some(arrival));
+        self.last_arrival
     }
 }
 
-/// Runs the proxy until its standard input ends. It accepts connections to `ports` of all addresses that the router
-/// delivers to it, and reads the delays from standard input.
+/// Runs the program. `route` forwards packets, and reads the properties of links from standard input until that ends.
+/// `sink` reads one TCP connection to its end.
 ///
 /// # Errors
-/// If a port cannot be opened, or a line of the input is invalid.
-pub fn relay(ports: &[u16]) -> Result<()> {
-    let paces = Arc::new(Paces::default());
-    for port in ports {
-        let listener = transparent(*port)?;
-        let paces = Arc::clone(&paces);
-        std::thread::spawn(move || {
-            for near in listener.incoming().flatten() {
-                let paces = Arc::clone(&paces);
-                // An error closes the connection, as on a real network.
-                std::thread::spawn(move || serve(near, &paces));
-            }
-        });
+/// If the mode is unknown, or the device or the port cannot be opened.
+pub fn main(mode: Option<&str>) -> Result<()> {
+    match mode {
+        Some("route") => route(),
+        Some("sink") => sink(),
+        _ => bail!("usage: slow-links route|sink"),
     }
+}
+
+fn route() -> Result<()> {
+    let device = Iface::without_packet_info(DEVICE, Mode::Tun).context("/dev/net/tun")?;
+    let (input, links) = (Arc::new(device), Arc::new(Mutex::new(BTreeMap::new())));
+    let (output, settings) = (Arc::clone(&input), Arc::clone(&links));
+    let (sender, receiver) = channel();
+    std::thread::spawn(move || deliver(&receiver, &output));
+    std::thread::spawn(move || {
+        let (mut random, mut buffer) = (fastrand::Rng::new(), [0; 2048]);
+        while let Ok(length) = input.recv(&mut buffer) {
+            let packet = &buffer[..length];
+            let Some(direction) = direction_of(packet) else {
+                continue;
+            };
+            let mut links = links.lock().unwrap_or_else(PoisonError::into_inner);
+            let link: &mut Link = links.entry(direction).or_default();
+            if let Some(arrival) = link.send(length, Instant::now(), &mut random) {
+                let _ = sender.send((arrival, packet.to_vec()));
+            }
+        }
+    });
     println!();
     for line in std::io::stdin().lock().lines() {
-        paces.set(&Order::parse(&line?)?);
+        let (direction, pace) = serde_json::from_str(&line?)?;
+        let mut links = settings.lock().unwrap_or_else(PoisonError::into_inner);
+        links.entry(direction).or_default().pace = pace;
     }
     Ok(())
 }
 
-/// Returns a listener that also accepts connections to addresses of other machines.
-fn transparent(port: u16) -> Result<TcpListener> {
-    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
-    socket.set_ip_transparent_v4(true)?;
-    socket.set_reuse_address(true)?;
-    socket.bind(&SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)).into())?;
-    socket.listen(64)?;
-    Ok(socket.into())
+/// Returns the addresses of an IPv4 packet, or `None` for any other packet.
+fn direction_of(packet: &[u8]) -> Option<Direction> {
+    let address = |at: usize| Some(Ipv4Addr::from(*packet.get(at..)?.first_chunk::<4>()?));
+    (packet.first()? >> 4 == 4).then_some((address(12)?, address(16)?))
 }
 
-fn serve(near: TcpStream, paces: &Arc<Paces>) -> Result<()> {
-    let (source, target) = (near.peer_addr()?, near.local_addr()?);
-    let far = TcpStream::connect(target)?;
-    for stream in [&near, &far] {
-        stream.set_nodelay(true)?;
+/// Writes each packet to the device when it is due.
+fn deliver(packets: &Receiver<(Instant, Vec<u8>)>, device: &Iface) {
+    // The numbers keep the order of packets that are due at the same time.
+    let mut waiting = BinaryHeap::<Reverse<(Instant, u64, Vec<u8>)>>::new();
+    for number in 0.. {
+        let wait = waiting.peek().map_or(Duration::MAX, |Reverse((due, ..))| {
+            due.saturating_duration_since(Instant::now())
+        });
+        if wait.is_zero() {
+            // A packet that the device rejects is lost.
+            waiting.pop().map(|Reverse((.., it))| device.send(&it));
+        } else if let Ok((due, packet)) = packets.recv_timeout(wait) {
+            waiting.push(Reverse((due, number, packet)));
+        }
     }
-    let direction = (source.ip(), target.ip());
-    let back = (direction.1, direction.0);
-    let ways = [
-        (near.try_clone()?, far.try_clone()?, direction),
-        (far, near, back),
-    ];
-    for (from, to, direction) in ways {
-        let (sender, receiver) = sync_channel(MAX_QUEUED_PIECES);
-        let paces = Arc::clone(paces);
-        std::thread::spawn(move || read(from, &sender, || paces.get(direction)));
-        std::thread::spawn(move || write(to, receiver));
-    }
+}
+
+/// Prints a line when it listens, and another one when a connection has ended.
+fn sink() -> Result<()> {
+    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, SINK_PORT))?;
+    println!();
+    std::io::copy(&mut listener.accept()?.0, &mut std::io::sink())?;
+    println!();
     Ok(())
-}
-
-/// Maximum number of queued pieces in one direction. When the queue is full, reading from the sender stops.
-const MAX_QUEUED_PIECES: usize = 1024;
-
-/// A piece and the time at which it is due. An empty piece is the end of the data.
-type Piece = (Instant, Vec<u8>);
-
-fn read(mut from: TcpStream, sender: &SyncSender<Piece>, pace: impl Fn() -> Pace) {
-    let mut random = fastrand::Rng::new();
-    let mut last = Instant::now();
-    let mut chunk = vec![0; 64 * 1024];
-    loop {
-        let length = from.read(&mut chunk).unwrap_or(0);
-        let pace = pace();
-        let mut late = pace.delay + pace.jitter.mul_f64(random.f64());
-        if random.u32(..1000) < pace.stalls {
-            late += pace.stall;
-        }
-        last = last.max(Instant::now() + late);
-        if sender.send((last, chunk[..length].to_vec())).is_err() || length == 0 {
-            return;
-        }
-    }
-}
-
-fn write(mut to: TcpStream, pieces: Receiver<Piece>) {
-    for (due, piece) in pieces {
-        std::thread::sleep(due.saturating_duration_since(Instant::now()));
-        if piece.is_empty() || to.write_all(&piece).is_err() {
-            break;
-        }
-    }
-    // This also ends the thread that reads in the other direction.
-    let _ = to.shutdown(Shutdown::Both);
-}
-
-/// Returns the ports of the command line.
-///
-/// # Errors
-/// If there is no port, or a port is invalid.
-pub fn ports(arguments: impl Iterator<Item = String>) -> Result<Vec<u16>> {
-    let ports = arguments.map(|word| {
-        word.parse()
-            .with_context(|| format!("invalid port {word:?}"))
-    });
-    let ports: Vec<u16> = ports.collect::<Result<_>>()?;
-    ensure!(!ports.is_empty(), "usage: slow-links PORT...");
-    Ok(ports)
 }
 
 #[cfg(test)]
@@ -254,49 +203,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn delays_are_parsed_from_their_text() -> Result<()> {
-        let order = Order {
-            from: Ipv4Addr::new(10, 77, 1, 1),
-            to: Ipv4Addr::new(10, 77, 2, 1),
-            pace: Pace {
-                delay: Duration::from_millis(20),
-                jitter: Duration::from_micros(1500),
-                stalls: 10,
-                stall: Duration::from_secs(1),
-            },
-        };
-        assert_eq!(Order::parse(&order.line())?, order);
-        assert!(Order::parse("10.77.1.1 10.77.2.1 1 2 3").is_err());
-        Ok(())
-    }
-
-    /// Tests the reading and the writing thread between two real connections.
-    #[test]
-    fn pieces_arrive_late_and_complete() -> Result<()> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let mut source = TcpStream::connect(listener.local_addr()?)?;
-        let (near, _) = listener.accept()?;
-        let far = TcpStream::connect(listener.local_addr()?)?;
-        let (mut sink, _) = listener.accept()?;
-        let late = Duration::from_millis(80);
-        let (sender, receiver) = sync_channel(MAX_QUEUED_PIECES);
-        std::thread::spawn(move || {
-            read(near, &sender, || Pace {
-                delay: late,
-                ..Pace::default()
-            });
-        });
-        std::thread::spawn(move || write(far, receiver));
-        let start = Instant::now();
-        source.write_all(b"one")?;
-        let mut first = [0; 3];
-        sink.read_exact(&mut first)?;
-        assert!(start.elapsed() >= late && &first == b"one");
-        source.write_all(b" two")?;
-        source.shutdown(Shutdown::Write)?;
-        let mut rest = Vec::new();
-        sink.read_to_end(&mut rest)?;
-        assert_eq!(rest, b" two");
-        Ok(())
+    fn packets_are_paced_and_dropped_when_the_queue_is_full() {
+        let (now, mut random) = (Instant::now(), fastrand::Rng::with_seed(1));
+        let mut link = Link::default();
+        link.pace.delay = Duration::from_millis(50);
+        link.pace.bandwidth = 25_000;
+        let arrivals = [(); 4].map(|()| link.send(1000, now, &mut random));
+        let arrivals = arrivals.map(|arrival| arrival.map(|at| (at - now).as_millis()));
+        assert_eq!(arrivals, [Some(90), Some(130), Some(170), None]);
+        link.pace.losses = 1000;
+        let later = now + Duration::from_secs(1);
+        assert_eq!(link.send(1000, later, &mut random), None);
     }
 }
