@@ -25,15 +25,23 @@ type Response = AppendEntriesResponse<TypeConfig>;
 pub(super) struct AppendClient {
     pub(super) wire: Arc<RpcClient>,
     pub(super) target: ServerId,
+    /// Commit index of this server when it became the leader. openraft sends none before it has committed an entry itself,
+    /// and a follower would take its old data for current.
+    initial_commit: Index,
     /// Round-trip times of append requests. Not set until the peer is a member.
     round_trips: OnceLock<Arc<Histogram>>,
 }
 
 impl AppendClient {
-    pub(super) fn new(wire: Arc<RpcClient>, target: ServerId) -> AppendClient {
+    pub(super) fn new(
+        wire: Arc<RpcClient>,
+        target: ServerId,
+        initial_commit: Index,
+    ) -> AppendClient {
         AppendClient {
             wire,
             target,
+            initial_commit,
             round_trips: OnceLock::new(),
         }
     }
@@ -75,11 +83,12 @@ impl AppendClient {
             prev_term,
             count: request.entries.len() as u64,
         };
+        let committed = request.leader_commit.map_or(0, |id| id.index);
         let body = Body::AppendRequest(AppendRequest {
             term,
             prev_log_index: prev_index,
             prev_log_term: prev_term,
-            leader_commit: request.leader_commit.map_or(0, |id| id.index),
+            leader_commit: committed.max(self.initial_commit),
             log: EntryBatch::new(request.entries.into_iter().map(from_raft).collect()),
         });
         let (wire, timeout) = (&self.wire, self.wire.reply_timeout());

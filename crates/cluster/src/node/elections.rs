@@ -49,9 +49,10 @@ impl Inner {
     /// Reports to the core which members have made progress with long messages.
     pub(super) fn note_progress(&self, instance: &RaftInstance) {
         for server in instance.members().into_keys() {
-            if let Some(at) = self.wire.peers.progress(server).by_peer() {
+            let progress = self.wire.peers.progress(server);
+            if progress.by_peer().is_some() {
                 self.decide(instance, |core, raft, _| {
-                    core.on_progress(raft, server, at, chance())
+                    core.on_progress(raft, server, progress, chance())
                 });
             }
         }

@@ -301,11 +301,12 @@ impl Inner {
     pub(super) fn on_link_event(&self, event: &ConnectionEvent) {
         match event {
             ConnectionEvent::Disconnected {
+                link,
                 server: Some(server),
                 ..
             } => {
                 self.report.lock().disconnections += 1;
-                self.wire.replies.forget(*server);
+                self.wire.replies.forget(*server, *link);
                 self.wire.forget_pre_voter(*server);
                 self.inbox.disconnected(*server);
             }

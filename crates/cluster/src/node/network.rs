@@ -60,7 +60,7 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     type Network = PeerNetwork;
 
     async fn new_client(&mut self, target: ServerId, _: &BasicNode) -> PeerNetwork {
-        let client = AppendClient::new(self.wire.clone(), target);
+        let client = AppendClient::new(self.wire.clone(), target, self.store.commit_index());
         PeerNetwork {
             wire: self.wire.clone(),
             target,

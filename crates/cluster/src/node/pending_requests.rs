@@ -9,6 +9,7 @@ use tokio::sync::oneshot;
 use crate::entry::{Index, ServerId, Term};
 use crate::wire::Body;
 use crate::wire::message::AppendReply;
+use crate::wire::transport::ConnectionId;
 
 /// Fields of a request that its reply repeats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,23 +60,37 @@ impl ReplyKey {
 /// Maximum number of requests to one peer that wait for a reply. When it is reached, the oldest request fails.
 const MAX_PENDING_REQUESTS: usize = 256;
 
-type PeerRequests = VecDeque<(ReplyKey, oneshot::Sender<Body>)>;
+#[derive(Debug)]
+struct PendingRequest {
+    key: ReplyKey,
+    /// The connection that carries both the request and its reply, or `None` if they may take any.
+    link: Option<ConnectionId>,
+    sender: oneshot::Sender<Body>,
+}
+
+type PeerRequests = VecDeque<PendingRequest>;
 
 /// Requests that wait for replies, by peer.
 #[derive(Debug, Default)]
 pub(super) struct PendingRequests(Mutex<HashMap<ServerId, PeerRequests>>);
 
 impl PendingRequests {
-    /// Records a request that is about to be sent. The receiver fails if the connection is lost before the reply.
-    pub(super) fn register(&self, peer: ServerId, key: ReplyKey) -> oneshot::Receiver<Body> {
+    /// Records a request that is about to be sent. The receiver fails if a connection is lost before the reply. With
+    /// `link`, only the loss of that connection counts.
+    pub(super) fn register(
+        &self,
+        peer: ServerId,
+        key: ReplyKey,
+        link: Option<ConnectionId>,
+    ) -> oneshot::Receiver<Body> {
         let (sender, receiver) = oneshot::channel();
         let mut all = self.0.lock();
         let waiting = all.entry(peer).or_default();
-        waiting.retain(|(_, sender)| !sender.is_closed());
+        waiting.retain(|request| !request.sender.is_closed());
         if waiting.len() >= MAX_PENDING_REQUESTS {
             waiting.pop_front();
         }
-        waiting.push_back((key, sender));
+        waiting.push_back(PendingRequest { key, link, sender });
         receiver
     }
 
@@ -83,7 +98,7 @@ impl PendingRequests {
     pub(super) fn has_entries_in_flight(&self, peer: ServerId) -> bool {
         let all = self.0.lock();
         let mut waiting = all.get(&peer).into_iter().flatten();
-        waiting.any(|(key, sender)| key.has_entries() && !sender.is_closed())
+        waiting.any(|request| request.key.has_entries() && !request.sender.is_closed())
     }
 
     /// Delivers a reply to the oldest request with the same key.
@@ -95,11 +110,9 @@ impl PendingRequests {
         let Some(waiting) = all.get_mut(&peer) else {
             return;
         };
-        let matches = |(pending, sender): &(ReplyKey, oneshot::Sender<Body>)| {
-            *pending == key && !sender.is_closed()
-        };
+        let matches = |request: &PendingRequest| request.key == key && !request.sender.is_closed();
         if let Some(position) = waiting.iter().position(matches)
-            && let Some((_, sender)) = waiting.remove(position)
+            && let Some(PendingRequest { sender, .. }) = waiting.remove(position)
         {
             // Fails if the request has just timed out.
             let _ = sender.send(reply);
@@ -114,16 +127,21 @@ impl PendingRequests {
         };
         let (outdated, rest): (PeerRequests, PeerRequests) = std::mem::take(waiting)
             .into_iter()
-            .partition(|(key, _)| matches!(key, ReplyKey::Vote(requested) if *requested < term));
+            .partition(|it| matches!(it.key, ReplyKey::Vote(requested) if requested < term));
         *waiting = rest;
-        for (_, sender) in outdated {
+        for PendingRequest { sender, .. } in outdated {
             let _ = sender.send(reply.clone());
         }
     }
 
-    /// Fails all requests to a peer whose connection was lost.
-    pub(super) fn forget(&self, peer: ServerId) {
-        self.0.lock().remove(&peer);
+    /// Fails the requests to a peer that may have used a lost connection.
+    pub(super) fn forget(&self, peer: ServerId, lost: ConnectionId) {
+        let mut all = self.0.lock();
+        let mut waiting = all.remove(&peer).unwrap_or_default();
+        waiting.retain(|request| request.link.is_some_and(|link| link != lost));
+        if !waiting.is_empty() {
+            all.insert(peer, waiting);
+        }
     }
 }
 
@@ -156,9 +174,9 @@ mod tests {
     fn reply_is_delivered_to_oldest_matching_request() {
         let pending = PendingRequests::default();
         let peer = Uuid::from_u128(1);
-        let mut first = pending.register(peer, key(5, 0));
-        let mut second = pending.register(peer, key(5, 2));
-        let mut third = pending.register(peer, key(5, 0));
+        let mut first = pending.register(peer, key(5, 0), None);
+        let mut second = pending.register(peer, key(5, 2), None);
+        let mut third = pending.register(peer, key(5, 0), None);
         pending.deliver(Uuid::from_u128(2), append(5, 0));
         pending.deliver(peer, append(6, 0));
         assert!(first.try_recv().is_err());
@@ -166,17 +184,28 @@ mod tests {
         assert!(first.try_recv().is_ok() && third.try_recv().is_err());
         pending.deliver(peer, append(5, 2));
         assert!(second.try_recv().is_ok());
-        pending.forget(peer);
+        pending.forget(peer, ConnectionId(1));
         let lost = third.try_recv();
         assert_eq!(lost, Err(oneshot::error::TryRecvError::Closed));
+    }
+
+    #[test]
+    fn request_on_one_connection_outlives_the_other() {
+        let (pending, peer) = (PendingRequests::default(), Uuid::from_u128(1));
+        let key = ReplyKey::Snapshot { index: 9, term: 2 };
+        let mut reply = pending.register(peer, key, Some(ConnectionId(2)));
+        pending.forget(peer, ConnectionId(1));
+        assert_eq!(reply.try_recv(), Err(oneshot::error::TryRecvError::Empty));
+        pending.forget(peer, ConnectionId(2));
+        assert_eq!(reply.try_recv(), Err(oneshot::error::TryRecvError::Closed));
     }
 
     #[test]
     fn vote_reply_of_later_term_ends_earlier_requests() {
         let pending = PendingRequests::default();
         let peer = Uuid::from_u128(1);
-        let mut earlier = pending.register(peer, ReplyKey::Vote(4));
-        let mut later = pending.register(peer, ReplyKey::Vote(7));
+        let mut earlier = pending.register(peer, ReplyKey::Vote(4), None);
+        let mut later = pending.register(peer, ReplyKey::Vote(7), None);
         let reply = Body::VoteReply(VoteReply {
             term: 6,
             vote: Uuid::nil(),

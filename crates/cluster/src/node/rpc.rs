@@ -120,8 +120,10 @@ impl RpcClient {
             self.failing.crash_if(test);
         }
         let comment = self.comment(&key);
-        let reply = self.replies.register(peer, key);
-        let sent = match link {
+        let is_snapshot = matches!(key, ReplyKey::Snapshot { .. });
+        let sole_link = is_snapshot.then(|| self.snapshot_link(peer)).flatten();
+        let reply = self.replies.register(peer, key, sole_link);
+        let sent = match link.or(sole_link) {
             Some(link) => self.peers.send_on(link, body, comment),
             None => self.peers.send(peer, body, comment),
         };
@@ -141,6 +143,13 @@ impl RpcClient {
             Err(SendError::NotConnected) => Err(RpcFailure::NotConnected),
             Err(error) => Err(RpcFailure::Failed(error.to_string())),
         }
+    }
+
+    /// Returns the connection for a snapshot if the reply takes it too, so that the loss of the other connection does not
+    /// repeat the transfer. An ovn-ic-db replies on the connection that it has opened.
+    fn snapshot_link(&self, peer: ServerId) -> Option<ConnectionId> {
+        let link = self.peers.spare_link_to(peer)?;
+        (self.peers.has_extensions(peer) && !self.peers.is_dialled(link)).then_some(link)
     }
 
     /// Sends a request and waits for its reply.

@@ -72,7 +72,7 @@ impl ElectionTimer {
         self.deadline = now + self.leader_timer() + jitter(self.timer, chance) + self.delay();
     }
 
-    /// Postpones the election because a long message from or to the leader has made progress. That shows that the server
+    /// Postpones the election because a long message from the leader has made progress. That shows that the server
     /// runs, but not that it leads, so it does not bring back a leader that is gone.
     pub(in crate::node) fn progressed(&mut self, at: Instant, chance: f64) {
         if !self.leader_gone && at > self.last_heard {

@@ -34,6 +34,7 @@ use self::leadership::LeadershipState;
 use self::membership::FirstSnapshots;
 use self::removal::RemovalState;
 use crate::entry::{Index, ServerId, Servers, Term};
+use crate::wire::transport::Progress;
 
 /// The state of openraft, the log and the connections at the time of an event.
 #[derive(Debug, Clone, Default)]
@@ -114,15 +115,26 @@ impl MemberCore {
         }
     }
 
-    /// Handles the progress of a long message from or to a member, which the member has shown at the time `at`.
+    /// Handles the progress of long messages from and to a member.
     ///
-    /// Heartbeats and their replies may wait behind that message for any time, so its progress replaces them. A member
-    /// that has failed shows none, and a message has an end, so this hides no failure for longer than a transfer.
-    pub fn on_progress(&mut self, raft: &RaftState, server: ServerId, at: Instant, chance: f64) {
-        self.last_seen.heard(server, at);
-        if raft.is_leader {
-            self.last_replies.heard(server, at);
-        } else if raft.leader == Some(server) {
+    /// Heartbeats and their replies may wait behind such a message for any time, so its progress replaces them. A member
+    /// that has stopped shows none, and a message has an end, so this hides no failure for longer than a transfer.
+    pub fn on_progress(
+        &mut self,
+        raft: &RaftState,
+        server: ServerId,
+        progress: Progress,
+        chance: f64,
+    ) {
+        if let Some(at) = progress.by_peer() {
+            self.last_seen.heard(server, at);
+            if raft.is_leader {
+                self.last_replies.heard(server, at);
+            }
+        }
+        // A leader's receipts do not count. Its heartbeats do not wait behind what it receives, and a leader whose file
+        // has failed receives and rejects forwarded transactions without end.
+        if let Some(at) = progress.received.filter(|_| raft.leader == Some(server)) {
             self.timer.progressed(at, chance);
         }
     }

@@ -12,6 +12,7 @@ use super::removal::RemovalNotice;
 use super::{MemberCore, RaftState};
 use crate::entry::{ServerId, Servers};
 use crate::wire::message::VoteRequest;
+use crate::wire::transport::Progress;
 
 const TIMER: Duration = Duration::from_secs(1);
 
@@ -77,7 +78,14 @@ fn handle(
         }
         "message" => core.last_seen.heard(server(), now),
         "reply" => core.on_append_reply(server(), now),
-        "progress" => core.on_progress(raft, server(), now, 0.0),
+        kind @ ("progress" | "receipt") => {
+            let progress = Progress {
+                received: (kind == "progress").then_some(now),
+                receipt: (kind == "receipt").then_some(now),
+                by_kernel: Some(now),
+            };
+            core.on_progress(raft, server(), progress, 0.0);
+        }
         "process-ended" => core.on_process_ended(raft, server(), now, 0.0),
         "removal-reply" => core.on_removal_reply(raft, server(), now),
         "leave" => core.removal.is_leaving = true,
