@@ -6,6 +6,7 @@ use std::time::Instant;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::mpsc;
 
+use super::core::election_timer::MAX_HANDLING_TIMERS;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::rpc::NO_QUORUM_COMMENT;
@@ -15,11 +16,13 @@ use crate::entry::{Entry, Index, ServerId, Term};
 use crate::failure_test::FailureTest;
 use crate::raft::{LogId, RaftEntry, TypeConfig, Vote, to_raft};
 use crate::wire::message::{AppendReply, AppendRequest, AppendResult};
-use crate::wire::transport::{ConnectionId, MessageMemory};
+use crate::wire::transport::{ConnectionId, MessageMemory, RECEIPT_INTERVAL};
 use crate::wire::{Body, Head, Message};
 
 /// Maximum number of queued append requests per member. Further ones are dropped; the leader sends them again.
 const MAX_QUEUED_APPENDS: usize = 128;
+/// Size of entries in bytes from which writing them may take long even on a healthy disk.
+const LARGE_APPEND_BYTES: usize = 4 << 20;
 /// Limit for terms and log indexes. No cluster reaches it, and calculations below it cannot overflow. If a
 /// message reaches it, the connection is closed.
 const TERM_AND_INDEX_LIMIT: u64 = 1 << 62;
@@ -206,6 +209,7 @@ impl Inner {
             let test = FailureTest::CrashAfterReceivingAppendRequestUpdate;
             self.wire.failing.crash_if(test);
         }
+        let bytes: usize = request.log.iter().map(Entry::data_len).sum();
         let rpc = match append_rpc(instance, from, request) {
             Ok(rpc) => rpc,
             Err(why) => {
@@ -228,7 +232,11 @@ impl Inner {
             }
             self.counters.note_leader_commit(leader_commit);
         }
-        let appended = instance.raft.append_entries(rpc).await;
+        let appending = instance.raft.append_entries(rpc);
+        let appended = match bytes < LARGE_APPEND_BYTES {
+            true => appending.await,
+            false => self.with_receipts(from, appending).await,
+        };
         // The disk may have been slow, and the leader's next heartbeats may still be unread.
         self.core.lock().timer.listen(Instant::now());
         // Only what is on disk may be confirmed. The term and the log end are therefore those of openraft's response,
@@ -265,6 +273,20 @@ impl Inner {
             result,
         });
         self.send_lossy(from, &reply, None);
+    }
+
+    /// Sends receipts to the leader while large entries are written, as the replies to its heartbeats wait for that. The
+    /// receipts end after some election timers, or a stalled disk would look like progress for ever.
+    async fn with_receipts<T>(&self, leader: ServerId, work: impl Future<Output = T>) -> T {
+        let end = Instant::now() + self.wire.election_timer() * MAX_HANDLING_TIMERS;
+        tokio::pin!(work);
+        while Instant::now() < end {
+            match tokio::time::timeout(RECEIPT_INTERVAL, &mut work).await {
+                Ok(result) => return result,
+                Err(_) => self.wire.peers.send_receipt(leader),
+            }
+        }
+        work.await
     }
 }
 

@@ -27,9 +27,11 @@ impl ClusteredDatabase {
             let Some((leader, _)) = core.role.leader() else {
                 return false;
             };
+            // A leader rejects all that a joining server forwards, and the copies would delay that server's replies.
+            let is_member = node.is_member(node.identity().server_id);
             let leader = LeaderConnection {
                 is_legacy: !self.has_extensions(leader),
-                link: node.link_to(leader),
+                link: node.link_to(leader).filter(|_| is_member),
             };
             let committed = database.committed();
             match core.next_send_step(leader, committed.version.schema(), Instant::now()) {

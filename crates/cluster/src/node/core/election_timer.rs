@@ -11,7 +11,7 @@ use super::observed_timer::ObservedTimer;
 const MAX_JITTER: Duration = Duration::from_millis(300);
 /// Maximum time to handle a received message of the leader, in election timers. After that, its heartbeats count as
 /// missing.
-const MAX_HANDLING_TIMERS: u32 = 8;
+pub(in crate::node) const MAX_HANDLING_TIMERS: u32 = 8;
 /// Delay between the elections of consecutive members after the leader's process has ended.
 const RANK_DELAY: Duration = Duration::from_millis(60);
 

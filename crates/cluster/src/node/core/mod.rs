@@ -13,7 +13,7 @@
 //! | Which entries does a follower need? | `follower_log` |
 //! | Which snapshot of a leader is installed? | `install_queue` |
 
-mod election_timer;
+pub(super) mod election_timer;
 pub(super) mod elections;
 pub(super) mod follower_log;
 pub(super) mod install_queue;

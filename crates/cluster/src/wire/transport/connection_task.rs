@@ -121,11 +121,8 @@ impl ConnectionTask {
                 receipts.on_complete_read();
                 continue;
             }
-            if receipts.on_partial_read(Instant::now())
-                && self.uses_member_memory.load(Ordering::Relaxed)
-            {
-                let receipt = echo_reply(RECEIPT_RESULT, PROBE_ID);
-                self.queue.push(OverflowPolicy::Heartbeat, receipt);
+            if receipts.on_partial_read(Instant::now()) && self.identified.load(Ordering::Relaxed) {
+                self.queue.push(OverflowPolicy::Heartbeat, receipt());
             }
             // The rest of a large message may be available at once. Other tasks run first.
             tokio::task::yield_now().await;
@@ -361,6 +358,10 @@ fn close_reason(error: &std::io::Error) -> CloseReason {
         Some(why) => CloseReason::Refused(PeerRejection::Tls(why).into()),
         None => CloseReason::Failed(error.to_string()),
     }
+}
+
+pub(super) fn receipt() -> Frame {
+    echo_reply(RECEIPT_RESULT, PROBE_ID)
 }
 
 fn echo_request() -> Frame {

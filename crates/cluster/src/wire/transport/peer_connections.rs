@@ -12,19 +12,21 @@ use tokio_util::sync::DropGuard;
 
 use super::accept;
 use super::config::TransportConfig;
-use super::connection_table::{ConnectionTable, DialTarget, PeerConnection};
+use super::connection_table::{ConnectionTable, DialTarget};
+use super::connection_task::receipt;
 use super::dial;
 use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::LocalMember;
 use super::listen::Listener;
 use super::network::ListenAddress;
 use super::progress::Progress;
-use super::send_queue::{OverflowPolicy, SendQueue};
+use super::route::{SendRoute, route};
+use super::send_queue::OverflowPolicy;
 use super::shared::Shared;
 use super::traffic;
 use crate::entry::{ServerId, Servers};
 use crate::wire::message::frame;
-use crate::wire::{Address, Announcement, Body, ClusterId, Head};
+use crate::wire::{Address, Announcement, Body, ClusterId};
 
 /// Reason why a message was not sent.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -207,6 +209,14 @@ impl PeerConnections {
         self.push(&route, body)
     }
 
+    /// Shows a server that this one still works on its long message.
+    pub fn send_receipt(&self, to: ServerId) {
+        let state = self.shared.state.lock();
+        if let Some((_, connection)) = state.connection_for(to, OverflowPolicy::Other) {
+            connection.queue.push(OverflowPolicy::Heartbeat, receipt());
+        }
+    }
+
     fn push(&self, route: &SendRoute, body: &Body) -> Result<(), SendError> {
         let frame = frame(&route.head, body);
         if self.shared.is_halted() {
@@ -385,58 +395,4 @@ fn dial_targets(
     })
     .filter(|(address, _)| Some(address) != own.as_ref() && !state.avoided.contains(address))
     .collect()
-}
-
-/// Send queue and head for a message to a peer.
-struct SendRoute {
-    queue: Arc<SendQueue>,
-    head: Head,
-    /// Name of the database and address of the peer, or `None` if messages are not logged.
-    log_context: Option<(String, String)>,
-}
-
-/// Returns the send queue and the head for a message.
-fn route(
-    state: &ConnectionTable,
-    connection: &PeerConnection,
-    body: &Body,
-    comment: Option<&str>,
-) -> Result<SendRoute, SendError> {
-    let local = &state.local;
-    let (needs_cluster, needs_receiver) = body.required_ids();
-    if needs_cluster && local.cluster.is_none() {
-        return Err(SendError::NoCluster);
-    }
-    if needs_receiver && connection.server.is_none() {
-        return Err(SendError::NoReceiver);
-    }
-    // The peer may have announced itself on another connection.
-    let announcement = || {
-        connection
-            .server
-            .and_then(|server| state.announcement(server))
-    };
-    if matches!(body, Body::Extension(_))
-        && !connection.has_extensions()
-        && announcement().is_none()
-    {
-        return Err(SendError::NoExtensions);
-    }
-    let comment = match (comment, body) {
-        (None, Body::HelloRequest(_) | Body::AddServerRequest(_)) => {
-            Some(local.announcement.to_string())
-        }
-        (comment, _) => comment.map(str::to_owned),
-    };
-    let head = Head {
-        cluster: local.cluster,
-        from: local.server,
-        to: connection.server,
-        comment,
-    };
-    Ok(SendRoute {
-        queue: connection.queue.clone(),
-        head,
-        log_context: traffic::is_enabled().then(|| (local.db.clone(), connection.address.clone())),
-    })
 }

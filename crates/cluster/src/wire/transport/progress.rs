@@ -10,7 +10,7 @@ use socket2::SockRef;
 use tokio::net::TcpStream;
 
 /// Minimum time between two receipts, and before the first one. A message that arrives faster gets none.
-const RECEIPT_INTERVAL: Duration = Duration::from_millis(100);
+pub const RECEIPT_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum number of bytes that the kernel holds for a connection without having sent them. Writing waits then.
 const MAX_UNSENT_BYTES: u32 = 64 << 10;
 
