@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 use super::account::Holder;
 use super::{Account, ClientMemory, Limit};
 
-/// Memory of an ordinary session, in bytes. A session that holds no more is not evicted for another one.
+/// Memory of an ordinary session, in bytes. A session that holds no more is evicted only after all larger ones.
 pub(super) const SMALL: usize = 32 << 10;
+/// Memory of an idle session, in bytes. A session that holds no more is not evicted for another one.
+const IDLE: usize = 12 << 10;
 /// Maximum factor by which memory weighs more because it has been held for long.
 const MAX_AGE_FACTOR: u64 = 16;
 
@@ -69,18 +71,18 @@ impl ClientMemory {
         caches.iter().for_each(|cache| cache.shrink());
     }
 
+    /// Returns the accounts of all clients. The lock is released before any of them is dropped, which takes it, too.
+    pub(super) fn client_accounts(&self) -> Vec<Arc<Account>> {
+        let accounts = self.accounts.lock();
+        accounts.values().filter_map(Weak::upgrade).collect()
+    }
+
     /// Evicts sessions until the others are within `total`. Fails as soon as `asking` is the greediest.
     fn evict_greediest(&self, total: usize, asking: Option<&Account>) -> Result<(), Limit> {
         if self.used() <= total {
             return Ok(());
         }
-        // The lock is released before any account is dropped, which takes it, too.
-        let accounts: Vec<_> = self
-            .accounts
-            .lock()
-            .values()
-            .filter_map(Weak::upgrade)
-            .collect();
+        let accounts = self.client_accounts();
         let now = Instant::now();
         let mut leaving = 0;
         let mut candidates: Vec<(u64, usize, &Arc<Account>)> = Vec::new();
@@ -90,6 +92,9 @@ impl ClientMemory {
                 leaving += bytes;
             } else if bytes > SMALL {
                 candidates.push((greed, bytes, account));
+            } else if bytes > IDLE && matches!(account.holder, Holder::Session(_)) {
+                // Thousands of these can fill the memory, too. Age does not count: zones hold their monitors for long.
+                candidates.push((bytes as u64, bytes, account));
             }
         }
         let mut excess = self.used().saturating_sub(total + leaving);

@@ -63,23 +63,32 @@ impl ClientMemory {
         self.pacing.read.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Returns the number of bytes that single clients hold.
+    fn unshared(&self) -> usize {
+        let accounts = self.client_accounts();
+        let used = accounts.iter().map(|it| it.used.load(Ordering::Relaxed));
+        used.sum()
+    }
+
     /// Waits until a reply of about `bytes` fits, or until waiting is of no use. The caller keeps the result while it
     /// encodes the reply.
     pub(crate) async fn wait_for_turn(&self, bytes: usize) -> Option<SemaphorePermit<'_>> {
         if bytes < LARGE_REPLY {
             return None;
         }
-        let fits = || {
+        let fits_beside = |used: usize| {
             let total = self.limit(Limit::Total);
             // The rest is for the other turns, and for requests that do not wait.
-            self.used() + bytes.min(total / 2) <= total / 4 * 3
+            used + bytes.min(total / 2) <= total / 4 * 3
         };
+        let fits = || fits_beside(self.used());
         let wait = async {
             let turn = self.pacing.turns.acquire().await;
             if !fits() {
                 self.shrink_caches();
             }
-            while !fits() && self.pacing.has_progress() {
+            // Reading frees earlier replies, which are shared memory. It does not free what a greedy client holds.
+            while !fits() && self.pacing.has_progress() && fits_beside(self.unshared()) {
                 sleep(CHECK_INTERVAL).await;
                 self.shrink_caches();
             }

@@ -78,3 +78,35 @@ fn shared_bytes_count_once_and_weigh_in_parts() {
     drop(shares);
     assert_eq!(memory.used(), 0);
 }
+
+#[test]
+fn many_small_sessions_give_way_to_a_new_one() {
+    let memory = memory(16 * MIB);
+    let idle = session(&memory);
+    let _of_idle = holding(&idle, 8 << 10);
+    let mut flood = Vec::new();
+    for _ in 0..1000 {
+        let mut reservation = session(&memory).reservation();
+        reservation.resize(32 << 10);
+        flood.push(reservation);
+        flood.retain(|reservation| reservation.account().eviction().is_none());
+    }
+    assert!(memory.used() <= 16 * MIB && idle.eviction().is_none());
+    let _request = holding(&session(&memory), 8 << 10);
+}
+
+#[tokio::test]
+async fn reply_waits_for_earlier_replies_but_not_for_a_greedy_client() {
+    let memory = memory(100 * MIB);
+    let waits = async || {
+        let turn = memory.wait_for_turn(MIB);
+        tokio::time::timeout(std::time::Duration::ZERO, turn)
+            .await
+            .is_err()
+    };
+    let replies = holding(&memory.shared_account(&Span::none()), 80 * MIB);
+    assert!(waits().await);
+    drop(replies);
+    let _greedy = holding(&session(&memory), 80 * MIB);
+    assert!(!waits().await);
+}
