@@ -26,9 +26,11 @@ pub fn recoverable(path: &Path, recovered: &Recovered) -> String {
     let servers = recovered.file.member.as_ref().and_then(Replayed::servers);
     let how = match servers.is_some_and(|servers| servers.len() > 1) {
         true => format!(
-            "its server gets the data from the other members; if they have no quorum, `{}` {}",
+            "its server gets the data from the other members; if they have no quorum, `{}` {}{}",
             repair::command_for(path),
-            repair::EFFECT
+            repair::EFFECT,
+            repair::dropped_entries(path, recovered)
+                .map_or_else(String::new, |it| format!("\n  {it}"))
         ),
         false => repair::advice(path),
     };

@@ -85,8 +85,11 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
         }
         _ => {}
     }
+    let recovered = recover(path, &|_| {}).ok();
+    let dropped = recovered.and_then(|recovered| super::dropped_entries(path, &recovered));
+    let dropped = dropped.map_or_else(String::new, |text| format!("; {text}"));
     Ok(format!(
-        "repair requested; the log is readable up to index {}\n  \
+        "repair requested; the log is readable up to index {}{dropped}\n  \
          Run this command on each node with a damaged file, and start all nodes. The servers then continue with the \
          newest data that any of them can read. Each saves its damaged file as FILE.damaged-DATE.\n  \
          If a node is lost permanently, see \"A majority is lost\" in docs/operations.md.",

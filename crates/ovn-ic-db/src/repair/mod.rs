@@ -11,6 +11,7 @@ mod turn;
 
 use std::path::Path;
 
+use crate::inspection::{Recovered, readable_log};
 use crate::membership::is_clustered;
 use crate::shell_word::shell_word;
 
@@ -25,6 +26,20 @@ pub const EFFECT: &str = "keeps all before the damage, and a copy of the whole f
 /// Returns the command that repairs a file.
 pub fn command_for(file: &Path) -> String {
     format!("ovn-ic-db repair {}", shell_word(file))
+}
+
+/// Returns a warning if a member's file has usable entries after its damage, which a repair drops. Blocks.
+pub fn dropped_entries(file: &Path, recovered: &Recovered) -> Option<String> {
+    let usable = recovered.file.member.as_ref()?.entries.last().index;
+    let kept = readable_log(file).ok()?.0.entries.last().index;
+    (kept < usable).then(|| {
+        format!(
+            "a repair drops the entries {} to {usable} after the damage, unless another member has them; if none has, \
+             stop all servers: `ovn-ic-db cluster found-from --yes {}` keeps them",
+            kept + 1,
+            shell_word(file)
+        )
+    })
 }
 
 /// Returns what to do about a file with readable records, if its server cannot ask other members.

@@ -4,13 +4,16 @@ use std::time::Duration;
 
 use anyhow::bail;
 use ovsdb::json::Scanner;
-use ovsdb_server::report;
+use ovsdb_server::memory::MIN_LIMIT;
+use ovsdb_server::report::{self, DatabaseReport};
 
 use crate::client::{CallError, ServerConnection, quoted};
 
-/// Maximum memory of a message and its JSON index in an ovn-ic-db server, in bytes. The server closes the connection if
-/// a message needs more.
-const MAX_MESSAGE_MEMORY: usize = 256 << 20;
+/// Maximum memory of a message and its JSON index in an ovn-ic-db server that reports no limit, in bytes. A server closes
+/// the connection if a message needs more.
+const DEFAULT_MESSAGE_LIMIT: usize = 256 << 20;
+/// A limit that no server goes below, in bytes.
+const LOWEST_MESSAGE_LIMIT: usize = MIN_LIMIT / 4;
 /// Upper bound of the memory that a message and its JSON index need, as a multiple of the message's length.
 const MAX_INDEX_FACTOR: usize = 32;
 /// Upper bound of the bytes that a request adds to its parameters.
@@ -25,17 +28,23 @@ pub async fn check(
     params: &str,
     limit: Duration,
 ) -> anyhow::Result<()> {
-    if fits(params, MAX_MESSAGE_MEMORY) {
+    if fits(params, LOWEST_MESSAGE_LIMIT) {
         return Ok(());
     }
     // Only ovn-ic-db servers know this method.
     let report_params = format!("[{}]", quoted(&leader.schema.name));
     let report = leader.client.call(report::METHOD, &report_params);
-    if let Ok(Err(CallError::UnknownMethod)) = tokio::time::timeout(limit, report).await {
+    let reported = match tokio::time::timeout(limit, report).await {
+        Ok(Err(CallError::UnknownMethod)) => return Ok(()),
+        Ok(Ok(reply)) => serde_json::from_slice::<DatabaseReport>(&reply).ok(),
+        _ => None,
+    };
+    let reported = reported.and_then(|report| usize::try_from(report.message_limit?).ok());
+    if fits(params, reported.unwrap_or(DEFAULT_MESSAGE_LIMIT)) {
         return Ok(());
     }
     bail!(
-        "{}: the transaction of {} MiB exceeds the server's limit; stop the servers and restore to new files with \"restore --to\", which has no limit",
+        "{}: the transaction of {} MiB exceeds the server's limit; raise its --client-memory, or stop the servers and restore to new files with \"restore --to\", which has no limit",
         leader.remote,
         params.len() >> 20
     )

@@ -251,3 +251,21 @@ fn check_suggests_a_working_recovery_command() -> Result<()> {
     ensure!(log.switches(&file)?.matches("name").count() == 4);
     Ok(())
 }
+
+#[test]
+fn check_names_the_entries_that_only_a_new_cluster_keeps() -> Result<()> {
+    let log = Log::new()?;
+    let mut records = log.records.clone();
+    let servers = r#"{"term":1,"index":2,"servers":{
+        "00000000-0000-4000-8000-00000000000a":"tcp:127.0.0.1:1",
+        "00000000-0000-4000-8000-00000000000b":"tcp:127.0.0.2:1"}}"#;
+    records[1] = record("CLUSTER", &servers.replace('\n', "")).into_bytes();
+    // The commit index after the fifth switch.
+    records[FIFTH + 1][22] ^= 3;
+    fs::write(log.file(), records.concat())?;
+    let output = Command::new(OURS).arg("check").arg(log.file()).output()?;
+    let said = String::from_utf8(output.stdout)?;
+    ensure!(said.contains("a repair drops the entries 7 to 9"), "{said}");
+    ensure!(said.contains("cluster found-from"), "{said}");
+    Ok(())
+}

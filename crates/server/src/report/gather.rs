@@ -6,6 +6,7 @@ use super::{
     ContentsReport, ContextProvider, DatabaseReport, LoadReport, MAX_SESSIONS, SessionReport,
 };
 use crate::locks::SessionId;
+use crate::memory::Limit;
 use crate::service::{ServedDatabase, Service};
 
 impl Service {
@@ -54,6 +55,7 @@ impl Service {
             member: context.member,
             sessions: sessions.collect(),
             sessions_left_out: count(left_out),
+            message_limit: Some(count(self.memory.limit(Limit::Message))),
         })
     }
 }

@@ -43,6 +43,9 @@ pub struct DatabaseReport {
     pub sessions: Vec<SessionReport>,
     /// Number of sessions that are not listed.
     pub sessions_left_out: u64,
+    /// Maximum memory of one message from a client, in bytes. `None` if an earlier version reports.
+    #[serde(default)]
+    pub message_limit: Option<u64>,
 }
 
 /// A process.

@@ -10,6 +10,7 @@ fn id(n: u8) -> Uuid {
 fn report(rows: u64) -> DatabaseReport {
     DatabaseReport {
         name: "D".to_owned(),
+        message_limit: None,
         process: ProcessReport {
             program: "p 1".to_owned(),
             id: 1,
