@@ -200,7 +200,8 @@ async fn replies_wait_for_the_disk() {
     world.legacy.send("append_request", heartbeat(5));
     assert_eq!(world.legacy.reply(), appended(5, 7, 0, 8, "OK"));
     world.block_vote(6);
-    world.legacy.send("vote_request", request(6, 7, true));
+    // This candidate lacks an entry.
+    world.legacy.send("vote_request", request(6, 6, true));
     let snapshot = json!({"term": 5, "last_index": 7, "last_term": 4, "last_eid": id(0x700).to_string(),
         "last_servers": {id(1).to_string(): "tcp:127.0.142.1:1"}, "election_timer": 1000,
         "data": serde_json::from_str::<Value>(DATA).expect("JSON")});
