@@ -23,7 +23,7 @@ use crate::process::built;
 
 /// Name of the router's tun device.
 pub const DEVICE: &str = "slow";
-/// TCP port of a [`sink`].
+/// TCP port of the program in the mode `sink`.
 pub const SINK_PORT: u16 = 9;
 /// Maximum time for which a packet waits for a busy link. One that would wait longer is dropped.
 const MAX_QUEUE_TIME: Duration = Duration::from_millis(100);
