@@ -1,7 +1,7 @@
 //! The memory that clients make the server hold: requests, their results and changes, updates, monitors and locks.
 //!
 //! All of it is counted in one [`ClientMemory`], which the services of a process share. Each session has an
-//! [`Account`] there, and whatever holds bytes for it holds a [`Reservation`] of that account. Bytes that sessions share
+//! `Account` there, and whatever holds bytes for it holds a `Reservation` of that account. Bytes that sessions share
 //! count once (`shared.rs`). The rows of the databases do not count, and neither do entries that a follower applies.
 //!
 //! Below the limit, counting takes two atomic additions and no lock. Above it, `eviction.rs` decides who gives way.
