@@ -82,8 +82,8 @@ pub async fn play(story: &Story, trace: Trace) {
     }
 }
 
-/// Returns the time that the large transactions of a story may need on its links: to the leader, and from there to a
-/// follower.
+/// Returns the time that the large transactions of a story may need on its links. One after the other, they may go to
+/// a leader that fails, to the next one, to a follower, and to a server that can only be added after that.
 fn transfer_time(story: &Story) -> Duration {
     let sizes = story.steps.iter().map(|step| match step.action {
         Action::Write {
@@ -93,7 +93,7 @@ fn transfer_time(story: &Story) -> Duration {
         _ => 0,
     });
     let bytes: u64 = sizes.sum();
-    Duration::from_secs(story.bandwidth.map_or(0, |bandwidth| 2 * bytes / bandwidth))
+    Duration::from_secs(story.bandwidth.map_or(0, |bandwidth| 4 * bytes / bandwidth))
 }
 
 impl Cluster {

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use ovsdb_counters::Histogram;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::network::bare;
@@ -28,6 +29,8 @@ pub(super) struct AppendClient {
     /// Commit index of this server when it became the leader. openraft sends none before it has committed an entry itself,
     /// and a follower would take its old data for current.
     initial_commit: Index,
+    /// Connection of the last request, or `None` if it had none.
+    link: Mutex<Option<ConnectionId>>,
     /// Round-trip times of append requests. Not set until the peer is a member.
     round_trips: OnceLock<Arc<Histogram>>,
 }
@@ -42,13 +45,21 @@ impl AppendClient {
             wire,
             target,
             initial_commit,
+            link: Mutex::default(),
             round_trips: OnceLock::new(),
         }
     }
 
     /// Sends a request without waiting for the reply.
+    ///
+    /// It follows entries in flight on their connection, even if a better one has been opened since. Otherwise it could
+    /// overtake them, and the peer would reject it.
     pub(super) fn send(&self, request: Request) -> Result<PendingAppend, RpcFailure> {
-        self.send_on(None, request)
+        let mut link = self.link.lock();
+        if link.is_none() || !self.wire.replies.has_entries_in_flight(self.target) {
+            *link = self.wire.peers.link_to(self.target);
+        }
+        self.send_on(*link, request)
     }
 
     /// Sends a heartbeat and waits for the response.
