@@ -119,8 +119,8 @@ impl Figure {
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
     times: BTreeMap<Figure, Vec<Duration>>,
-    /// Number of terms that began during all writes over far links.
-    far_elections: u64,
+    /// Number of terms that began during all writes over far links, or `None` if there was no such write.
+    far_elections: Option<u64>,
 }
 
 impl Figures {
@@ -152,7 +152,8 @@ pub fn beyond_limits(figures: &Figures) -> Vec<String> {
         let line = || format!("{}: {median:.2?}, limit {limit:?}", figure.name());
         (median > limit).then(line)
     };
-    let elections = (figures.far_elections > 0).then(|| "a write has caused elections".to_owned());
+    let elections =
+        (figures.far_elections > Some(0)).then(|| "a write has caused elections".to_owned());
     let times = Figure::ALL.iter().filter_map(beyond);
     times.chain(elections).collect()
 }
@@ -186,7 +187,10 @@ pub fn table(reference: &Figures, second: &Figures, name: &str) -> String {
             }
         }
     }
-    let [left, right] = [reference, second].map(|side| side.far_elections);
+    let [left, right] = [reference, second].map(|side| {
+        side.far_elections
+            .map_or_else(|| "-".to_owned(), |n| n.to_string())
+    });
     text + &format!("| far links: elections in all these writes | {left} | | {right} | | |\n")
 }
 
@@ -218,21 +222,23 @@ pub fn measure(kind: Kind, figures: &mut Figures) -> Result<()> {
     })
 }
 
-/// Measures catching up and a large write over far links, on a new cluster of one kind.
+/// Measures catching up and a large write over far links, on new clusters of one kind.
 ///
 /// # Errors
 /// If a member does not catch up, or the write is not acknowledged.
 pub fn measure_far(kind: Kind, figures: &mut Figures) -> Result<()> {
-    run(&Options::three(kind, Wiring::Namespaces), |cluster| {
+    let options = Options::three(kind, Wiring::Namespaces);
+    run(&options, |cluster| {
         cluster.network().links()?.start_slow_links()?;
+        // `ovsdb-server` keeps the server of a lost disk as a member, so it tolerates no fault after that.
         for (lack, routes, figure, copy) in [
-            (Lack::Everything, 4000, Figure::FarJoin, Figure::FarJoinCopy),
             (
                 Lack::Entries,
                 2000,
                 Figure::FarReturn,
                 Figure::FarReturnCopy,
             ),
+            (Lack::Everything, 4000, Figure::FarJoin, Figure::FarJoinCopy),
         ] {
             let member = catch_up(cluster, lack, routes)?;
             figures.add(figure, member.time);
@@ -241,8 +247,12 @@ pub fn measure_far(kind: Kind, figures: &mut Figures) -> Result<()> {
             figures.add(copy, links.time_copy(leader, far, member.missed_bytes)?);
             links.slow_down(Pace::default())?;
         }
+        Ok(())
+    })?;
+    run(&options, |cluster| {
+        cluster.network().links()?.start_slow_links()?;
         let write = large_write(cluster, true, 8000)?;
-        figures.far_elections += write.elections;
+        *figures.far_elections.get_or_insert(0) += write.elections;
         figures.add(Figure::FarWrite, write.time?);
         Ok(())
     })
