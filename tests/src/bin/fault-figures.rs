@@ -24,7 +24,7 @@ fn main() -> Result<()> {
     for round in 1..=rounds {
         eprintln!("round {round} of {rounds}");
         // Debian's `ovsdb-server` 3.1 sometimes crashes after it was frozen. Its measurements until then count.
-        // It also loses its leader over a large write on far links.
+        // On far links it may not finish in time.
         for measure in [measure, measure_far] {
             if let Err(error) = measure(Kind::OvsdbServer, &mut reference) {
                 eprintln!("ovsdb-server: {:#}", error.root_cause());

@@ -9,7 +9,6 @@ use anyhow::{Context, Result};
 use super::far_sites::{FAR, Lack, catch_up, large_write};
 use super::harness::{Cluster, Options, TIMEOUT, run};
 use super::network::Wiring;
-use super::network::slow::Pace;
 use super::node::Kind;
 use super::session::Aim;
 use super::status::announced;
@@ -222,40 +221,40 @@ pub fn measure(kind: Kind, figures: &mut Figures) -> Result<()> {
     })
 }
 
-/// Measures catching up and a large write over far links, on new clusters of one kind.
+/// Measures catching up and a large write over far links, each on a new cluster of one kind.
 ///
 /// # Errors
-/// If a member does not catch up, or the write is not acknowledged.
+/// If a member does not catch up, or the write is not acknowledged. The other figures are still measured.
 pub fn measure_far(kind: Kind, figures: &mut Figures) -> Result<()> {
     let options = Options::three(kind, Wiring::Namespaces);
-    run(&options, |cluster| {
-        cluster.network().links()?.start_slow_links()?;
-        // `ovsdb-server` keeps the server of a lost disk as a member, so it tolerates no fault after that.
-        for (lack, routes, figure, copy) in [
-            (
-                Lack::Entries,
-                2000,
-                Figure::FarReturn,
-                Figure::FarReturnCopy,
-            ),
-            (Lack::Everything, 4000, Figure::FarJoin, Figure::FarJoinCopy),
-        ] {
+    let cases = [
+        (Lack::Everything, 4000, Figure::FarJoin, Figure::FarJoinCopy),
+        (
+            Lack::Entries,
+            2000,
+            Figure::FarReturn,
+            Figure::FarReturnCopy,
+        ),
+    ];
+    let [joined, returned] = cases.map(|(lack, routes, figure, copy)| {
+        run(&options, |cluster| {
+            cluster.network().links()?.start_slow_links()?;
             let member = catch_up(cluster, lack, routes)?;
             figures.add(figure, member.time);
             let ((leader, far), links) = (member.nodes, cluster.network().links()?);
             links.slow_down_at(far, FAR)?;
             figures.add(copy, links.time_copy(leader, far, member.missed_bytes)?);
-            links.slow_down(Pace::default())?;
-        }
-        Ok(())
-    })?;
-    run(&options, |cluster| {
+            Ok(())
+        })
+    });
+    let written = run(&options, |cluster| {
         cluster.network().links()?.start_slow_links()?;
         let write = large_write(cluster, true, 8000)?;
         *figures.far_elections.get_or_insert(0) += write.elections;
         figures.add(Figure::FarWrite, write.time?);
         Ok(())
-    })
+    });
+    joined.and(returned).and(written)
 }
 
 struct Round<'a> {
