@@ -5,7 +5,7 @@
 # make image  the container images           make dist   all files of a release, in dist/
 # make fuzz   each fuzzer for FUZZ_MINUTES (10), those of FUZZERS or all
 # make faults what faults cost a cluster's clients, ours beside Debian's
-# make layout records the functions that servers execute, for the linker
+# make instructions  a report of the instructions that each step of a commit takes
 # make upgrade-test  a cluster of an earlier version is upgraded under writers
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
@@ -16,7 +16,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions layout build test upgrade-test image dist world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions build test upgrade-test image dist world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -24,8 +24,8 @@ run:
 		state=$${XDG_STATE_HOME:-$$HOME/.local/state}/ovn-ic-db; \
 		export OVN_DBDIR=$${OVN_DBDIR:-$$state/db} OVN_RUNDIR=$${OVN_RUNDIR:-$$state/run} OVN_LOGDIR=$${OVN_LOGDIR:-$$state/log}; \
 	fi; \
-	echo "$(CARGO) run --release"; \
-	exec $(CARGO) run --release
+	echo "$(CARGO) run --profile quick"; \
+	exec $(CARGO) run --profile quick
 
 # The tests that need no root, no containers and none of Debian's packages.
 check: lint
@@ -54,10 +54,6 @@ lint:
 instructions:
 	$(CARGO) run --release -p ovsdb-instructions
 
-layout:
-	CARGO=$(CARGO) python3 -B packaging/layout/record.py
-	$(CARGO) build --release -p ovn-ic-db
-
 # Integration tests look for the program beside themselves: same profile.
 build:
 	$(CARGO) build -p ovn-ic-db
@@ -66,7 +62,6 @@ build:
 # Installing packages mostly waits, too.
 test:
 	@$(MAKE) packages & installing=$$!; $(MAKE) lint; status=$$?; wait $$installing && exit $$status
-	@$(MAKE) instructions
 	@if command -v cargo-nextest >/dev/null; then \
 		echo "$(CARGO) nextest run --workspace"; \
 		$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2)); \
@@ -143,11 +138,11 @@ SEED ?=
 TRACE ?= target/simulation.trace
 
 simulate:
-	$(CARGO) build --release -p ovsdb-simulation
+	$(CARGO) build --profile checked -p ovsdb-simulation
 ifneq ($(SEED),)
-	$${CARGO_TARGET_DIR:-target}/release/simulate seed $(SEED) --mixture $(MIX) --trace $(TRACE)
+	$${CARGO_TARGET_DIR:-target}/checked/simulate seed $(SEED) --mixture $(MIX) --trace $(TRACE)
 else
-	$${CARGO_TARGET_DIR:-target}/release/simulate seeds --from $(FROM) --count $(SEEDS) $(if $(MIX),--mixture $(MIX))
+	$${CARGO_TARGET_DIR:-target}/checked/simulate seeds --from $(FROM) --count $(SEEDS) $(if $(MIX),--mixture $(MIX))
 endif
 
 EARLIER ?= b4d61d3

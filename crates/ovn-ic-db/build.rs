@@ -1,9 +1,15 @@
-//! Adds the commit to the version, and gives the linker the layout of a release build.
+//! Adds the commit to the version, and links jemalloc's one setting into the program.
 
-use std::env;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
+
+/// Freed memory returns to the system after 0.1 s instead of 10 s. A growing message buffer frees several times its
+/// final size, so with the default, peers that send endless messages triple the peak.
+///
+/// The setting is linked in, as `cargo install --git` does not read the Cargo configuration of the sources.
+const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100";
 
 /// Number of characters of the commit in the version.
 const COMMIT_LENGTH: usize = 12;
@@ -18,29 +24,19 @@ fn main() -> Result<(), Box<dyn Error>> {
     };
     // `cargo run` passes this variable on, and the program warns about unknown ones with its own prefix.
     println!("cargo::rustc-env=PROGRAM_VERSION={version}");
-    let layout = directory.join("../../packaging/layout/servers.ld");
-    let argument = format!("-T{}", layout.display());
-    println!("cargo::rerun-if-changed={}", layout.display());
-    println!("cargo::rerun-if-env-changed=WITHOUT_LAYOUT");
-    if env::var("PROFILE")? == "release" && env::var_os("WITHOUT_LAYOUT").is_none() {
-        match linker_accepts(&argument)? {
-            true => println!("cargo::rustc-link-arg-bins={argument}"),
-            false => println!("cargo::warning=cannot link with {argument}: linking without it"),
-        }
-    }
-    Ok(())
+    link_jemalloc_settings()
 }
 
-/// Returns whether an empty program links with this argument. gold and mold do not understand the layout.
-fn linker_accepts(argument: &str) -> Result<bool, Box<dyn Error>> {
-    let output = Command::new(env::var("RUSTC")?)
-        .args(["-", "--test", "--target", &env::var("TARGET")?])
-        .args(["--out-dir", &env::var("OUT_DIR")?])
-        .args(env::var("CARGO_ENCODED_RUSTFLAGS")?.split_terminator('\x1f'))
-        .args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
-        .arg(format!("-Clink-arg={argument}"))
-        .output()?;
-    Ok(output.status.success())
+fn link_jemalloc_settings() -> Result<(), Box<dyn Error>> {
+    let source = Path::new(&env::var("OUT_DIR")?).join("settings.c");
+    // This definition takes precedence over jemalloc's weak symbol, if the linker is made to include it.
+    let definition = format!("const char *_rjem_malloc_conf = \"{JEMALLOC_SETTINGS}\";\n");
+    fs::write(&source, definition)?;
+    cc::Build::new()
+        .file(source)
+        .link_lib_modifier("+whole-archive")
+        .try_compile("allocator_settings")?;
+    Ok(())
 }
 
 /// Returns the commit of the sources, or `None` if they are not in a repository of their own or `git` is missing.

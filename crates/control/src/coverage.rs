@@ -53,7 +53,7 @@ pub fn register(commands: &mut Commands, source: impl Fn() -> Totals + Send + Sy
         source,
         past: Mutex::new(past),
     });
-    ovsdb_runtime::spawn(watch(Arc::downgrade(&coverage)));
+    tokio::spawn(watch(Arc::downgrade(&coverage)));
     let shown = Arc::clone(&coverage);
     commands.register("coverage/show", Some(""), 0, 0, move |_| {
         let totals = (shown.source)();

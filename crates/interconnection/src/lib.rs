@@ -14,7 +14,6 @@ pub mod input;
 pub mod learning;
 pub mod observer;
 pub mod page;
-mod sorting;
 pub mod terminal;
 pub mod text;
 pub mod view;

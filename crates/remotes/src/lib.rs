@@ -300,7 +300,7 @@ impl RemoteManager {
         let task = match &open.kind {
             OpenKind::Passive(listener) => {
                 let accepting = service.accept(Arc::clone(listener), remote);
-                ovsdb_runtime::spawn(accepting.instrument(span))
+                tokio::spawn(accepting.instrument(span))
             }
             OpenKind::Active(remote_state) => {
                 let Ok(address) = dial::address(remote.name()) else {
@@ -314,7 +314,7 @@ impl RemoteManager {
                 let remote_state = Arc::clone(remote_state);
                 let connecting =
                     active_remote::maintain_session(service, remote, target, remote_state);
-                ovsdb_runtime::spawn(connecting.instrument(span))
+                tokio::spawn(connecting.instrument(span))
             }
         };
         open.task = Some(task);

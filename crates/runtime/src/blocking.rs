@@ -68,11 +68,6 @@ pub fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 pub fn spawn_blocking_work<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
-    spawn_boxed_work(Box::new(work))
-}
-
-/// The work is boxed for the same reason as in [`spawn`](crate::spawn).
-fn spawn_boxed_work<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::CurrentThread => tokio::spawn(async move { work() }),
         _ => tokio::task::spawn_blocking(work),

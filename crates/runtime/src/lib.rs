@@ -4,7 +4,5 @@
 pub mod blocking;
 pub mod descriptors;
 mod log_rate_limiter;
-mod task;
 
 pub use log_rate_limiter::LogRateLimiter;
-pub use task::spawn;

@@ -96,6 +96,6 @@ impl Service {
                 }
             }
         };
-        (id, ovsdb_runtime::spawn(session))
+        (id, tokio::spawn(session))
     }
 }

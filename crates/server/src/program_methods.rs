@@ -81,7 +81,7 @@ impl ProgramMethods {
             return done(Err(format!("parameters longer than {MAX_PARAMS} bytes")));
         }
         let calls = Arc::clone(&self.calls);
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             // The semaphore is never closed.
             let _permit = calls.acquire_owned().await;
             let answered = spawn_blocking_work(move || handler(&call)).await;

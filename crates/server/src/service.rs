@@ -405,7 +405,7 @@ fn serve(
     });
     let database = Database::new(version, commit_log, watcher);
     database.count_versions_in(shared_account.clone());
-    ovsdb_runtime::spawn(monitors.clone().run(Arc::downgrade(&database)));
+    tokio::spawn(monitors.clone().run(Arc::downgrade(&database)));
     ServedDatabase {
         database,
         monitors,

@@ -64,7 +64,7 @@ impl Inner {
         );
         if due {
             let (inner, instance) = (self.clone(), instance.clone());
-            ovsdb_runtime::spawn(async move {
+            tokio::spawn(async move {
                 if let Err(error) = inner.compact(&instance).await {
                     tracing::warn!(db = inner.db(), "compaction failed: {error}");
                 }

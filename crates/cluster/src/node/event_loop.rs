@@ -406,10 +406,10 @@ impl Inner {
             self.request_join();
         } else if self.core.lock().removal.is_leaving {
             let (inner, instance) = (self.clone(), instance.clone());
-            ovsdb_runtime::spawn(async move { inner.ask_again_to_leave(&instance).await });
+            tokio::spawn(async move { inner.ask_again_to_leave(&instance).await });
         } else {
             let (inner, instance) = (self.clone(), instance.clone());
-            ovsdb_runtime::spawn(async move { inner.remove_predecessor(&instance).await });
+            tokio::spawn(async move { inner.remove_predecessor(&instance).await });
         }
     }
 

@@ -30,7 +30,7 @@ impl RpcClient {
             return;
         }
         let wire = self.clone();
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             let deadline = tokio::time::Instant::now() + FLUSH_TIMEOUT;
             while tokio::time::Instant::now() < deadline {
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -52,7 +52,7 @@ impl Inner {
     pub(super) fn transfer_if_requested(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
         if instance.is_leader() && self.wire.failing.take(FailureTest::TransferLeadership) {
             let (inner, instance) = (self.clone(), instance.clone());
-            ovsdb_runtime::spawn(async move { inner.transfer_and_stay(&instance, None).await });
+            tokio::spawn(async move { inner.transfer_and_stay(&instance, None).await });
         }
     }
 }
@@ -80,7 +80,7 @@ impl Node {
             let action = inner.decide(&instance, |core, raft, now| {
                 core.campaign(raft, now, chance())
             });
-            ovsdb_runtime::spawn(async move { inner.on_timer(&instance, action).await });
+            tokio::spawn(async move { inner.on_timer(&instance, action).await });
         }
     }
 

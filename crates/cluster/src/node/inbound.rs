@@ -140,7 +140,7 @@ impl Inner {
             entries: Vec::new(),
             leader_commit: Some(committed),
         };
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             // After a failure, the next append request contains the commit index again.
             let _ = instance.raft.append_entries(request).await;
         });
@@ -149,7 +149,7 @@ impl Inner {
     /// Handles a request in a new task. The request is dropped if too many are in progress; the peer repeats it.
     fn spawn_limited(self: &Arc<Self>, task: impl Future<Output = ()> + Send + 'static) {
         if let Ok(permit) = self.peer_requests.clone().try_acquire_owned() {
-            ovsdb_runtime::spawn(async move {
+            tokio::spawn(async move {
                 task.await;
                 drop(permit);
             });
@@ -192,7 +192,7 @@ impl Inner {
         let queue = queues.entry(member).or_insert_with(|| {
             let (sender, receiver) = mpsc::channel(MAX_QUEUED_APPENDS);
             let task = handle_appends(self.clone(), Arc::downgrade(instance), receiver);
-            ovsdb_runtime::spawn(task);
+            tokio::spawn(task);
             sender
         });
         // A request that finds the queue full is dropped; the leader sends it again.

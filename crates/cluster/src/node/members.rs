@@ -95,7 +95,7 @@ impl Inner {
         let task = self
             .clone()
             .add_and_reply(instance.clone(), link, from, address);
-        ovsdb_runtime::spawn(task);
+        tokio::spawn(task);
         self.wire.failing.replace(
             FailureTest::TransferLeadershipAfterStartingToAdd,
             FailureTest::TransferLeadership,

@@ -47,7 +47,7 @@ impl ReplicaInbox {
                 }
             }
         };
-        ovsdb_runtime::spawn(stop.run_until_cancelled_owned(task).in_current_span());
+        tokio::spawn(stop.run_until_cancelled_owned(task).in_current_span());
         ReplicaInbox(sender)
     }
 

@@ -39,7 +39,7 @@ impl Inner {
         let action = instance.installing.lock().push(snapshot);
         match action {
             InstallAction::Install(first) => {
-                ovsdb_runtime::spawn(self.clone().install_queued(instance.clone(), first));
+                tokio::spawn(self.clone().install_queued(instance.clone(), first));
             }
             InstallAction::Nothing => {}
             InstallAction::Close(link) => self.wire.peers.close(link),

@@ -189,7 +189,7 @@ impl Node {
             inbox: inner.inbox.clone(),
         };
         let event_loop = event_loop::run(inner.clone(), opened, events);
-        let task = ovsdb_runtime::spawn(event_loop.in_current_span());
+        let task = tokio::spawn(event_loop.in_current_span());
         Ok(Node {
             inner,
             task: Mutex::new(Some(task)),

@@ -12,7 +12,6 @@ use std::sync::Arc;
 use super::claims::count;
 use super::network::Network;
 use crate::input::RowId;
-use crate::sorting;
 
 /// Maximum number of changed networks that are remembered. Beyond it, all networks of the scope are compared again.
 const MAX_CHANGED: usize = 10_000;
@@ -66,7 +65,7 @@ impl Overlap {
             let networks = networks.filter(|inner| !is_own || *inner == network);
             (zone, networks.take(MAX_NETWORKS).cloned().collect())
         });
-        let zones: BTreeMap<RowId, Vec<Network>> = sorting::collect(zones);
+        let zones: BTreeMap<RowId, Vec<Network>> = zones.collect();
         (zones.len() > 1).then(|| Overlap {
             network: network.clone(),
             outer_zones,

@@ -6,7 +6,6 @@ use super::claims::count;
 use super::name_order::compare_names;
 use super::network::Network;
 use crate::input::RowId;
-use crate::sorting;
 use crate::view::Switch;
 
 /// Transit switches and routers, and what belongs to them in the southbound database.
@@ -100,9 +99,7 @@ impl Switches {
                     .collect(),
             })
             .collect();
-        sorting::sort_by(&mut switches, |a, b| {
-            compare_names(&a.name, &b.name).then(a.kind.cmp(&b.kind))
-        });
+        switches.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.kind.cmp(&b.kind)));
         switches
     }
 

@@ -7,7 +7,6 @@ use super::Contents;
 use super::name_order::{OrderedName, compare_names};
 use super::network::{Network, port_addresses};
 use crate::input::{Row, RowId};
-use crate::sorting;
 use crate::view::{Gateway, Port, Subnet, Zone};
 
 /// The rows of a zone.
@@ -43,9 +42,7 @@ impl ZoneRows {
 pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: usize) -> Zone {
     let gateways = rows.gateways.iter();
     let mut gateways: Vec<Gateway> = gateways.filter_map(|id| contents.gateway(*id)).collect();
-    sorting::sort_by(&mut gateways, |a, b| {
-        compare_names(&a.host, &b.host).then_with(|| a.cmp(b))
-    });
+    gateways.sort_by(|a, b| compare_names(&a.host, &b.host).then_with(|| a.cmp(b)));
     let hosts: HashMap<&str, &str> = gateways
         .iter()
         .map(|gateway| (gateway.chassis.as_str(), gateway.host.as_str()))
@@ -57,15 +54,13 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
             *chassis = (*host).to_owned();
         }
     }
-    sorting::sort_by(&mut ports, |a, b| {
-        compare_names(&a.switch, &b.switch).then_with(|| a.cmp(b))
-    });
+    ports.sort_by(|a, b| compare_names(&a.switch, &b.switch).then_with(|| a.cmp(b)));
 
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
     let mut networks: Vec<(&Network, &str)> = routes
         .map(|route| (&route.network, route.scope.switch.as_str()))
         .collect();
-    sorting::sort_by(&mut networks, Ord::cmp);
+    networks.sort();
     networks.dedup();
     let mut groups = networks.chunk_by(|a, b| a.0 == b.0);
     let subnets: Vec<Subnet> = groups.by_ref().take(max_subnets).map(subnet).collect();
@@ -83,7 +78,7 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
 /// Returns a network with the switches that it is advertised over.
 fn subnet(routes: &[(&Network, &str)]) -> Subnet {
     let switches = routes.iter().map(|(_, switch)| (*switch).to_owned());
-    let switches: BTreeSet<OrderedName> = sorting::collect(switches.map(OrderedName));
+    let switches: BTreeSet<OrderedName> = switches.map(OrderedName).collect();
     Subnet {
         network: routes.first().map_or_else(String::new, |r| r.0.to_string()),
         switches: switches.into_iter().map(|name| name.0).collect(),
@@ -103,7 +98,7 @@ impl Contents {
             return None;
         };
         let addresses = tunnels.iter().filter_map(|id| self.tunnels.address(*id));
-        let addresses: BTreeSet<_> = sorting::collect(addresses);
+        let addresses: BTreeSet<_> = addresses.collect();
         Some(Gateway {
             host: if host.is_empty() { chassis } else { host }.clone(),
             chassis: chassis.clone(),

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::wording;
 use crate::format;
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Event, Timestamp};
 
@@ -118,7 +117,7 @@ impl EventLog {
     /// Returns all events by time. An end that was noticed late stands where it belongs.
     pub fn by_time(&self) -> Vec<Event> {
         let mut events = self.after(0);
-        sorting::sort_by_key(&mut events, |event| (event.time, event.number));
+        events.sort_by_key(|event| (event.time, event.number));
         events
     }
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::net::IpAddr;
 
 use crate::input::Sighting;
-use crate::sorting;
 use crate::view::Timestamp;
 
 /// A session that has begun this long before another one was seen to end can still be its successor, in milliseconds:
@@ -142,10 +141,8 @@ fn locate_on_host<'a>(
     locations: &mut BTreeMap<&'a str, Location>,
 ) {
     // The latest end needs the latest session, so that pairs in this order exist if any do.
-    sorting::sort_by_key(&mut zones, |quiet| {
-        std::cmp::Reverse((quiet.writer.disconnected, quiet.zone))
-    });
-    sorting::sort_by(&mut sessions, |a, b| b.cmp(a));
+    zones.sort_by_key(|quiet| std::cmp::Reverse((quiet.writer.disconnected, quiet.zone)));
+    sessions.sort_by(|a, b| b.cmp(a));
     let may_follow = |quiet: &Quiet, session: Timestamp| {
         session.saturating_add(END_TOLERANCE) >= quiet.writer.disconnected.unwrap_or(0)
     };

@@ -31,7 +31,6 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use crate::contents::Contents;
 use crate::finding::Issue;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Session, Sighting};
-use crate::sorting;
 use crate::text::Text;
 use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
 use contests::Contests;
@@ -242,7 +241,7 @@ impl Observer {
             })
             .collect();
         if zones.len() > MAX_ZONES {
-            sorting::sort_by_key(&mut zones, |zone| std::cmp::Reverse(zone.last_write));
+            zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
             zones.truncate(MAX_ZONES);
         }
         let findings = self.tracker.starts();

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, HashMap};
 
 use crate::finding::Issue;
 use crate::input::FindingStart;
-use crate::sorting;
 use crate::view::{Finding, Timestamp};
 
 /// A finding that comes back within this time is the same, in milliseconds.
@@ -75,9 +74,7 @@ impl Tracker {
         }
         self.tracked
             .retain(|_, tracked| now.saturating_sub(tracked.seen) <= MAX_ABSENCE);
-        sorting::sort_by(&mut findings, |a, b| {
-            (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key))
-        });
+        findings.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
         findings.truncate(MAX_FINDINGS);
         for (i, finding) in findings.iter_mut().enumerate() {
             finding.number = i + 1;

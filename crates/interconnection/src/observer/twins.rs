@@ -2,7 +2,6 @@
 //! times a second.
 
 use crate::input::Sighting;
-use crate::sorting;
 use crate::view::Timestamp;
 
 /// Number of seconds that are looked at.
@@ -29,7 +28,7 @@ pub fn twins<'a>(
     if busy.len() < 2 {
         return Vec::new();
     }
-    sorting::sort_by_key(&mut busy, |sighting| {
+    busy.sort_by_key(|sighting| {
         let since = sighting.connected_since.unwrap_or(Timestamp::MAX);
         (since, &sighting.host)
     });

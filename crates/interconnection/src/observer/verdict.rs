@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use super::wording;
 use crate::format;
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{
     Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict,
@@ -139,15 +138,13 @@ fn other_problems(text: Text, findings: &[Finding]) -> Text {
         return text;
     }
     let count = findings.len();
-    let hosts: BTreeSet<&str> =
-        sorting::collect(
-            findings
-                .iter()
-                .filter_map(|finding| match finding.subjects.first()? {
-                    Subject::Member(host) => Some(host.as_str()),
-                    _ => None,
-                }),
-        );
+    let hosts: BTreeSet<&str> = findings
+        .iter()
+        .filter_map(|finding| match finding.subjects.first()? {
+            Subject::Member(host) => Some(host.as_str()),
+            _ => None,
+        })
+        .collect();
     let all_members = findings
         .iter()
         .all(|finding| matches!(finding.subjects.first(), Some(Subject::Member(_))));

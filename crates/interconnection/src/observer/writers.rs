@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, HashMap};
 
 use crate::input::{Origin, Session, Sighting};
-use crate::sorting;
 use crate::view::Timestamp;
 
 /// Maximum number of sessions that are looked at. Beyond it, more zones are unknown.
@@ -136,7 +135,7 @@ impl Writers {
             quiet.remove(&record.session);
         }
         let mut quiet: Vec<Session> = quiet.into_values().collect();
-        sorting::sort_by_key(&mut quiet, |session| session.id);
+        quiet.sort_by_key(|session| session.id);
         let quiet = quiet.into_iter().map(|session| Sighting {
             host: session.host,
             connected_since: Some(session.since),

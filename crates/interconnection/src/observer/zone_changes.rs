@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use super::wording;
 use crate::contents::Contents;
 use crate::input::RowId;
-use crate::sorting;
 use crate::text::Text;
 use crate::view::{Port, Subnet, Timestamp, Zone};
 
@@ -68,11 +67,11 @@ impl ZoneChanges {
         is_contested: impl Fn(&str) -> bool,
     ) -> Vec<ZoneEvent> {
         let mut events = Vec::new();
-        let former: BTreeSet<String> = sorting::collect(
-            self.zones
-                .values()
-                .filter_map(|changed| Some(changed.before.as_ref()?.name.clone())),
-        );
+        let former: BTreeSet<String> = self
+            .zones
+            .values()
+            .filter_map(|changed| Some(changed.before.as_ref()?.name.clone()))
+            .collect();
         self.zones.retain(|&id, changed| {
             let is_over = now.saturating_sub(changed.last) >= QUIET_TIME
                 || now.saturating_sub(changed.began) >= MAX_DELAY;
@@ -156,7 +155,7 @@ fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
 
 /// Returns the subnets that are advertised over fewer switches than before.
 fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
-    let left: BTreeSet<&str> = sorting::collect(after.iter().map(|subnet| &*subnet.network));
+    let left: BTreeSet<&str> = after.iter().map(|subnet| &*subnet.network).collect();
     let mut whole = Vec::new();
     let mut texts = Vec::new();
     for (switches, subnets) in added(after, before) {

@@ -1,7 +1,6 @@
 //! Where zones stand in the picture: each has a card, or all zones on the same transit switches share a box.
 
 use super::switch_groups::{SwitchGroups, SwitchSet};
-use crate::sorting;
 
 /// Maximum number of zones that have a card each.
 pub const MAX_CARDS: usize = 8;
@@ -77,7 +76,7 @@ fn cards(groups: &SwitchGroups) -> Vec<Place> {
         })
     });
     let mut cards: Vec<Place> = cards.collect();
-    sorting::sort_by(&mut cards, |one, other| one.zones.cmp(&other.zones));
+    cards.sort_by(|one, other| one.zones.cmp(&other.zones));
     cards
 }
 
@@ -90,15 +89,15 @@ fn boxes(groups: &SwitchGroups) -> Vec<Place> {
     });
     let mut boxes: Vec<Place> = boxes.collect();
     // Zones on more switches come first, then the larger box.
-    sorting::sort_by_key(&mut boxes, |one| {
+    boxes.sort_by_key(|one| {
         let switches = one.switches.iter().flat_map(SwitchSet::iter).count();
         std::cmp::Reverse((switches, one.zones.len()))
     });
     if boxes.len() > MAX_BOXES {
-        sorting::sort_by_key(&mut boxes, |one| std::cmp::Reverse(one.zones.len()));
+        boxes.sort_by_key(|one| std::cmp::Reverse(one.zones.len()));
         let others = boxes.split_off(MAX_BOXES - 1);
         let mut zones: Vec<usize> = others.into_iter().flat_map(|one| one.zones).collect();
-        sorting::sort_by(&mut zones, Ord::cmp);
+        zones.sort();
         boxes.push(Place {
             zones,
             switches: None,

@@ -5,7 +5,6 @@ use std::collections::HashMap;
 use maud::{Markup, html};
 
 use super::elements::unmarked;
-use crate::sorting;
 use crate::view::{Finding, Severity, Subject};
 
 /// Maximum number of findings in the list. Numbers of further ones are shown without a link.
@@ -100,7 +99,7 @@ impl<'a> ZoneMarks<'a> {
         let places = self.subnets.iter().chain(&self.ports);
         let places = places.map(|(_, finding)| *finding);
         let mut all: Vec<&Finding> = self.own.iter().copied().chain(places).collect();
-        sorting::sort_by_key(&mut all, |finding| finding.number);
+        all.sort_by_key(|finding| finding.number);
         all.dedup_by_key(|finding| finding.number);
         all
     }

@@ -8,7 +8,6 @@ use super::zone_words::has;
 use super::{FlaggedZone, MAX_DETAILED_ZONES, Page};
 use crate::format;
 use crate::learning::{self, Learned};
-use crate::sorting;
 use crate::view::{Connection, FindingKind, Port, Subnet, Writer, Zone};
 
 /// Maximum number of ports in a row.
@@ -146,9 +145,7 @@ fn ports(zone: &Zone, marked: &ZoneMarks) -> Markup {
 pub fn shown_subnets<'a>(zone: &'a Zone, marked: &ZoneMarks, count: usize) -> Vec<&'a Subnet> {
     let mut subnets: Vec<&Subnet> = zone.subnets.iter().collect();
     if subnets.len() > count && !marked.subnets.is_empty() {
-        sorting::sort_by_key(&mut subnets, |subnet| {
-            marked.subnet(&subnet.network).is_empty()
-        });
+        subnets.sort_by_key(|subnet| marked.subnet(&subnet.network).is_empty());
     }
     subnets.truncate(count);
     subnets

@@ -1,7 +1,6 @@
 //! Names of users in a terminal: they are shown and never obeyed.
 
 use crate::format::short_name;
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::Subject;
 
@@ -42,7 +41,7 @@ pub fn sentence<'a>(text: &Text, subjects: impl IntoIterator<Item = &'a Subject>
         .filter(|(whole, shown)| whole != shown && !whole.is_empty());
     let mut names: Vec<(String, String)> = names.collect();
     // A name can contain another one, so the longest ones come first.
-    sorting::sort_by(&mut names, |(left, _), (right, _)| {
+    names.sort_by(|(left, _), (right, _)| {
         right.len().cmp(&left.len()).then_with(|| left.cmp(right))
     });
     names.dedup();

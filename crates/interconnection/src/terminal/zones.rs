@@ -8,7 +8,6 @@ use super::style::{DIM, PLAIN, RED};
 use super::table::{Cell, Table};
 use super::wrap::paragraph;
 use crate::format::{age, port_end};
-use crate::sorting;
 use crate::view::{Connection, Port, Subject, Timestamp, View, Zone};
 
 /// Maximum number of findings that a row refers to.
@@ -52,7 +51,7 @@ pub fn finding_numbers(view: &View) -> FindingNumbers<'_> {
 /// Returns all zones: those with findings come first.
 pub fn with_findings_first<'a>(view: &'a View, numbers: &FindingNumbers<'_>) -> Vec<&'a Zone> {
     let mut zones: Vec<&Zone> = view.zones.iter().map(Arc::as_ref).collect();
-    sorting::sort_by_key(&mut zones, |zone| !numbers.contains_key(zone.name.as_str()));
+    zones.sort_by_key(|zone| !numbers.contains_key(zone.name.as_str()));
     zones
 }
 

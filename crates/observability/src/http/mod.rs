@@ -112,7 +112,7 @@ impl HttpServer {
 
     /// Accepts connections and responds to requests, until the returned task is dropped.
     pub fn start(self, context: HttpContext) -> AbortOnDropHandle<()> {
-        AbortOnDropHandle::new(ovsdb_runtime::spawn(self.serve(Arc::new(context))))
+        AbortOnDropHandle::new(tokio::spawn(self.serve(Arc::new(context))))
     }
 
     async fn serve(self, context: Arc<HttpContext>) {

@@ -86,7 +86,7 @@ impl Interconnection {
             service.set_program_methods(methods::NAMES, Arc::clone(&handler));
         }
         let (stop, stopped) = oneshot::channel();
-        let task = ovsdb_runtime::spawn(schedule::run(driver, stopped));
+        let task = tokio::spawn(schedule::run(driver, stopped));
         Interconnection { handle, stop, task }
     }
 

@@ -92,7 +92,7 @@ impl Replication {
             replication.wake.clone(),
             replication.stop.clone(),
         );
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             run(settings, &mut sync, wake, stop).await;
             if phase.get() == Phase::Failed {
                 on_failure();

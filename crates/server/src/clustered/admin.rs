@@ -99,7 +99,7 @@ impl MemberAdmin for ClusteredDatabase {
     fn remove(&self, server: Uuid) -> Result<(), AdminError> {
         let node = self.started_node()?;
         let name = self.name.clone();
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             if let Err(error) = node.kick(server).await {
                 tracing::warn!(db = &*name, "removing server {server} failed: {error}");
             }
@@ -115,7 +115,7 @@ impl MemberAdmin for ClusteredDatabase {
     fn leave(&self) -> Result<(), AdminError> {
         let node = self.started_node()?;
         let name = self.name.clone();
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             if let Err(error) = node.leave().await {
                 tracing::warn!(db = &*name, "leaving cluster failed: {error}");
             }
@@ -125,7 +125,7 @@ impl MemberAdmin for ClusteredDatabase {
 
     fn change_election_timer(&self, milliseconds: u64) -> Result<(), AdminError> {
         let node = self.started_node()?;
-        ovsdb_runtime::spawn(async move { node.change_election_timer(milliseconds).await });
+        tokio::spawn(async move { node.change_election_timer(milliseconds).await });
         Ok(())
     }
 
@@ -136,7 +136,7 @@ impl MemberAdmin for ClusteredDatabase {
 
     fn transfer_leadership(&self, to: Option<Uuid>) -> Result<(), AdminError> {
         let node = self.started_node()?;
-        ovsdb_runtime::spawn(async move { node.transfer_leadership(to).await });
+        tokio::spawn(async move { node.transfer_leadership(to).await });
         Ok(())
     }
 

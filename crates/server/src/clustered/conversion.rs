@@ -71,7 +71,7 @@ impl ClusteredDatabase {
             let why = "another conversion is in progress";
             return done(Err(Error::new(Tag::ResourcesExhausted, why)));
         }
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             let stop = itself.stop.clone();
             let result = tokio::select! {
                 result = run_conversion(&itself, id, schema) => result,
@@ -110,7 +110,7 @@ impl ClusteredDatabase {
                 None => core.conversions.for_member = Some((from, id)),
             }
             drop(core);
-            ovsdb_runtime::spawn(async move {
+            tokio::spawn(async move {
                 let converted = itself.convert(Arc::new(schema)).await;
                 if let Err(error) = &converted {
                     tracing::info!(

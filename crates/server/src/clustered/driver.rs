@@ -142,7 +142,7 @@ impl ClusteredDatabase {
         run_blocking(|| self.update_role(&mut core));
         drop(core);
         if !is_known && let Some(node) = self.node.get().cloned() {
-            ovsdb_runtime::spawn(async move { node.end_term(term).await });
+            tokio::spawn(async move { node.end_term(term).await });
         }
     }
 

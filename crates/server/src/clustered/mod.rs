@@ -180,9 +180,9 @@ impl ClusteredDatabase {
         let _ = clustered.node.set(Arc::new(node));
         let stop = clustered.stop.clone();
         let driver = driver::run(Arc::downgrade(&clustered), to_handle, stop);
-        *clustered.driver.lock() = Some(ovsdb_runtime::spawn(driver));
-        ovsdb_runtime::spawn(server_row::keep_up_to_date(clustered.clone()));
-        ovsdb_runtime::spawn(serve_followers::execute_all(clustered.clone(), to_execute));
+        *clustered.driver.lock() = Some(tokio::spawn(driver));
+        tokio::spawn(server_row::keep_up_to_date(clustered.clone()));
+        tokio::spawn(serve_followers::execute_all(clustered.clone(), to_execute));
         Ok(clustered)
     }
 

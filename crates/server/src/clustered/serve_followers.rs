@@ -222,7 +222,7 @@ impl ClusteredDatabase {
         if matches!(sent, Some(Err(SendError::QueueFull))) && self.core().requests.pause(to, reply)
         {
             let events = self.events.clone();
-            ovsdb_runtime::spawn(async move {
+            tokio::spawn(async move {
                 tokio::time::sleep(RESUME_INTERVAL).await;
                 let _ = events.send(Event::ResumeReplies);
             });
@@ -304,7 +304,7 @@ impl ClusteredDatabase {
         };
         let progress = itself.clone();
         let is_finished = finished.clone();
-        ovsdb_runtime::spawn(async move {
+        tokio::spawn(async move {
             let first = tokio::time::Instant::now() + PROGRESS_INTERVAL;
             let mut ticks = tokio::time::interval_at(first, PROGRESS_INTERVAL);
             loop {

@@ -16,7 +16,7 @@ pub(super) fn start<'a>(sessions: impl Iterator<Item = &'a Arc<Mailbox>>) {
         // The newest of many sessions is on the overflow runtime, if there is one.
         let newest = batch.last().and_then(|it| it.subscriber.get());
         let _entered = newest.map(|(_, runtime)| runtime.enter());
-        ovsdb_runtime::spawn(deliver(batch.iter().copied().cloned().collect()));
+        tokio::spawn(deliver(batch.iter().copied().cloned().collect()));
     }
 }
 

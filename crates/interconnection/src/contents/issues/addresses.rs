@@ -8,7 +8,6 @@ use crate::contents::Contents;
 use crate::contents::name_order::OrderedName;
 use crate::contents::next_hops::SwitchAddress;
 use crate::finding::{Issue, shell_argument};
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity, Subject};
 
@@ -20,7 +19,7 @@ pub fn addresses_twice(contents: &Contents) -> Vec<Issue> {
         issue(&zones, &addresses)
     });
     let mut issues: Vec<Issue> = issues.collect();
-    sorting::sort_by(&mut issues, |a, b| a.key.cmp(&b.key));
+    issues.sort_by(|a, b| a.key.cmp(&b.key));
     issues
 }
 
@@ -30,7 +29,7 @@ fn issue(zones: &[NamedZone], addresses: &[&SwitchAddress]) -> Option<Issue> {
     let switches = addresses
         .iter()
         .map(|(switch, _)| OrderedName(switch.clone()));
-    let switches: BTreeSet<OrderedName> = sorting::collect(switches);
+    let switches: BTreeSet<OrderedName> = switches.collect();
     let switch_names: Vec<Span> = switches
         .iter()
         .map(|name| Span::Name(name.0.clone()))

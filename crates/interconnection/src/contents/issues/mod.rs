@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use super::Contents;
 use crate::finding::{Issue, key};
 use crate::input::RowId;
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::Subject;
 
@@ -60,8 +59,9 @@ fn limit(mut issues: Vec<Issue>) -> Vec<Issue> {
     if let Some(mut issue) = rest.next() {
         // The zones of all of them still count as zones with problems.
         let subjects = rest.flat_map(|other| other.subjects);
-        let zones: BTreeSet<String> =
-            sorting::collect(subjects.filter_map(|subject| subject.zone().map(str::to_owned)));
+        let zones: BTreeSet<String> = subjects
+            .filter_map(|subject| subject.zone().map(str::to_owned))
+            .collect();
         issue.subjects.extend(zones.into_iter().map(Subject::Zone));
         if count > 1 {
             let text = format!("{count} more like this: ");

@@ -7,7 +7,6 @@ use crate::contents::Contents;
 use crate::contents::name_order::compare_names;
 use crate::finding::{key, key_name};
 use crate::input::{Row, RowId};
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Command, Subject};
 
@@ -55,9 +54,7 @@ impl NamedZone {
     pub fn sorted(contents: &Contents, ids: impl IntoIterator<Item = RowId>) -> Vec<NamedZone> {
         let zones = ids.into_iter().map(|id| NamedZone::new(contents, id));
         let mut zones: Vec<NamedZone> = zones.collect();
-        sorting::sort_by(&mut zones, |a, b| {
-            compare_names(&a.name, &b.name).then(a.id.cmp(&b.id))
-        });
+        zones.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.id.cmp(&b.id)));
         zones
     }
 

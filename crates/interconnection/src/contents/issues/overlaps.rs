@@ -9,7 +9,6 @@ use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
 use crate::finding::{Issue, column_argument};
 use crate::input::RowId;
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity, Subject};
 
@@ -30,7 +29,7 @@ pub fn subnet_overlaps(contents: &Contents) -> Vec<Issue> {
             [overlap] => overlap.zones.keys().copied().collect(),
             _ => {
                 let zones = overlaps.iter().flat_map(|overlap| overlap.zones.keys());
-                let zones: BTreeSet<RowId> = sorting::collect(zones.copied());
+                let zones: BTreeSet<RowId> = zones.copied().collect();
                 zones.into_iter().collect()
             }
         };
@@ -45,9 +44,7 @@ pub fn subnet_overlaps(contents: &Contents) -> Vec<Issue> {
             Some((&first.network, issue(&zones, &overlaps, first, has_others)))
         })
         .collect();
-    sorting::sort_by(&mut issues, |a, b| {
-        a.0.cmp(b.0).then_with(|| a.1.key.cmp(&b.1.key))
-    });
+    issues.sort_by(|a, b| a.0.cmp(b.0).then_with(|| a.1.key.cmp(&b.1.key)));
     issues.into_iter().map(|(_, issue)| issue).collect()
 }
 
@@ -78,7 +75,7 @@ fn issue(
                 .filter_map(|o| o.zones.get(&zone.id));
             let networks = networks.flatten();
             // The same network can be advertised over several switches.
-            let networks: BTreeSet<&Network> = sorting::collect(networks.take(max_subnets));
+            let networks: BTreeSet<&Network> = networks.take(max_subnets).collect();
             networks.into_iter().map(|network| Subject::Subnet {
                 zone: zone.name.clone(),
                 network: network.to_string(),

@@ -9,7 +9,6 @@ use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
-use crate::sorting;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity};
 
@@ -312,10 +311,10 @@ fn ports_and_subnets(contents: &Contents, zone: &NamedZone) -> (Vec<Span>, usize
             _ => None,
         })
         .collect();
-    sorting::sort_by(&mut switches, |a, b| crate::contents::compare_names(a, b));
+    switches.sort_by(|a, b| crate::contents::compare_names(a, b));
     switches.dedup();
     let switches = switches.into_iter().map(|name| Span::Name(name.to_owned()));
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
-    let subnets: BTreeSet<_> = sorting::collect(routes.map(|route| &route.network));
+    let subnets: BTreeSet<_> = routes.map(|route| &route.network).collect();
     (switches.collect(), subnets.len())
 }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::Members;
 use super::issues::CERTIFICATE_WARNING;
 use crate::format;
-use crate::sorting;
 use crate::text::Text;
 use crate::view::{Finding, FindingKind, Timestamp};
 
@@ -52,7 +51,7 @@ pub fn checks(members: &Members, now: Timestamp, findings: &[Finding]) -> Vec<Te
         let (open, limit) = (format::count(open), format::count(limit));
         add(format!("Open files: {open} of {limit} at most."));
     }
-    let programs: BTreeSet<&str> = sorting::collect(reports.iter().map(|r| r.program.as_str()));
+    let programs: BTreeSet<&str> = reports.iter().map(|r| r.program.as_str()).collect();
     let schemas: Vec<String> = members
         .databases(now)
         .into_iter()

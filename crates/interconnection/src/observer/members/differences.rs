@@ -7,7 +7,6 @@ use super::RESTART_TIME;
 use crate::finding::Issue;
 use crate::format;
 use crate::observer::wording;
-use crate::sorting;
 use crate::text::Text;
 use crate::view::{FindingKind, Severity, Subject, Timestamp};
 
@@ -19,12 +18,11 @@ const UPGRADE_TIME: u64 = 600_000;
 
 /// Returns an issue if members run different programs.
 pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
-    let programs: BTreeSet<&str> = sorting::collect(
-        members
-            .fresh_reports(now)
-            .map(|report| report.program.as_str())
-            .filter(|program| !program.is_empty()),
-    );
+    let programs: BTreeSet<&str> = members
+        .fresh_reports(now)
+        .map(|report| report.program.as_str())
+        .filter(|program| !program.is_empty())
+        .collect();
     if programs.len() < 2 {
         return None;
     }

@@ -12,7 +12,6 @@ use super::wording;
 use crate::contents::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
-use crate::sorting;
 use crate::view::{Database, Member, Timestamp};
 
 pub use checks::checks;
@@ -140,7 +139,7 @@ impl Members {
         let mut hosts = self.raft_hosts();
         hosts.extend(self.servers.keys().cloned());
         let mut hosts = Vec::from_iter(hosts);
-        sorting::sort_by(&mut hosts, |a, b| compare_names(a, b));
+        hosts.sort_by(|a, b| compare_names(a, b));
         hosts.iter().map(|host| self.member(now, host)).collect()
     }
 
@@ -181,7 +180,7 @@ impl Members {
             .own_report()
             .into_iter()
             .flat_map(|report| &report.ports);
-        let ports: BTreeSet<u16> = sorting::collect(ports.copied());
+        let ports: BTreeSet<u16> = ports.copied().collect();
         match ports.first().zip(ports.last()) {
             None => "for clients and members".to_owned(),
             Some((first, last)) if usize::from(last - first) + 1 == ports.len() => {
