@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use ovsdb::json::{Document, Json, Scanner, write};
 use ovsdb::message::Message;
-use ovsdb_log::os_error_text;
 use ovsdb_server::stream::Stream;
 use ovsdb_sockets::address::{Address, Transport};
 use ovsdb_tls::HandshakeError;
+use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
 use ovsdb::message::Message;
-use ovsdb_counters::Counter;
+use ovsdb_util::counters::Counter;
 
 use format::{ReplyFormat, requested_format};
 
@@ -193,7 +193,9 @@ impl Commands {
             Ok(text) => {
                 out.extend_from_slice(b",\"result\":");
                 match format {
-                    ReplyFormat::Text => write::string(&mut out, &ovsdb_text::lines(&line(text))),
+                    ReplyFormat::Text => {
+                        write::string(&mut out, &ovsdb_util::text::lines(&line(text)))
+                    }
                     ReplyFormat::Json => {
                         out.extend_from_slice(b"{\"reply\":");
                         write::string(&mut out, &text);
@@ -204,7 +206,7 @@ impl Commands {
             }
             Err(text) => {
                 out.extend_from_slice(b",\"result\":null,\"error\":");
-                write::string(&mut out, &ovsdb_text::lines(&line(text)));
+                write::string(&mut out, &ovsdb_util::text::lines(&line(text)));
                 out.push(b'}');
             }
         }

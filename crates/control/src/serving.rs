@@ -31,7 +31,7 @@ pub async fn serve(
     let (stop, stopped) = watch::channel(false);
     let mut clients = JoinSet::new();
     // Further connections are closed at once.
-    let max_clients = ovsdb_runtime::descriptors::shares().control;
+    let max_clients = ovsdb_util::descriptors::shares().control;
     tokio::pin!(shutdown);
     let result = loop {
         tokio::select! {

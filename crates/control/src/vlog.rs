@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use ovsdb_log::os_error_text;
 use ovsdb_logging::log_control::{LogControl, ModuleLevels};
 use ovsdb_logging::names::{Destination, Level};
 use ovsdb_logging::specification;
+use ovsdb_util::text::os_error_text;
 
 use crate::{CommandOutput, Commands};
 

@@ -125,7 +125,7 @@ pub fn port_end(port: &Port) -> String {
 
 /// Returns a name as it is shown in a list: with escapes for invisible characters, and cut at [`NAME_COLUMNS`].
 pub fn short_name(name: &str) -> String {
-    cut(&ovsdb_text::line(name), NAME_COLUMNS)
+    cut(&ovsdb_util::text::line(name), NAME_COLUMNS)
 }
 
 /// Cuts a text at a number of columns. What is left out is replaced by `…`.

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use ovsdb_counters::{Counter, Histogram};
+use ovsdb_util::counters::{Counter, Histogram};
 
 use crate::LogError;
 

@@ -57,7 +57,7 @@ pub use compaction_schedule::{CompactionSchedule, Model};
 pub use counters::Counters;
 pub use create::{RecordWriter, replace};
 pub use disk::{Disk, sync_parent_dir};
-pub use error::{Holder, LogError, os_error_text};
+pub use error::{Holder, LogError};
 pub use file_system::{Access, FileSystem, LogFile, Replace};
 pub use lock::Lock;
 pub use log::{Log, Options, Status, SyncPolicy};

@@ -43,7 +43,7 @@ impl Parts {
             member(name, value);
         }
         line.push('}');
-        ovsdb_text::json(line)
+        ovsdb_util::text::json(line)
     }
 }
 

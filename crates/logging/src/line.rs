@@ -92,7 +92,7 @@ impl Parts {
     pub(crate) fn text(&self, max_length: usize) -> String {
         let mut text = String::with_capacity(128);
         // Text of a client may contain line ends. Escaped, they cannot forge log lines.
-        let mut push = |part: &str| text.push_str(&ovsdb_text::line(part));
+        let mut push = |part: &str| text.push_str(&ovsdb_util::text::line(part));
         push(&self.message);
         if let Some(other) = &self.tag.other
             && !self.verbatim

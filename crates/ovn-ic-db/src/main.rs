@@ -129,7 +129,7 @@ fn command() -> ExitCode {
 /// control characters or secrets.
 fn report_usage_error(error: &clap::Error) -> ExitCode {
     let message = error.to_string();
-    if !error.use_stderr() || ovsdb_text::lines(&message) == message {
+    if !error.use_stderr() || ovsdb_util::text::lines(&message) == message {
         error.exit();
     }
     program::fail(&message, ExitCode::from(SettingError::EXIT_STATUS))

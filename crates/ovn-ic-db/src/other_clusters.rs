@@ -14,9 +14,9 @@ use ovsdb_bootstrap::conflict::{
 use ovsdb_bootstrap::{ClusterData, NodeReport, connected_nodes};
 use ovsdb_cluster::node::Node;
 use ovsdb_cluster::wire::{Announcement, ClusterId};
-use ovsdb_runtime::blocking::block_if_many_rows;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_sockets::address::{Address, Host, Transport};
+use ovsdb_util::blocking::block_if_many_rows;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 

@@ -22,7 +22,7 @@ pub fn print_screen(text: &str) -> ExitCode {
 /// Prints a value as JSON.
 pub fn print_json(value: &impl Serialize) -> ExitCode {
     match serde_json::to_string_pretty(value) {
-        Ok(json) => program::print(&(ovsdb_text::json(json) + "\n")),
+        Ok(json) => program::print(&(ovsdb_util::text::json(json) + "\n")),
         Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
     }
 }

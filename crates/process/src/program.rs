@@ -16,7 +16,7 @@ static OUTPUT_FAILED: AtomicBool = AtomicBool::new(false);
 /// Prints a command's output. If it cannot be written, the program ends with a failure ([`end`]).
 pub fn print(text: &str) -> ExitCode {
     let mut out = std::io::stdout();
-    let text = ovsdb_text::lines(text);
+    let text = ovsdb_util::text::lines(text);
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     printed(written)
 }
@@ -58,7 +58,11 @@ pub fn fail(error: &str, status: ExitCode) -> ExitCode {
 /// Prints an error like [`fail`], under the name of the program that this one replaces. Flushes the log before.
 pub fn fail_as(name: &str, error: &str, status: ExitCode) -> ExitCode {
     ovsdb_logging::flush();
-    let _ = writeln!(std::io::stderr(), "{name}: {}", ovsdb_text::lines(error));
+    let _ = writeln!(
+        std::io::stderr(),
+        "{name}: {}",
+        ovsdb_util::text::lines(error)
+    );
     status
 }
 
@@ -105,7 +109,7 @@ pub fn run(
     server: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
     raise_open_file_limit();
-    ovsdb_runtime::descriptors::set_limit(getrlimit(Resource::Nofile).current);
+    ovsdb_util::descriptors::set_limit(getrlimit(Resource::Nofile).current);
     let outcome = threads.run(server);
     ovsdb_logging::flush();
     outcome

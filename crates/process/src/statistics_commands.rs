@@ -8,11 +8,11 @@ use ovsdb_control::file_form_control;
 use ovsdb_control::performance::{self, Timings};
 use ovsdb_control::table_log_control;
 use ovsdb_control::{CommandOutput, Commands, ControlCounters};
-use ovsdb_counters::{Counter, CounterLabel, Histogram, LabeledCounters};
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::memory_stats::{self, MemoryStats};
 use ovsdb_server::service::Service;
+use ovsdb_util::counters::{Counter, CounterLabel, Histogram, LabeledCounters};
 
 /// The sources of the statistics.
 #[derive(Clone)]

@@ -45,7 +45,7 @@ impl Threads {
     ///
     /// A clustered transaction passes through many short tasks, one after the other. To wake another thread for the
     /// next task costs more than most of these tasks. Long work runs on blocking threads
-    /// (`ovsdb_runtime::blocking`).
+    /// (`ovsdb_util::blocking`).
     ///
     /// # Errors
     /// If the system cannot create the threads.

@@ -17,7 +17,6 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use ovsdb_log::os_error_text;
 use ovsdb_logging::Logging;
 use ovsdb_logging::log_control::LogControl;
 use ovsdb_logging::names::{Destination, Level};
@@ -35,6 +34,7 @@ use ovsdb_replication::upstream::SourceRemotes;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_tls::SharedTls;
+use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_cluster::wire::transport;
-use ovsdb_log::{Disk, SyncPolicy, TornRecord, os_error_text};
+use ovsdb_log::{Disk, SyncPolicy, TornRecord};
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_replication::relay::Relay;
 use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
@@ -15,6 +15,7 @@ use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile};
 use ovsdb_tls::SharedTls;
+use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 
 use super::clustered;

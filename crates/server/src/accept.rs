@@ -3,8 +3,8 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ovsdb_runtime::descriptors::ClientDescriptor;
 use ovsdb_tls::PendingConnections;
+use ovsdb_util::descriptors::ClientDescriptor;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 

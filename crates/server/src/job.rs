@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb_engine::{ExecutionContext, Meter, Outcome, RbacRole, Transaction, Version};
-use ovsdb_runtime::blocking::{block_if_large, block_if_many_rows};
+use ovsdb_util::blocking::{block_if_large, block_if_many_rows};
 
 use crate::locks::{NO_SESSION, SessionId};
 use crate::memory::JobMemory;

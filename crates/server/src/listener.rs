@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use ovsdb_runtime::descriptors::{self, ClientDescriptor};
 use ovsdb_sockets::unix::{self, SocketFile};
+use ovsdb_util::descriptors::{self, ClientDescriptor};
 use parking_lot::Mutex;
 use socket2::{Domain, SockAddr, SockRef, Socket, Type};
 use tokio::net::{TcpListener, UnixListener};

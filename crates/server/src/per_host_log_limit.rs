@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use ovsdb_runtime::LogRateLimiter;
+use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 

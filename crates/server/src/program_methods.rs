@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::Semaphore;
 
 /// Maximum number of calls that are answered at the same time. Further ones wait.

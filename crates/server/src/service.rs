@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::Version;
-use ovsdb_runtime::LogRateLimiter;
+use ovsdb_util::LogRateLimiter;
 use parking_lot::{Mutex, RwLock};
 use rustc_hash::FxHashMap;
 use tokio::runtime::Handle;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ovsdb::TableSchema;
 use ovsdb_engine::{Changes, Row, RowChange};
-use ovsdb_runtime::LogRateLimiter;
+use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 
 /// Maximum number of logged rows in a burst, as in `ovsdb-server`.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ovsdb_text::path as name;
+use ovsdb_util::text::path as name;
 use rustls::DistinguishedName;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -330,7 +330,7 @@ fn read(path: &Path, role: PemFileRole) -> Result<Vec<u8>, LoadError> {
         }
     });
     bytes.map_err(
-        |error| match ovsdb_text::is_pem_content(&path.to_string_lossy()) {
+        |error| match ovsdb_util::text::is_pem_content(&path.to_string_lossy()) {
             true => LoadError::ContentAsPath { role },
             false => LoadError::Read {
                 path: path.to_owned(),

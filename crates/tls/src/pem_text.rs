@@ -32,7 +32,7 @@ pub(crate) struct Section {
 /// # Errors
 /// Returns the reason why it is not PEM text.
 pub(crate) fn sections(bytes: &[u8]) -> Result<Vec<Section>, &'static str> {
-    let decoded = ovsdb_text::to_utf8(bytes);
+    let decoded = ovsdb_util::text::to_utf8(bytes);
     // Comments around the sections can have any encoding.
     let text = String::from_utf8_lossy(&decoded);
     let mut rest: &str = &text;
@@ -111,7 +111,7 @@ fn describe_format(bytes: &[u8], text: &str) -> &'static str {
         _ if text.trim_start().starts_with("LS0tLS1CRUdJTi") => {
             "it is base64-encoded twice, as in a Secret's manifest; decode it with `base64 -d FILE`"
         }
-        _ if ovsdb_text::is_pem_content(text) => "its first and last line are missing",
+        _ if ovsdb_util::text::is_pem_content(text) => "its first and last line are missing",
         _ => "there is no PEM text in it",
     }
 }

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
-use ovsdb_counters::Histogram;
+use ovsdb_util::counters::Histogram;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

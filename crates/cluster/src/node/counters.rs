@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use ovsdb_counters::{Counter, Histogram};
+use ovsdb_util::counters::{Counter, Histogram};
 use parking_lot::Mutex;
 
 use super::Node;

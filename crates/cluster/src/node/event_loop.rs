@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
-use ovsdb_runtime::blocking::spawn_blocking_work;
 use ovsdb_sockets::address::Address;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::core::MemberCore;
 use super::foreign_members::ForeignMember;

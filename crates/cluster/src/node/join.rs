@@ -22,8 +22,8 @@ use crate::wire::message::{
 };
 use crate::wire::transport::{ConnectionEvent, ConnectionId, MessageMemory};
 use crate::wire::{Body, Message};
-use ovsdb_runtime::blocking::{run_blocking, spawn_blocking_work};
 use ovsdb_sockets::address::same_address;
+use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 
 /// Maximum number of known addresses of members. Further ones are ignored.
 const MAX_REMOTE_ADDRESSES: usize = 64;

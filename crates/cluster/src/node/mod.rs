@@ -60,8 +60,8 @@ use crate::raft::ProposalCommand;
 use crate::replica::Replica;
 use crate::wire::transport::{ConnectionEvent, ConnectionId, Progress, SendError};
 use crate::wire::{Announcement, Body};
-use ovsdb_runtime::LogRateLimiter;
 use ovsdb_sockets::address::Address;
+use ovsdb_util::LogRateLimiter;
 
 pub use self::core::elections::LastElection;
 pub use self::core::membership::ReconfigureError;

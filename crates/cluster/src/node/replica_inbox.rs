@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_util::blocking::block_if_large;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;

@@ -21,7 +21,7 @@ use crate::wire::Body;
 use crate::wire::extension::PRE_VOTE;
 use crate::wire::message::InstallSnapshotRequest;
 use crate::wire::transport::{ConnectionId, PeerConnections, SendError};
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 /// Comment in the append requests of a leader that has lost its quorum. An ovn-ic-db follower then knows that it has no
 /// quorum either.

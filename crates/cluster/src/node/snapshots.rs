@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::core::install_queue::{InstallAction, ReceivedSnapshot};
 use super::raft_instance::RaftInstance;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ovsdb_log::{FileSystem, Options};
-use ovsdb_runtime::LogRateLimiter;
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::LogRateLimiter;
+use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;

@@ -15,7 +15,7 @@ use crate::entry::{Entry, Index, Payload, Servers, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
 use crate::file::{Position, SnapshotMeta, Store, StoreError};
 use crate::replica::Replica;
-use ovsdb_runtime::blocking::{block_if_large, run_blocking};
+use ovsdb_util::blocking::{block_if_large, run_blocking};
 
 /// Snapshot of openraft.
 pub type Snapshot =

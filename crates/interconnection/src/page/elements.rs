@@ -17,7 +17,7 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     // Most texts are short and plain, and there are thousands of them.
     match text.len() <= WHOLE_NAME && text.bytes().all(|byte| (b' '..=b'~').contains(&byte)) {
         true => Cow::Borrowed(text),
-        false => ovsdb_text::line(text),
+        false => ovsdb_util::text::line(text),
     }
 }
 

@@ -37,7 +37,7 @@ pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, c
                 "" => "$ ".to_owned(),
                 at => format!("{}$ ", name(at)),
             };
-            let line = ovsdb_text::line(&command.line);
+            let line = ovsdb_util::text::line(&command.line);
             let _ = writeln!(out, "{:indent$}{}{line}", "", paint(&at, DIM));
         }
     }

@@ -59,16 +59,16 @@ fn row(member: &Member) -> Vec<Cell> {
         let text = text.unwrap_or_default();
         match text.as_str() {
             "" => Cell::new("-"),
-            text => Cell::new(cut(&ovsdb_text::line(text), MAX_COLUMNS)),
+            text => Cell::new(cut(&ovsdb_util::text::line(text), MAX_COLUMNS)),
         }
     };
     vec![
-        Cell::new(ovsdb_text::line(&member.host)),
+        Cell::new(ovsdb_util::text::line(&member.host)),
         cell(member.northbound.clone()),
         cell(member.southbound.clone()),
         cell(member.lag.map(count)),
         Cell::styled(member.last_message.map_or("-".to_owned(), duration), DIM),
         cell(member.disk_free.map(size)),
-        Cell::new(ovsdb_text::line(&member.note)),
+        Cell::new(ovsdb_util::text::line(&member.note)),
     ]
 }

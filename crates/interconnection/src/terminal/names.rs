@@ -18,7 +18,7 @@ pub fn name(text: &str) -> String {
 
 /// Returns a name like [`name`], without cutting it.
 pub fn whole_name(text: &str) -> String {
-    isolate(&ovsdb_text::line(&without_finding_sign(text)))
+    isolate(&ovsdb_util::text::line(&without_finding_sign(text)))
 }
 
 /// Escapes each `!` that is a word of its own. At the beginning of a line it would look like a finding.
@@ -37,7 +37,7 @@ pub fn sentence<'a>(text: &Text, subjects: impl IntoIterator<Item = &'a Subject>
         Subject::Subnet { zone, .. } | Subject::Port { zone, .. } => zone,
     });
     let names = names
-        .map(|whole| (ovsdb_text::line(whole).into_owned(), name(whole)))
+        .map(|whole| (ovsdb_util::text::line(whole).into_owned(), name(whole)))
         .filter(|(whole, shown)| whole != shown && !whole.is_empty());
     let mut names: Vec<(String, String)> = names.collect();
     // A name can contain another one, so the longest ones come first.
@@ -48,7 +48,7 @@ pub fn sentence<'a>(text: &Text, subjects: impl IntoIterator<Item = &'a Subject>
     names.truncate(MAX_NAMES);
     let parts = text.0.iter().map(|span| match span {
         Span::Name(text) => name(text),
-        span => replace(&ovsdb_text::line(span.text()), &names),
+        span => replace(&ovsdb_util::text::line(span.text()), &names),
     });
     parts.collect()
 }

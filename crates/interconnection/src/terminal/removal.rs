@@ -74,7 +74,7 @@ fn state(zone: &Zone, now: Timestamp) -> String {
 
 /// Returns the lines about what belongs to a zone: a number with its noun, and a name.
 fn rows(zone: &Zone) -> Vec<[String; 2]> {
-    let line = |text: &str| ovsdb_text::line(text).into_owned();
+    let line = |text: &str| ovsdb_util::text::line(text).into_owned();
     let gateways = zone.gateways.iter();
     let gateways = gateways.map(|gateway| {
         format!(

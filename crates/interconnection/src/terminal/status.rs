@@ -96,7 +96,7 @@ fn write_databases(out: &mut String, databases: &[Database]) {
 fn state(database: &Database) -> String {
     let changes = format!("{} changes/s", quantity(database.changes));
     let leader = match &database.leader {
-        Some(leader) => format!("leader {}", ovsdb_text::line(leader)),
+        Some(leader) => format!("leader {}", ovsdb_util::text::line(leader)),
         None => "no leader".to_owned(),
     };
     let members = format!(

@@ -288,7 +288,7 @@ proptest! {
             for line in plain(&screen).lines() {
                 prop_assert!(line.width() <= WIDTH, "{line:?}");
                 let is_mark = |c| matches!(c, '\u{2068}' | '\u{2069}');
-                let escaped = line.chars().all(|c| is_mark(c) || !ovsdb_text::is_invisible(c));
+                let escaped = line.chars().all(|c| is_mark(c) || !ovsdb_util::text::is_invisible(c));
                 prop_assert!(escaped, "{line:?}");
                 let marks: String = line.chars().filter(|c| is_mark(*c)).collect();
                 prop_assert!(marks.replace("\u{2068}\u{2069}", "").is_empty(), "{line:?}");

@@ -154,7 +154,7 @@ fn facts(
 }
 
 fn line(text: &str) -> String {
-    ovsdb_text::line(text).into_owned()
+    ovsdb_util::text::line(text).into_owned()
 }
 
 fn write_facts(out: &mut String, clusters: &[(&str, Facts)]) {

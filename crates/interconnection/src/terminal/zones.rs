@@ -77,7 +77,7 @@ pub fn write_zones(
             gateways => Cell::new(gateways.to_string()),
         };
         let subnets = zone.subnets.iter().take(1);
-        let subnets = subnets.map(|subnet| ovsdb_text::line(&subnet.network).into_owned());
+        let subnets = subnets.map(|subnet| ovsdb_util::text::line(&subnet.network).into_owned());
         table.row(vec![
             Cell::new(name(&zone.name)),
             finding_cell(numbers.get(zone.name.as_str())),

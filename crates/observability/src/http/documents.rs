@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovn_ic_interconnection::page;
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::Mutex;
 
 use crate::interconnection::{InterconnectionHandle, json};

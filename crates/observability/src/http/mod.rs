@@ -131,7 +131,7 @@ impl HttpServer {
         };
         tokio::pin!(updates);
         // A connection beyond its share closes the oldest. A browser opens its event stream again after some seconds.
-        let shares = ovsdb_runtime::descriptors::shares();
+        let shares = ovsdb_util::descriptors::shares();
         let mut connections = PendingConnections::<EventConnection>::new(shares.http);
         let mut streams = PendingConnections::<Infallible>::new(shares.event_streams);
         let mut is_listening = true;

@@ -105,7 +105,7 @@ fn probe_response(databases: Vec<readiness::Readiness>) -> Response<Body> {
     };
     let lines = databases.iter().map(|database| {
         // The text may contain newlines from other servers, which are escaped.
-        let state = ovsdb_text::line(&database.state);
+        let state = ovsdb_util::text::line(&database.state);
         format!("{}: {state}\n", database.database)
     });
     text_response(status, PLAIN, lines.collect::<String>())

@@ -7,7 +7,7 @@ use ovn_ic_interconnection::input::MemberReport;
 use ovn_ic_interconnection::observer::Observer;
 use ovn_ic_interconnection::text::Text;
 use ovn_ic_interconnection::view::{Event, View};
-use ovsdb_runtime::blocking;
+use ovsdb_util::blocking;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 

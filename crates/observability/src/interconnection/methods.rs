@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ovn_ic_interconnection::text::Text;
-use ovsdb_runtime::LogRateLimiter;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
+use ovsdb_util::LogRateLimiter;
 use serde::{Deserialize, Serialize};
 
 use super::handle::InterconnectionHandle;

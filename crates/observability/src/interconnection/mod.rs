@@ -25,9 +25,9 @@ use ovn_ic_interconnection::input::{Commit, MemberReport, Session};
 use ovn_ic_interconnection::observer::Observer;
 use ovn_ic_interconnection::view::{Event, Timestamp};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_runtime::LogRateLimiter;
 use ovsdb_server::service::client_host;
 use ovsdb_tls::Tls;
+use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 use ovn_ic_interconnection::view::Timestamp;
-use ovsdb_counters::{BUCKET_BOUNDS, HistogramValues};
+use ovsdb_util::counters::{BUCKET_BOUNDS, HistogramValues};
 
 /// Time between two samples, in milliseconds.
 const SAMPLE_INTERVAL: u64 = 60_000;
@@ -86,7 +86,7 @@ fn quantile(counts: &Counts, percent: u64) -> Option<f64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ovsdb_counters::Histogram;
+    use ovsdb_util::counters::Histogram;
 
     #[test]
     fn only_recent_durations_count() {

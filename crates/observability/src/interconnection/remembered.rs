@@ -10,7 +10,7 @@ use anyhow::{Context, ensure};
 use ovn_ic_interconnection::observer::Remembered;
 use ovn_ic_interconnection::view::Timestamp;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_log::os_error_text;
+use ovsdb_util::text::os_error_text;
 use serde_json::Value;
 
 /// Name of the file, which is beside the databases.

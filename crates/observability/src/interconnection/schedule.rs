@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::select_all;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_runtime::blocking::spawn_blocking_work;
 use ovsdb_server::service::Service;
+use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 

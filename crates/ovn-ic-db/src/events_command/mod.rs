@@ -92,7 +92,9 @@ impl EventPrinter {
                 let lines: Vec<String> = lines
                     .collect::<Result<_, _>>()
                     .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
-                let lines = lines.into_iter().map(|line| ovsdb_text::json(line) + "\n");
+                let lines = lines
+                    .into_iter()
+                    .map(|line| ovsdb_util::text::json(line) + "\n");
                 lines.collect()
             }
         };

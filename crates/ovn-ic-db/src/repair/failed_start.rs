@@ -44,7 +44,7 @@ pub fn describe_failed_start(server: &Address) -> String {
             file.display(),
             super::advice(&file)
         );
-        Some(ovsdb_text::line(&text).into_owned() + "\n")
+        Some(ovsdb_util::text::line(&text).into_owned() + "\n")
     };
     IcDatabase::BOTH.into_iter().filter_map(describe).collect()
 }

@@ -146,7 +146,7 @@ pub fn describe(changes: &[KeyChange], done: bool) -> String {
     let mut text = String::new();
     let verb = if done { "has changed" } else { "would change" };
     for KeyChange { name, old, new } in changes {
-        let name = ovsdb_text::line(name);
+        let name = ovsdb_util::text::line(name);
         let _ = match new {
             Some(new) => writeln!(
                 text,

@@ -48,7 +48,7 @@ pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches,
     }
     let name = match sources.variable("TS_NAME")? {
         None => "ts".to_owned(),
-        Some(given) if given.value.contains(ovsdb_text::is_invisible) => {
+        Some(given) if given.value.contains(ovsdb_util::text::is_invisible) => {
             return Err(given.reject("contains invisible characters"));
         }
         Some(given) if given.value.contains(" #") => {

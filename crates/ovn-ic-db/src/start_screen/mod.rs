@@ -75,7 +75,7 @@ impl StartScreen {
         let printer = std::thread::Builder::new().spawn(move || {
             ovsdb_logging::flush();
             // The server also works if the terminal is gone.
-            let _ = io::stderr().write_all(ovsdb_text::lines(&text).as_bytes());
+            let _ = io::stderr().write_all(ovsdb_util::text::lines(&text).as_bytes());
         });
         if let Err(error) = printer {
             tracing::warn!("cannot print the start screen: {error}");

@@ -43,13 +43,13 @@ pub fn screen(summaries: &[Summary], interconnection: &Interconnection) -> Strin
 fn write_summary(out: &mut String, summary: &Summary) {
     let mut facts = Vec::new();
     if let Some(version) = &summary.schema_version {
-        facts.push(format!("schema {}", ovsdb_text::line(version)));
+        facts.push(format!("schema {}", ovsdb_util::text::line(version)));
     }
     if let Some(cluster) = summary.cluster {
         facts.push(format!("cluster {}", short_id(cluster)));
     }
     if let Some(leader) = &summary.leader {
-        facts.push(format!("leader {}", ovsdb_text::line(leader)));
+        facts.push(format!("leader {}", ovsdb_util::text::line(leader)));
     }
     let name = &summary.database;
     let _ = write!(out, "{HEADING}{name}{HEADING:#}");
@@ -61,7 +61,7 @@ fn write_summary(out: &mut String, summary: &Summary) {
     write_table(out, INDENT, &SERVERS, &servers);
     let rows = summary.rows.iter().filter(|(_, count)| **count > 0);
     let rows: Vec<String> = rows
-        .map(|(table, count)| format!("{} {count}", ovsdb_text::line(table)))
+        .map(|(table, count)| format!("{} {count}", ovsdb_util::text::line(table)))
         .collect();
     if !rows.is_empty() {
         let _ = writeln!(out, "  {HEADING}rows:{HEADING:#} {}", rows.join(", "));
@@ -74,7 +74,7 @@ fn write_summary(out: &mut String, summary: &Summary) {
     }
     write_clients(out, summary);
     for issue in &summary.issues {
-        let issue = ovsdb_text::line(issue);
+        let issue = ovsdb_util::text::line(issue);
         let _ = writeln!(out, "  {WARNING}! {issue}{WARNING:#}");
     }
 }
@@ -99,7 +99,7 @@ fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
         message,
         age,
     } = problem;
-    let [at, level, message] = [at, level, message].map(|text| ovsdb_text::line(text));
+    let [at, level, message] = [at, level, message].map(|text| ovsdb_util::text::line(text));
     let age = units::time(*age);
     let _ = writeln!(
         out,

@@ -30,7 +30,7 @@ impl Cell {
 
     /// Returns a cell with a style. Control characters are escaped, as most texts come from servers.
     pub fn styled(text: impl Into<String>, style: Style) -> Cell {
-        let text = ovsdb_text::line(&text.into()).into_owned();
+        let text = ovsdb_util::text::line(&text.into()).into_owned();
         let text = if text.is_empty() {
             "-".to_owned()
         } else {

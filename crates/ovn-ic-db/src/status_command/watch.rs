@@ -66,7 +66,9 @@ async fn append(query: &ViewQuery, format: OutputFormat) -> io::Result<()> {
         loop {
             let view = query.view(None).await.map(|reply| reply.view);
             let text = match (format, view) {
-                (OutputFormat::Json, view) => ovsdb_text::json(serde_json::to_string(&view.ok())?),
+                (OutputFormat::Json, view) => {
+                    ovsdb_util::text::json(serde_json::to_string(&view.ok())?)
+                }
                 (OutputFormat::Text, Ok(view)) => plain(&terminal::status(&view)),
                 (OutputFormat::Text, Err(failure)) => plain(&failure.screen()),
             };

@@ -32,7 +32,7 @@ pub enum NoReply {
 impl NoReply {
     /// Returns the message as lines for a terminal.
     pub fn screen(&self) -> String {
-        terminal::paragraph(&ovsdb_text::line(&self.to_string()))
+        terminal::paragraph(&ovsdb_util::text::line(&self.to_string()))
     }
 
     /// Prints the message, and returns the exit status. The message has no program name before it, as it replaces the

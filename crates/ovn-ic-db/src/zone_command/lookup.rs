@@ -18,7 +18,10 @@ pub fn find_zone<'a>(view: &'a View, name: &str) -> Result<&'a Zone, String> {
     if let Some(zone) = zones.find(|zone| zone.name == name) {
         return Ok(zone);
     }
-    let names = view.zones.iter().map(|zone| ovsdb_text::line(&zone.name));
+    let names = view
+        .zones
+        .iter()
+        .map(|zone| ovsdb_util::text::line(&zone.name));
     let names: Vec<Cow<'_, str>> = names.collect();
     let names: Vec<&str> = names.iter().map(AsRef::as_ref).collect();
     let hint = match (similar(&names, name).as_slice(), names.as_slice()) {
@@ -28,7 +31,7 @@ pub fn find_zone<'a>(view: &'a View, name: &str) -> Result<&'a Zone, String> {
         ([], _) => "ovn-ic-db zone list shows all".to_owned(),
         (several, _) => format!("similar names: {}", several.join(", ")),
     };
-    let name = ovsdb_text::line(name);
+    let name = ovsdb_util::text::line(name);
     Err(format!("{name}: there is no such zone; {hint}"))
 }
 

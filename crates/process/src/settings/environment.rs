@@ -52,7 +52,7 @@ impl<'a> Environment<'a> {
     pub fn get(&self, name: &str) -> Option<OsString> {
         let value = self.clean(name, &(self.raw)(name)?);
         if name.ends_with("_PORT") && is_service_address(&value.to_string_lossy()) {
-            let value = ovsdb_text::value(&value.to_string_lossy());
+            let value = ovsdb_util::text::value(&value.to_string_lossy());
             self.warn(format!("{name}={value}: {SERVICE_VARIABLE}"));
             return None;
         }

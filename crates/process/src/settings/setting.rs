@@ -26,12 +26,12 @@ impl SettingError {
 
 impl fmt::Display for SettingError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let value = ovsdb_text::value(&self.value);
-        let reason = match ovsdb_text::is_pem_content(&self.value) {
+        let value = ovsdb_util::text::value(&self.value);
+        let reason = match ovsdb_util::text::is_pem_content(&self.value) {
             // The reason may quote the value, which must not be printed.
             true => "is the content of a key or certificate file; set the name of the file instead"
                 .into(),
-            false => ovsdb_text::line(&self.reason),
+            false => ovsdb_util::text::line(&self.reason),
         };
         write!(out, "{}={value}: {reason}", self.source)
     }
@@ -195,7 +195,9 @@ impl Sources<'_> {
 fn checked_path(source: &'static str, value: OsString) -> Result<PathBuf, SettingError> {
     let text = value.to_string_lossy();
     let marks = ['"', '\'', '“', '”', '‘', '’'];
-    let reason = if ovsdb_text::is_pem_content(&text) || text.contains(ovsdb_text::is_invisible) {
+    let reason = if ovsdb_util::text::is_pem_content(&text)
+        || text.contains(ovsdb_util::text::is_invisible)
+    {
         "contains invisible characters"
     } else if text.starts_with(marks) || text.ends_with(marks) {
         "has a quotation mark at one end, or several around it"

@@ -19,7 +19,7 @@ pub const MAX_SIZE: usize = 16 << 20;
 /// # Errors
 /// The log lines of `ovsdb-server` for the first error.
 pub fn parse(text: &[u8], warnings: &mut Vec<String>) -> Result<Configuration, Vec<String>> {
-    let text = &*ovsdb_text::to_utf8(text);
+    let text = &*ovsdb_util::text::to_utf8(text);
     let document = Document::parse(text).map_err(|error| {
         vec![format!(
             "config: reading JSON failed ({})",

@@ -11,7 +11,7 @@ use ovsdb_cluster::wire::Body;
 use ovsdb_cluster::wire::message::{ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_cluster::wire::transport::MessageMemory;
 use ovsdb_engine::{Version, convert};
-use ovsdb_runtime::blocking::spawn_blocking_work;
+use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::{oneshot, watch};
 
 use super::ClusteredDatabase;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use ovsdb::Uuid;
 use ovsdb_engine::Reply;
-use ovsdb_runtime::blocking::{self, block_if_many_rows, run_blocking};
+use ovsdb_util::blocking::{self, block_if_many_rows, run_blocking};
 use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
 use tokio::time::Instant;

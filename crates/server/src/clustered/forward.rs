@@ -9,7 +9,7 @@ use ovsdb_cluster::node::Node;
 use ovsdb_cluster::wire::Body;
 use ovsdb_cluster::wire::message::ExtensionMessage;
 use ovsdb_cluster::wire::transport::{ConnectionId, SendError};
-use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_util::blocking::block_if_large;
 
 use super::ClusteredDatabase;
 use super::core::sending::{LeaderConnection, SendStep};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ovsdb::Uuid;
 use ovsdb_engine::Outcome;
-use ovsdb_runtime::blocking::block_if_many_rows;
+use ovsdb_util::blocking::block_if_many_rows;
 
 use super::core::legacy::ExecutedForLeader;
 use super::log_data::log_data;

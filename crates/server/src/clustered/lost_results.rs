@@ -12,7 +12,7 @@ use std::sync::Arc;
 use ovsdb::json::Document;
 use ovsdb::{Error, Tag, Uuid};
 use ovsdb_engine::{Outcome, RowChange, Transaction, Version};
-use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_util::blocking::block_if_large;
 
 use super::core::forwarding::{ForwardResolution, LoggedExecution};
 use super::row_uuids;

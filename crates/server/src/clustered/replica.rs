@@ -9,7 +9,7 @@ use ovsdb_cluster::replica::{Leadership, Replica};
 use ovsdb_cluster::wire::message::{ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage};
 use ovsdb_cluster::wire::transport::MessageMemory;
 use ovsdb_engine::Version;
-use ovsdb_runtime::blocking::block_if_large;
+use ovsdb_util::blocking::block_if_large;
 
 use super::ClusteredDatabase;
 use super::conversion_protocol::{CONVERT, CONVERTED};

@@ -15,7 +15,7 @@ use ovsdb_cluster::wire::message::{
     CommandStatus, ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage,
 };
 use ovsdb_cluster::wire::transport::{MessageMemory, SendError};
-use ovsdb_runtime::blocking::{block_if_large, spawn_blocking_work};
+use ovsdb_util::blocking::{block_if_large, spawn_blocking_work};
 use tokio::sync::mpsc::{self, error::TrySendError};
 
 use super::ClusteredDatabase;

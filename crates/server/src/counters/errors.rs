@@ -3,7 +3,7 @@
 use memchr::memmem;
 use ovsdb::Tag;
 use ovsdb::json::{Document, Json};
-use ovsdb_counters::CounterLabel;
+use ovsdb_util::counters::CounterLabel;
 
 /// The kind of an error reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

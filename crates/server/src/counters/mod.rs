@@ -5,7 +5,7 @@ mod gather;
 mod sessions;
 mod transactions;
 
-use ovsdb_counters::{Counter, Gauge, LabeledCounters};
+use ovsdb_util::counters::{Counter, Gauge, LabeledCounters};
 
 pub use errors::ErrorKind;
 pub(crate) use errors::error_of;

@@ -1,7 +1,7 @@
 //! Reasons for the end of sessions, and for rejecting clients.
 
-use ovsdb_counters::CounterLabel;
 use ovsdb_tls::HandshakeError;
+use ovsdb_util::counters::CounterLabel;
 
 /// The reason for the end of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Counting the outcomes of transactions.
 
 use ovsdb::Tag;
-use ovsdb_counters::{CounterLabel, Histogram, LabeledCounters};
+use ovsdb_util::counters::{CounterLabel, Histogram, LabeledCounters};
 
 use super::ErrorKind;
 

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use ovsdb::{Error, Uuid};
 use ovsdb_engine::{Changes, Commit, Outcome, Version};
-use ovsdb_runtime::blocking::{self, TimeSlice};
+use ovsdb_util::blocking::{self, TimeSlice};
 use parking_lot::MutexGuard;
 use tokio::runtime::Handle;
 

@@ -1,6 +1,6 @@
 //! The limits of a message, a request, a session and all sessions, which follow from one setting.
 
-use ovsdb_counters::CounterLabel;
+use ovsdb_util::counters::CounterLabel;
 
 /// Default limit of all sessions with small databases, in bytes. With the program itself, and with what the allocator
 /// has not returned yet, a server then stays below 1 GiB.

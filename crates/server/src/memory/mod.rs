@@ -17,8 +17,8 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-use ovsdb_counters::LabeledCounters;
-use ovsdb_runtime::LogRateLimiter;
+use ovsdb_util::LogRateLimiter;
+use ovsdb_util::counters::LabeledCounters;
 use parking_lot::Mutex;
 
 pub(crate) use account::{Account, Reservation};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ovsdb_runtime::blocking::TimeSlice;
+use ovsdb_util::blocking::TimeSlice;
 
 use crate::mailbox::{DeliveryStep, Mailbox, WORK};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
-use ovsdb_runtime::blocking::{self, block_if_many_rows};
+use ovsdb_util::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
 
 use crate::database::{Committed, Database};

@@ -25,7 +25,7 @@ use std::time::Instant;
 use ovsdb::Schema;
 use ovsdb::json::Json;
 use ovsdb_engine::RbacRole;
-use ovsdb_runtime::blocking::TimeSlice;
+use ovsdb_util::blocking::TimeSlice;
 use tokio::io::Interest;
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;

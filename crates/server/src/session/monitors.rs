@@ -7,7 +7,7 @@ use ovsdb::json::{Json, JsonKind, write};
 use ovsdb::{Error, Schema, Tag, Uuid, atom};
 use ovsdb_engine::monitor::UpdateFormat;
 use ovsdb_engine::{Changes, Monitor};
-use ovsdb_runtime::blocking::block_if_many_rows;
+use ovsdb_util::blocking::block_if_many_rows;
 
 use super::events::has_other_schemas;
 use super::{Request, Session, envelope};

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use ovsdb::json::Json;
 use ovsdb::message::Message;
-use ovsdb_runtime::blocking::{TimeSlice, block_if_large};
+use ovsdb_util::blocking::{TimeSlice, block_if_large};
 
 use super::exit::SessionExit;
 use super::memory::LARGE_MESSAGE;

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use ovsdb_runtime::blocking::TimeSlice;
+use ovsdb_util::blocking::TimeSlice;
 use tokio::io::{Interest, Ready};
 use tokio::sync::Mutex;
 

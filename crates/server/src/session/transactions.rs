@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ovsdb::json::Json;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{ExecutionContext, Meter, Outcome, Transaction, convert};
-use ovsdb_runtime::blocking::{block_if_large, block_if_many_rows, run_blocking};
+use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
 
 use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};

@@ -7,7 +7,8 @@ use ovsdb::datum::Datum;
 use ovsdb::{Atom, Error, Tag};
 use ovsdb_engine::record::write_contents;
 use ovsdb_engine::{Changes, Version};
-use ovsdb_log::{LogError, RecordBuffer, RecordWriter, os_error_text};
+use ovsdb_log::{LogError, RecordBuffer, RecordWriter};
+use ovsdb_util::text::os_error_text;
 
 use crate::file_form::write_changes;
 

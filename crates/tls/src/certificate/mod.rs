@@ -166,7 +166,7 @@ fn algorithm(der: &[u8], index: usize) -> Option<Vec<u8>> {
 /// Escapes text of an untrusted certificate for quotation marks in a log line, and limits its
 /// length.
 pub(crate) fn printable(text: &str) -> String {
-    let escaped = ovsdb_text::line(text).replace('"', "\\\"");
+    let escaped = ovsdb_util::text::line(text).replace('"', "\\\"");
     match escaped.char_indices().nth(MAX_NAME_LENGTH) {
         Some((end, _)) => format!("{}...", &escaped[..end]),
         None => escaped,

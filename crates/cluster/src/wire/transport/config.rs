@@ -61,7 +61,7 @@ impl Default for TransportConfig {
             max_nonmember_bytes: 256 << 20,
             max_first_message: 64 << 10,
             first_message_timeout: Duration::from_secs(10),
-            max_accepted: ovsdb_runtime::descriptors::shares().raft,
+            max_accepted: ovsdb_util::descriptors::shares().raft,
             max_queued_messages: 4096,
             max_queued_bytes: 64 << 20,
             probe_interval: Duration::from_secs(2),

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ovsdb_counters::Counter;
-use ovsdb_runtime::LogRateLimiter;
+use ovsdb_util::LogRateLimiter;
+use ovsdb_util::counters::Counter;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;

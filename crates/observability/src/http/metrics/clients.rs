@@ -1,9 +1,9 @@
 //! Metrics of clients and their transactions.
 
-use ovsdb_counters::CounterLabel;
 use ovsdb_server::database::Database;
 use ovsdb_server::memory::{ClientMemory, Limit};
 use ovsdb_server::service::Service;
+use ovsdb_util::counters::CounterLabel;
 
 use super::catalogue::{
     BACKLOG, CLIENT_MEMORY, CLIENT_MEMORY_LIMIT, CLIENT_MEMORY_REFUSALS, ERRORS,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ovsdb_counters::{BUCKET_BOUNDS, Histogram};
+use ovsdb_util::counters::{BUCKET_BOUNDS, Histogram};
 use prometheus::proto::{self, MetricFamily, MetricType};
 use prometheus::{Result, TextEncoder};
 

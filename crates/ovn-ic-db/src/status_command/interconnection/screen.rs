@@ -30,7 +30,7 @@ pub fn write(out: &mut String, seen: &Interconnection) {
         write_zone(out, zone);
     }
     for issue in &seen.issues {
-        let issue = ovsdb_text::line(issue);
+        let issue = ovsdb_util::text::line(issue);
         let _ = writeln!(out, "  {WARNING}! {issue}{WARNING:#}");
     }
 }
@@ -48,7 +48,7 @@ fn counts(seen: &Interconnection) -> String {
 }
 
 fn write_zone(out: &mut String, zone: &Zone) {
-    let name = ovsdb_text::line(&zone.name);
+    let name = ovsdb_util::text::line(&zone.name);
     let _ = writeln!(
         out,
         "  {HEADING}{name}{HEADING:#}  {}, {}, {}",

@@ -2,7 +2,7 @@
 
 use std::marker::PhantomData;
 
-use crate::Counter;
+use crate::counters::Counter;
 
 /// The label of a counter: an enum with a fixed set of values.
 pub trait CounterLabel: Copy + PartialEq + 'static {

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Write;
 
-use crate::redact;
+use crate::text::redact;
 
 /// Returns whether a character is invisible or changes how others are shown: control characters,
 /// line ends of any kind, marks for the direction of text, and characters without width. U+200C and

@@ -110,7 +110,7 @@ fn has_pem_content(text: &str) -> bool {
 pub fn value(text: &str) -> String {
     match is_pem_content(text) {
         true => PLACEHOLDER.to_owned(),
-        false => crate::line(text).into_owned(),
+        false => crate::text::line(text).into_owned(),
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
                 "OVN_X=(PEM text): no",
             ),
         ] {
-            assert_eq!(crate::line(&text), shown);
+            assert_eq!(crate::text::line(&text), shown);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::Counter;
+use crate::counters::Counter;
 
 const fn us(number: u64) -> Duration {
     Duration::from_micros(number)

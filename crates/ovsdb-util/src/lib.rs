@@ -1,0 +1,10 @@
+//! What all other crates need: counters, escaping of untrusted text, long work that must not delay other tasks, and
+//! limits on the file descriptors and log lines that a peer can cause.
+
+pub mod blocking;
+pub mod counters;
+pub mod descriptors;
+mod log_rate_limiter;
+pub mod text;
+
+pub use log_rate_limiter::LogRateLimiter;
