@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::{Changes, ExecutionContext, Outcome, Transaction, Version, record};
-use ovsdb_log::{Appender, Disk, Lock, Magic, RecordBuffer};
+use ovsdb_file::{Appender, Disk, Lock, Magic, RecordBuffer};
 
 const SCHEMA: &[u8] = include_bytes!("../../schemas/ovn-ic-sb.ovsschema");
 const ROUTES: u64 = 2000;

@@ -10,7 +10,7 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ovsdb_cluster::wire::ClusterId;
+use ovsdb_raft::wire::ClusterId;
 
 use crate::node_report::ClusterData;
 use crate::wait_reason::NodeNames;

@@ -9,11 +9,11 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
-use ovsdb_cluster::entry::{ServerId, Servers};
-use ovsdb_cluster::node::JoinConnections;
-use ovsdb_cluster::wire::message::AddServerRequest;
-use ovsdb_cluster::wire::transport::{self, ConnectionId, LocalMember, PeerConnections};
-use ovsdb_cluster::wire::{Announcement, Body, ClusterId};
+use ovsdb_raft::entry::{ServerId, Servers};
+use ovsdb_raft::node::JoinConnections;
+use ovsdb_raft::wire::message::AddServerRequest;
+use ovsdb_raft::wire::transport::{self, ConnectionId, LocalMember, PeerConnections};
+use ovsdb_raft::wire::{Announcement, Body, ClusterId};
 use tokio::sync::mpsc;
 
 use crate::LocalFileState;

@@ -16,7 +16,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use ovsdb_cluster::wire::{Address, Announcement, Body, ClusterId, Message};
+use ovsdb_raft::wire::{Address, Announcement, Body, ClusterId, Message};
 
 use crate::claim::Claim;
 
@@ -247,8 +247,8 @@ impl ClusterData {
 
 #[cfg(test)]
 mod tests {
-    use ovsdb_cluster::wire::Head;
-    use ovsdb_cluster::wire::message::{AddServerRequest, BecomeLeader, HelloRequest};
+    use ovsdb_raft::wire::Head;
+    use ovsdb_raft::wire::message::{AddServerRequest, BecomeLeader, HelloRequest};
     use uuid::Uuid;
 
     use super::*;

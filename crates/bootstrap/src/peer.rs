@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use ovsdb_cluster::wire::ClusterId;
+use ovsdb_raft::wire::ClusterId;
 
 use crate::node_report::{NodeReport, PeerState};
 use crate::wait_reason::Reachability;

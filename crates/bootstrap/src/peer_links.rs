@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use ovsdb_cluster::wire::Address;
-use ovsdb_cluster::wire::transport::{self, ConnectionId, PeerRejection};
+use ovsdb_raft::wire::Address;
+use ovsdb_raft::wire::transport::{self, ConnectionId, PeerRejection};
 
 use crate::decision::BootstrapEvent;
 use crate::node_report::NodeReport;
@@ -96,9 +96,9 @@ fn ip(address: &str) -> Option<IpAddr> {
 
 #[cfg(test)]
 mod tests {
-    use ovsdb_cluster::wire::message::{AddServerRequest, BecomeLeader};
-    use ovsdb_cluster::wire::transport::CloseReason;
-    use ovsdb_cluster::wire::{Body, Head, Message};
+    use ovsdb_raft::wire::message::{AddServerRequest, BecomeLeader};
+    use ovsdb_raft::wire::transport::CloseReason;
+    use ovsdb_raft::wire::{Body, Head, Message};
     use uuid::Uuid;
 
     use super::*;
@@ -128,7 +128,7 @@ mod tests {
                 },
                 body,
             },
-            held: ovsdb_cluster::wire::transport::MessageMemory::default(),
+            held: ovsdb_raft::wire::transport::MessageMemory::default(),
         }
     }
 

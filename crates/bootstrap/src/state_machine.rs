@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::time::Instant;
 
-use ovsdb_cluster::wire::ClusterId;
+use ovsdb_raft::wire::ClusterId;
 
 use crate::claim::{Claim, rank};
 use crate::conflict::are_majority;

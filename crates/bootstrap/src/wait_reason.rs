@@ -3,7 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use ovsdb_cluster::wire::ClusterId;
+use ovsdb_raft::wire::ClusterId;
 
 use crate::LocalFileState;
 

@@ -13,10 +13,10 @@ use ovsdb_bootstrap::{
     ClusterNodes, Decision, Discovery, DiscoveryConfig, DiscoveryStep, LocalFileState,
     MemberAddresses, WaitReason,
 };
-use ovsdb_cluster::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
-use ovsdb_cluster::wire::{Announcement, transport};
 use ovsdb_engine::Version;
-use ovsdb_log::{Disk, Lock};
+use ovsdb_file::{Disk, Lock};
+use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
+use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_sockets::address::Transport;
 
 const DATABASE: &str = "D";

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use ovsdb_cluster::admin::commands::{self, AdminResult};
-use ovsdb_cluster::admin::{AdminError, MemberAdmin};
+use ovsdb_raft::admin::commands::{self, AdminResult};
+use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_server::local_members::LocalMembers;
 
 use crate::Commands;
@@ -113,9 +113,9 @@ fn add(
 #[cfg(test)]
 mod tests {
     use ovsdb::json::Document;
-    use ovsdb_cluster::entry::ServerId;
-    use ovsdb_cluster::failure_test::FailureTest;
-    use ovsdb_cluster::status::{LogStatus, MemberState, MemberStatus, Phase, Role, ServerStatus};
+    use ovsdb_raft::entry::ServerId;
+    use ovsdb_raft::failure_test::FailureTest;
+    use ovsdb_raft::status::{LogStatus, MemberState, MemberStatus, Phase, Role, ServerStatus};
     use uuid::Uuid;
 
     use parking_lot::Mutex;

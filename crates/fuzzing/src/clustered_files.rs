@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 use ovsdb::json::Document;
-use ovsdb_cluster::database_snapshot::{ApplyOutcome, DatabaseSnapshot, apply};
-use ovsdb_cluster::entry::Payload;
-use ovsdb_cluster::file::{ClusterFile, Header, LogStart, Record};
 use ovsdb_engine::Version;
-use ovsdb_log::{Lock, Magic, Reader};
+use ovsdb_file::{Lock, Magic, Reader};
+use ovsdb_raft::database_snapshot::{ApplyOutcome, DatabaseSnapshot, apply};
+use ovsdb_raft::entry::Payload;
+use ovsdb_raft::file::{ClusterFile, Header, LogStart, Record};
 
 use crate::files::{FileOnDisk, bytes};
 use crate::sample_database::text;

@@ -4,12 +4,12 @@ use std::io;
 use std::sync::{Arc, LazyLock};
 
 use ovsdb::json::{Document, JsonKind};
-use ovsdb_cluster::wire::Address;
 use ovsdb_control::cluster_control;
 use ovsdb_control::vlog;
 use ovsdb_control::{CommandOutput, Commands};
 use ovsdb_logging::log_control::{LogControl, ModuleLevels};
 use ovsdb_logging::names::{Destination, Facility, Level};
+use ovsdb_raft::wire::Address;
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::remote::Remote;
 use tokio::runtime::{Builder, Runtime};

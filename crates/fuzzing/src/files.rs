@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use ovsdb_log::testing::{SimulatedDisk, Writeback};
-use ovsdb_log::{Magic, RecordBuffer};
+use ovsdb_file::testing::{SimulatedDisk, Writeback};
+use ovsdb_file::{Magic, RecordBuffer};
 use tempfile::TempDir;
 
 static DIRECTORY: LazyLock<TempDir> = LazyLock::new(|| tempfile::tempdir().expect("a directory"));

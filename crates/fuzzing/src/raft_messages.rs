@@ -1,8 +1,8 @@
 //! Parses the messages between members of a cluster.
 
 use bytes::Bytes;
-use ovsdb_cluster::database_snapshot::apply;
-use ovsdb_cluster::wire::{Address, Announcement, Body, Message};
+use ovsdb_raft::database_snapshot::apply;
+use ovsdb_raft::wire::{Address, Announcement, Body, Message};
 
 use crate::sample_database::version;
 

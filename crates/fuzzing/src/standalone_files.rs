@@ -1,6 +1,6 @@
 //! Reads and rewrites the files of standalone databases.
 
-use ovsdb_log::Magic;
+use ovsdb_file::Magic;
 use ovsdb_server::standalone::DatabaseFile;
 
 use crate::files::{FileOnDisk, bytes};

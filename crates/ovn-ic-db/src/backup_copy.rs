@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::bail;
 use ovsdb_engine::Version;
-use ovsdb_log::sync_parent_dir;
+use ovsdb_file::sync_parent_dir;
 
 use crate::backup_command::{OverwritePolicy, write};
 

@@ -10,10 +10,10 @@ use anyhow::{Context, bail};
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::Uuid;
 use ovsdb_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
-use ovsdb_cluster::file::{Address, ClusterFile, FileMembership};
-use ovsdb_cluster::node::{self, JoinConnections};
-use ovsdb_cluster::wire::transport;
 use ovsdb_process::control_commands::ServerContext;
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
+use ovsdb_raft::node::{self, JoinConnections};
+use ovsdb_raft::wire::transport;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_sockets::address::Transport;
 use ovsdb_tls::{SharedTls, Tls};
@@ -321,7 +321,7 @@ impl ClusterMember {
             db: self.database.short().to_owned(),
             listen: vec![SocketAddr::new(ip, port).into()],
             wire: self.transport_config(),
-            log: ovsdb_log::Options::default(),
+            log: ovsdb_file::Options::default(),
             announcement: ClusteredDatabase::announcement(),
         })
     }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::admin::commands;
 use ovsdb_control::Commands;
+use ovsdb_raft::admin::commands;
 use ovsdb_server::local_members::LocalMembers;
 
 /// The control command. Its second argument is the next leader, as for `cluster/kick`.

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ovsdb_log::{Holder, resolve};
+use ovsdb_file::{Holder, resolve};
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
 /// Returns the path of a database's lock file, which may not exist. Follows `path` if it is a symbolic link.

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use ovsdb_bootstrap::NodeNames;
-use ovsdb_cluster::node::Node;
+use ovsdb_raft::node::Node;
 
 use ovn_ic_schemas::IcDatabase;
 

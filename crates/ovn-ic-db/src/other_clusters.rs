@@ -12,8 +12,8 @@ use ovsdb_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
 use ovsdb_bootstrap::{ClusterData, NodeReport, connected_nodes};
-use ovsdb_cluster::node::Node;
-use ovsdb_cluster::wire::{Announcement, ClusterId};
+use ovsdb_raft::node::Node;
+use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_sockets::address::{Address, Host, Transport};
 use ovsdb_util::blocking::block_if_many_rows;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb_cluster::replica::Leadership;
 use ovsdb_engine::Version;
+use ovsdb_raft::replica::Leadership;
 use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
 use tokio::sync::watch;

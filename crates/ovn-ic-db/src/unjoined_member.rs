@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ovsdb_bootstrap::Decision;
-use ovsdb_cluster::admin::{AdminError, MemberAdmin};
-use ovsdb_cluster::entry::ServerId;
-use ovsdb_cluster::failure_test::FailureTest;
-use ovsdb_cluster::status::{FileDamage, MemberStatus};
 use ovsdb_process::control_commands::ServerContext;
+use ovsdb_raft::admin::{AdminError, MemberAdmin};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::failure_test::FailureTest;
+use ovsdb_raft::status::{FileDamage, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
 
 use crate::settings::ClusterSettings;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, bail};
-use ovsdb_cluster::file::ClusterFile;
-use ovsdb_cluster::node::{self, JoinConnections};
 use ovsdb_control::cluster_control;
 use ovsdb_control::vlog;
 use ovsdb_control::{CommandOutput, Commands};
-use ovsdb_log::{Disk, SyncPolicy};
+use ovsdb_file::{Disk, SyncPolicy};
 use ovsdb_logging::DatabaseLog;
+use ovsdb_raft::file::ClusterFile;
+use ovsdb_raft::node::{self, JoinConnections};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases, StandaloneDatabase};

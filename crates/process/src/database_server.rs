@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use anyhow::Context;
 use ovsdb_control::Commands;
-use ovsdb_log::SyncPolicy;
+use ovsdb_file::SyncPolicy;
 use ovsdb_logging::DatabaseLog;
 use ovsdb_remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::database::Database;

@@ -111,7 +111,7 @@ impl StatisticsSources {
         add_labeled(&mut add, "session_ended", &counters.session_ends);
         add_labeled(&mut add, "turned_away", &counters.rejected_clients);
         add_labeled(&mut add, "error", &counters.errors);
-        let file = |add: &mut dyn FnMut(String, u64), counters: &ovsdb_log::Counters| {
+        let file = |add: &mut dyn FnMut(String, u64), counters: &ovsdb_file::Counters| {
             let mut count = |name: &str, counter: &Counter| add(name.to_owned(), counter.get());
             count("file_bytes_appended", &counters.appended);
             count("file_failure", &counters.failures);
@@ -168,7 +168,7 @@ impl StatisticsSources {
                 let counters = database.counters();
                 add(format!("{name}: transaction"), &counters.latency);
             }
-            let mut add_file = |counters: &ovsdb_log::Counters| {
+            let mut add_file = |counters: &ovsdb_file::Counters| {
                 add(format!("{name}: sync"), &counters.syncs);
                 add(format!("{name}: rewriting"), &counters.rewritings);
             };

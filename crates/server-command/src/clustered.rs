@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ovsdb_cluster::file::{Address, ClusterFile, FileMembership, LogStart, Replayed};
-use ovsdb_cluster::node;
-use ovsdb_cluster::wire::transport::{self, ListenAddress};
-use ovsdb_log::{Disk, Lock, LogError, Magic, Reader};
+use ovsdb_file::{Disk, Lock, LogError, Magic, Reader};
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership, LogStart, Replayed};
+use ovsdb_raft::node;
+use ovsdb_raft::wire::transport::{self, ListenAddress};
 use ovsdb_server::clustered::ClusteredDatabase;
 use tracing::Instrument as _;
 
@@ -62,7 +62,7 @@ async fn start(
         db: name,
         listen,
         wire: transport,
-        log: ovsdb_log::Options::default(),
+        log: ovsdb_file::Options::default(),
         announcement: ClusteredDatabase::announcement(),
     };
     let identity = identity.clone();

@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use ovsdb_log::SyncPolicy;
+use ovsdb_file::SyncPolicy;
 use ovsdb_process::settings::sync_policy;
 use ovsdb_process::tls_sources::TlsSources;
 use ovsdb_remotes::DefaultOptions;

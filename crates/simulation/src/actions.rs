@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use ovsdb_log::testing::Faults;
+use ovsdb_file::testing::Faults;
 use tokio::time::Instant;
 
 use crate::clients::TransactionKind;

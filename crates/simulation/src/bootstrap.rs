@@ -8,12 +8,12 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_bootstrap::{
     ClusterNodes, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState, MemberAddresses,
 };
-use ovsdb_cluster::file::{
+use ovsdb_engine::Version;
+use ovsdb_file::{FileSystem, Lock};
+use ovsdb_raft::file::{
     ClusterFile, FileMembership, Identity, NewClusterSpec, NewLogFile, Position,
 };
-use ovsdb_cluster::node::{JoinConnections, NodeConfig};
-use ovsdb_engine::Version;
-use ovsdb_log::{FileSystem, Lock};
+use ovsdb_raft::node::{JoinConnections, NodeConfig};
 use ovsdb_sockets::address::Transport;
 use serde::{Deserialize, Serialize};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use ovsdb_log::testing::Faults;
+use ovsdb_file::testing::Faults;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bootstrap::{LeaderIp, NodeSettings, address, new_cluster};

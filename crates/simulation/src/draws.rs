@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ovsdb_log::testing::Random;
+use ovsdb_file::testing::Random;
 
 /// Returns a generator for one purpose, such as the delay of a connection's tenth message.
 ///

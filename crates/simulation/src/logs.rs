@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ovsdb_log::{LogScheduler, ScheduledLog, WakeCallback};
+use ovsdb_file::{LogScheduler, ScheduledLog, WakeCallback};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};

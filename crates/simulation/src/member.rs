@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use ovsdb_cluster::file::{ClusterFile, Identity, NewLogFile};
-use ovsdb_cluster::node::{NodeConfig, NodeStatus};
-use ovsdb_cluster::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
-use ovsdb_cluster::wire::{Announcement, transport};
-use ovsdb_log::testing::{SimulatedDisk, Writeback};
-use ovsdb_log::{FileSystem, Options};
+use ovsdb_file::testing::{SimulatedDisk, Writeback};
+use ovsdb_file::{FileSystem, Options};
+use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
+use ovsdb_raft::node::{NodeConfig, NodeStatus};
+use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
+use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;

@@ -7,7 +7,7 @@
 use std::cell::Cell;
 
 use libc::{c_int, c_uint, c_void, clockid_t, timespec};
-use ovsdb_log::testing::Random;
+use ovsdb_file::testing::Random;
 
 const SECOND: i64 = 1_000_000_000;
 /// The monotonic clock at the start of a simulation, in seconds.

@@ -1,8 +1,8 @@
 //! Checks that the model of `ovsdb-server` replies like the real program.
 
-#[path = "../../cluster/tests/member/member_file.rs"]
+#[path = "../../ovsdb-raft/tests/member/member_file.rs"]
 mod member_file;
-#[path = "../../cluster/tests/member/peer.rs"]
+#[path = "../../ovsdb-raft/tests/member/peer.rs"]
 mod peer;
 
 use std::net::{SocketAddr, TcpListener};
@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use member_file::{CLUSTER, DATA, ELECTION_TIMER, first_entry, id, new_log_file};
 use ovsdb::Uuid;
-use ovsdb_cluster::file::ClusterFile;
-use ovsdb_cluster::wire::{Body, Head, Message};
-use ovsdb_log::{Disk, Lock};
+use ovsdb_file::{Disk, Lock};
+use ovsdb_raft::file::ClusterFile;
+use ovsdb_raft::wire::{Body, Head, Message};
 use ovsdb_simulation::legacy::{self, DurableState, LegacyRaft, PreVotes};
 use peer::Peer;
 use serde_json::{Value, json};

@@ -18,7 +18,7 @@
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ovsdb_cluster::wire::Announcement;
+use ovsdb_raft::wire::Announcement;
 use uuid::Uuid;
 
 use crate::{

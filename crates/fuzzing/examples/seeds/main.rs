@@ -11,10 +11,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ovsdb::{Schema, Uuid};
-use ovsdb_cluster::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 use ovsdb_engine::Version;
-use ovsdb_log::testing::{SimulatedDisk, Writeback};
-use ovsdb_log::{Lock, Magic, RecordBuffer};
+use ovsdb_file::testing::{SimulatedDisk, Writeback};
+use ovsdb_file::{Lock, Magic, RecordBuffer};
+use ovsdb_raft::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 
 type Result<T> = std::result::Result<T, Box<dyn Error>>;
 

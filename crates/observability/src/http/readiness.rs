@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::status::{MemberState, MemberStatus, Role};
+use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 
 use super::HttpContext;
 use crate::observed_server::ObservedServer;
@@ -91,7 +91,7 @@ fn describe(served: bool, accepts: bool, member: Option<&MemberStatus>) -> (bool
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ovsdb_cluster::entry::ServerId;
+    use ovsdb_raft::entry::ServerId;
 
     fn member(state: MemberState, leader: Option<u128>) -> MemberStatus {
         MemberStatus {

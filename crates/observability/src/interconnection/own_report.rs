@@ -8,7 +8,7 @@ use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, Ra
 use ovn_ic_interconnection::view::Timestamp;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb::Tag;
-use ovsdb_cluster::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
+use ovsdb_raft::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::service::client_host;
@@ -257,8 +257,8 @@ fn per_second(in_minute: u64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use ovsdb_cluster::entry::ServerId;
-    use ovsdb_cluster::status::{ConnectionStatus, PeerLogProgress};
+    use ovsdb_raft::entry::ServerId;
+    use ovsdb_raft::status::{ConnectionStatus, PeerLogProgress};
 
     use super::*;
 

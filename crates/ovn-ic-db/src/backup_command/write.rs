@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use ovsdb_engine::Version;
-use ovsdb_log::{Appender, Disk, FileSystem, Lock, Magic, RecordWriter, replace};
+use ovsdb_file::{Appender, Disk, FileSystem, Lock, Magic, RecordWriter, replace};
 use ovsdb_server::standalone::write_whole;
 
 use super::owner::chown_to_directory_owner;

@@ -5,7 +5,7 @@ mod report;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ovsdb_log::TornRecord;
+use ovsdb_file::TornRecord;
 
 use crate::command_line::CheckFlags;
 use crate::inspection::{Problem, inspect, recover};

@@ -3,9 +3,9 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use ovsdb_cluster::file::{FileMembership, Replayed};
 use ovsdb_engine::Version;
-use ovsdb_log::Holder;
+use ovsdb_file::Holder;
+use ovsdb_raft::file::{FileMembership, Replayed};
 
 use crate::inspection::{Inspected, Recovered};
 use crate::repair;

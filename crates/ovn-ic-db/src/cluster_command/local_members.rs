@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use ovn_ic_interconnection::view::{Member, View};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::status::{MemberStatus, ServerStatus};
+use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseReport};
 use ovsdb_server::service::client_host;
 use ovsdb_sockets::address::Address;
@@ -202,7 +202,7 @@ pub fn leader_host(status: &MemberStatus) -> Option<String> {
 #[cfg(test)]
 pub mod tests {
     use ovsdb::Uuid;
-    use ovsdb_cluster::status::{Phase, Role};
+    use ovsdb_raft::status::{Phase, Role};
 
     use super::*;
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::bail;
 use ovn_ic_interconnection::view::Member;
-use ovsdb_cluster::entry::ServerId;
-use ovsdb_cluster::status::{MemberStatus, Role, ServerStatus};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
 use ovsdb_server::service::client_host;
 
 use super::local_members::canonical;
@@ -80,7 +80,7 @@ pub fn check_without(
 #[cfg(test)]
 mod tests {
     use ovsdb::Uuid;
-    use ovsdb_cluster::status::ConnectionStatus;
+    use ovsdb_raft::status::ConnectionStatus;
 
     use super::super::local_members::tests::status;
     use super::*;

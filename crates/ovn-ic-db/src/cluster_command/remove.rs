@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::status::{MemberState, MemberStatus};
+use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};

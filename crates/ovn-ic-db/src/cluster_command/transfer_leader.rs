@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use ovn_ic_interconnection::view::View;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::status::{MemberStatus, Role};
+use ovsdb_raft::status::{MemberStatus, Role};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member, leader_host};

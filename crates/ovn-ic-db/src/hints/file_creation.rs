@@ -3,8 +3,8 @@
 use std::io::Error;
 use std::path::Path;
 
-use ovsdb_cluster::node::StartError;
-use ovsdb_log::LogError;
+use ovsdb_file::LogError;
+use ovsdb_raft::node::StartError;
 
 use super::{DATABASE_DIR_SETTINGS, append_hint, disk_hint};
 

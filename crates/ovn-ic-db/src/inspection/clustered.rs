@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use ovsdb::json::Document;
-use ovsdb_cluster::database_snapshot::{self, DatabaseSnapshot, apply};
-use ovsdb_cluster::entry::{Index, Payload};
-use ovsdb_cluster::file::{Header, LogStart, Record, RecordBody, Replay, Replayed};
 use ovsdb_engine::Version;
+use ovsdb_raft::database_snapshot::{self, DatabaseSnapshot, apply};
+use ovsdb_raft::entry::{Index, Payload};
+use ovsdb_raft::file::{Header, LogStart, Record, RecordBody, Replay, Replayed};
 
 use super::{Fault, Problem, RecordLocation, Records};
 

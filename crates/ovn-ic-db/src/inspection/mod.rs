@@ -10,9 +10,9 @@ use std::fmt;
 use std::path::Path;
 
 use bytes::Bytes;
-use ovsdb_cluster::file::Replayed;
 use ovsdb_engine::Version;
-use ovsdb_log::{Disk, LogError, Magic, Reader, TornRecord};
+use ovsdb_file::{Disk, LogError, Magic, Reader, TornRecord};
+use ovsdb_raft::file::Replayed;
 
 pub use clustered::readable_log;
 pub use recovery::{Recovered, recover};

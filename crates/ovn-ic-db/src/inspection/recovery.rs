@@ -6,9 +6,9 @@ use std::path::Path;
 
 use bytes::Bytes;
 use ovsdb::json::Document;
-use ovsdb_cluster::entry::Payload;
-use ovsdb_cluster::file::{Header, Record, RecordBody, Replay, Replayed};
-use ovsdb_log::Magic;
+use ovsdb_file::Magic;
+use ovsdb_raft::entry::Payload;
+use ovsdb_raft::file::{Header, Record, RecordBody, Replay, Replayed};
 
 use super::clustered::apply_all;
 use super::transaction::TransactionFacts;

@@ -2,8 +2,8 @@
 
 use jiff::Timestamp;
 use ovsdb::json::{Document, Json, JsonKind};
-use ovsdb_cluster::entry::Payload;
-use ovsdb_cluster::file::{LogStart, Replayed};
+use ovsdb_raft::entry::Payload;
+use ovsdb_raft::file::{LogStart, Replayed};
 
 /// The date and size of a transaction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

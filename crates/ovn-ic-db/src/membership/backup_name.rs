@@ -5,7 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ovsdb_log::sync_parent_dir;
+use ovsdb_file::sync_parent_dir;
 
 /// Maximum number of backups with the same name and second. When reached, the next backup fails.
 const MAX_BACKUPS: u32 = 1000;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use ovsdb::Uuid;
 use ovsdb_bootstrap::LocalFileState;
-use ovsdb_cluster::entry::ServerId;
-use ovsdb_cluster::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
-use ovsdb_log::{Disk, FileSystem, Lock, LogError, Magic, Reader};
+use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
 use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 

@@ -10,12 +10,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{Context, bail};
 use ovsdb::{Schema, Uuid};
 use ovsdb_bootstrap::LocalFileState;
-use ovsdb_cluster::entry::ServerId;
-use ovsdb_cluster::file::replay::DEFAULT_ELECTION_TIMER;
-use ovsdb_cluster::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;
-use ovsdb_log::{Disk, FileSystem, Lock};
+use ovsdb_file::{Disk, FileSystem, Lock};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
+use ovsdb_raft::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 use ovsdb_server::standalone::DatabaseFile;
 
 use super::backup_name;

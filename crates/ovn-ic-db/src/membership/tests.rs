@@ -10,9 +10,9 @@ use anyhow::{Context, Result};
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
 use ovsdb_bootstrap::LocalFileState;
-use ovsdb_cluster::file::record::LEFT;
-use ovsdb_cluster::file::{FileMembership, LogStart, Snapshot};
-use ovsdb_log::Options;
+use ovsdb_file::Options;
+use ovsdb_raft::file::record::LEFT;
+use ovsdb_raft::file::{FileMembership, LogStart, Snapshot};
 
 use super::*;
 use crate::command_line::RunFlags;
@@ -74,7 +74,7 @@ impl Node {
         }
     }
 
-    fn create_cluster(&self) -> Result<ovsdb_cluster::file::ClusterFile> {
+    fn create_cluster(&self) -> Result<ovsdb_raft::file::ClusterFile> {
         let local_file = self.open()?;
         let id = local_file.candidate_id();
         let file = create_cluster(self.builder(), local_file, id)?;
@@ -82,7 +82,7 @@ impl Node {
         Ok(file)
     }
 
-    fn join(&self) -> Result<ovsdb_cluster::file::ClusterFile> {
+    fn join(&self) -> Result<ovsdb_raft::file::ClusterFile> {
         let local_file = self.open()?;
         let id = local_file.candidate_id();
         let file = join_cluster(self.builder(), local_file, id)?;
@@ -116,7 +116,7 @@ impl Node {
 }
 
 fn framed(record: &str) -> Vec<u8> {
-    let mut buffer = ovsdb_log::RecordBuffer::new(ovsdb_log::Magic::Json);
+    let mut buffer = ovsdb_file::RecordBuffer::new(ovsdb_file::Magic::Json);
     buffer.record(|out| out.extend_from_slice(record.as_bytes()));
     buffer.as_bytes().to_vec()
 }
@@ -319,7 +319,7 @@ fn member_is_not_replaced_until_it_has_left() -> Result<()> {
 }
 
 impl Node {
-    fn join_again(&self) -> Result<ovsdb_cluster::file::ClusterFile> {
+    fn join_again(&self) -> Result<ovsdb_raft::file::ClusterFile> {
         join_cluster(self.builder(), self.open()?, Uuid::new_v4())
     }
 }

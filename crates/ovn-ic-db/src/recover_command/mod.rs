@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
-use ovsdb_cluster::file::ClusterFile;
-use ovsdb_log::{Disk, FileSystem, Lock, sync_parent_dir};
+use ovsdb_file::{Disk, FileSystem, Lock, sync_parent_dir};
+use ovsdb_raft::file::ClusterFile;
 
 use crate::command_line::{DatabaseFilter, FoundFromFlags};
 use crate::directories::Directories;

@@ -5,8 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use ovsdb::Uuid;
-use ovsdb_cluster::file::replay::DEFAULT_ELECTION_TIMER;
-use ovsdb_cluster::file::{FileMembership, NewClusterSpec, NewLogFile, Position, Replayed};
+use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
+use ovsdb_raft::file::{FileMembership, NewClusterSpec, NewLogFile, Position, Replayed};
 
 use crate::inspection::{Recovered, TransactionFacts};
 

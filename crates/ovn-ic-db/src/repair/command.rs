@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
 use ovsdb_engine::Version;
-use ovsdb_log::Lock;
+use ovsdb_file::Lock;
 use ovsdb_process::program;
 
 use super::cut::cut;

@@ -6,8 +6,8 @@ use std::time::SystemTime;
 
 use anyhow::{Context, bail};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_cluster::file::ClusterFile;
-use ovsdb_log::{Disk, Lock, Reader};
+use ovsdb_file::{Disk, Lock, Reader};
+use ovsdb_raft::file::ClusterFile;
 
 use crate::membership::{self, LocalFile};
 
@@ -18,13 +18,13 @@ pub fn cut(lock: &Lock, offset: u64) -> anyhow::Result<PathBuf> {
     let mut reader = Reader::open(&Disk, path, None)?;
     let copy = membership::keep(path, "damaged", SystemTime::now())
         .with_context(|| format!("{}: cannot be saved under another name", path.display()))?;
-    ovsdb_log::replace(&Disk, lock, reader.magic(), |writer| {
+    ovsdb_file::replace(&Disk, lock, reader.magic(), |writer| {
         loop {
             match reader.next_record() {
                 Ok(Some(record)) if record.offset < offset => {
                     writer.record(|out| out.extend_from_slice(&record.json))?;
                 }
-                Err(ovsdb_log::LogError::Damaged { offset: at, .. }) if at >= offset => {
+                Err(ovsdb_file::LogError::Damaged { offset: at, .. }) if at >= offset => {
                     return Ok(());
                 }
                 end => return end.map(drop),

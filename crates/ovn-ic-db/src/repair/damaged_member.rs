@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ovsdb_cluster::file::{Address, FileMembership, Replayed};
-use ovsdb_cluster::status::{FileDamage, MemberState, ReadableLog};
-use ovsdb_cluster::wire::ClusterId;
+use ovsdb_raft::file::{Address, FileMembership, Replayed};
+use ovsdb_raft::status::{FileDamage, MemberState, ReadableLog};
+use ovsdb_raft::wire::ClusterId;
 use ovsdb_server::report::{self, DatabaseReport};
 use tokio::time::{sleep, timeout};
 
@@ -32,7 +32,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Returns the path of the empty file that requests a repair. It is a file so that the command works whether or not the
 /// server runs. The offset keeps it from applying to later damage.
 pub fn request_path(file: &Path, offset: u64) -> PathBuf {
-    let mut name = ovsdb_log::resolve(file).into_os_string();
+    let mut name = ovsdb_file::resolve(file).into_os_string();
     name.push(format!(".repair-{offset}"));
     name.into()
 }

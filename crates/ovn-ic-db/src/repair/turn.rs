@@ -14,7 +14,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ovsdb_bootstrap::NodeNames;
-use ovsdb_cluster::entry::{Index, Term};
+use ovsdb_raft::entry::{Index, Term};
 
 /// What another node has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

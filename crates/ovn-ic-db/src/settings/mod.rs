@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_log::SyncPolicy;
+use ovsdb_file::SyncPolicy;
 use ovsdb_logging::Shape;
 use ovsdb_process::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,

@@ -6,7 +6,7 @@ use super::interconnection::{self, Interconnection};
 use super::table::{BAD, Cell, GOOD, HEADING, WARNING, write_table};
 use super::units;
 use crate::server_status::summary::{Load, Rates, ServerLine, Summary};
-use ovsdb_cluster::status::short_id;
+use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
 
 /// Indentation of a database's tables.

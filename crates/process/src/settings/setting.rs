@@ -5,7 +5,7 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
-use ovsdb_log::SyncPolicy;
+use ovsdb_file::SyncPolicy;
 use ovsdb_logging::Shape;
 use tracing::level_filters::LevelFilter;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ovsdb_log::SyncPolicy;
+use ovsdb_file::SyncPolicy;
 use ovsdb_replication::relay::Relay;
 use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
 use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};

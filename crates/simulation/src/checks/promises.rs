@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ovsdb::json::Scanner;
-use ovsdb_cluster::entry::{Index, ServerId, Term};
-use ovsdb_cluster::wire::message::{AppendReply, AppendResult, VoteReply};
-use ovsdb_cluster::wire::{Body, Message};
-use ovsdb_log::testing::SimulatedDisk;
+use ovsdb_file::testing::SimulatedDisk;
+use ovsdb_raft::entry::{Index, ServerId, Term};
+use ovsdb_raft::wire::message::{AppendReply, AppendResult, VoteReply};
+use ovsdb_raft::wire::{Body, Message};
 use parking_lot::Mutex;
 
 use super::repeats::SentData;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ovsdb_cluster::entry::{Index, ServerId, Term};
-use ovsdb_cluster::wire::{Body, Message};
+use ovsdb_raft::entry::{Index, ServerId, Term};
+use ovsdb_raft::wire::{Body, Message};
 
 use super::synced_log::SyncedLog;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ovsdb_cluster::entry::Term;
+use ovsdb_raft::entry::Term;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use ovsdb::json::Document;
-use ovsdb_cluster::entry::{Entry, Index, Payload, ServerId, Term};
-use ovsdb_cluster::file::{Header, Record, RecordBody, Replay, Replayed};
-use ovsdb_log::parse_header;
-use ovsdb_log::testing::SimulatedDisk;
+use ovsdb_file::parse_header;
+use ovsdb_file::testing::SimulatedDisk;
+use ovsdb_raft::entry::{Entry, Index, Payload, ServerId, Term};
+use ovsdb_raft::file::{Header, Record, RecordBody, Replay, Replayed};
 
 /// Number of bytes before the read offset that are compared to detect whether the file has only grown.
 const TAIL_SIZE: usize = 64;

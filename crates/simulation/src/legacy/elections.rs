@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use ovsdb_cluster::entry::{ServerId, Term};
-use ovsdb_cluster::wire::Body;
-use ovsdb_cluster::wire::message::{BecomeLeader, VoteReply, VoteRequest};
+use ovsdb_raft::entry::{ServerId, Term};
+use ovsdb_raft::wire::Body;
+use ovsdb_raft::wire::message::{BecomeLeader, VoteReply, VoteRequest};
 
 use super::raft::{LegacyRaft, Peer, PreVotes, Role};
 

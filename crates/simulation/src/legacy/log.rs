@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use ovsdb::Uuid;
-use ovsdb_cluster::entry::{Entry, Index, Payload, ServerId, Servers, Term};
-use ovsdb_cluster::wire::message::InstallSnapshotRequest;
+use ovsdb_raft::entry::{Entry, Index, Payload, ServerId, Servers, Term};
+use ovsdb_raft::wire::message::InstallSnapshotRequest;
 
 /// The state of the database and the cluster at a log index.
 #[derive(Clone, Debug)]

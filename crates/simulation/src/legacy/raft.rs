@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use ovsdb_cluster::entry::{Index, ServerId, Term};
-use ovsdb_cluster::wire::Body;
-use ovsdb_log::testing::Random;
+use ovsdb_file::testing::Random;
+use ovsdb_raft::entry::{Index, ServerId, Term};
+use ovsdb_raft::wire::Body;
 use serde::{Deserialize, Serialize};
 
 use super::log::DurableState;

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use ovsdb::Uuid;
-use ovsdb_cluster::entry::{Entry, Index, Payload, ServerId};
-use ovsdb_cluster::wire::Body;
-use ovsdb_cluster::wire::message::{
+use ovsdb_raft::entry::{Entry, Index, Payload, ServerId};
+use ovsdb_raft::wire::Body;
+use ovsdb_raft::wire::message::{
     AppendReply, AppendRequest, AppendResult, CommandStatus, EntryBatch, ExecuteCommandReply,
     ExecuteCommandRequest, InstallSnapshotReply, InstallSnapshotRequest,
 };

@@ -2,7 +2,7 @@
 
 mod table;
 
-use ovsdb_log::testing::Random;
+use ovsdb_file::testing::Random;
 
 pub use self::table::MIXTURES;
 use crate::bootstrap::LeaderIp;

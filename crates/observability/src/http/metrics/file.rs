@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ovsdb_log::{Counters, Status};
+use ovsdb_file::{Counters, Status};
 use ovsdb_server::database_handles::DatabaseHandle;
 
 use super::catalogue::{

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ovsdb_cluster::node::Node;
-use ovsdb_cluster::status::{MemberStatus, Role};
+use ovsdb_raft::node::Node;
+use ovsdb_raft::status::{MemberStatus, Role};
 
 use super::catalogue::{
     RAFT_APPLIED_INDEX, RAFT_APPLY_LAG, RAFT_COMMITTED_INDEX, RAFT_CONNECTED, RAFT_DECISION,

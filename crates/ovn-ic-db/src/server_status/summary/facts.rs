@@ -1,7 +1,7 @@
 //! Functions that evaluate single replies.
 
 use ovsdb::Uuid;
-use ovsdb_cluster::status::{MemberState, MemberStatus, Role};
+use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 use ovsdb_sockets::address::{Address, Host};
 
 use super::super::reply::{ReplyContent, ServerReply};

@@ -8,7 +8,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use ovsdb::Uuid;
-use ovsdb_cluster::status::{MemberState, MemberStatus, Role, ServerStatus, short_id};
+use ovsdb_raft::status::{MemberState, MemberStatus, Role, ServerStatus, short_id};
 use ovsdb_server::report::{DatabaseReport, ProblemReport, SessionReport};
 
 use super::reply::{ReplyContent, ServerReply, ServerRow};

@@ -1,4 +1,4 @@
-use ovsdb_cluster::status::{LogStatus, Phase};
+use ovsdb_raft::status::{LogStatus, Phase};
 use ovsdb_server::report::{ContentsReport, FileReport, LoadReport, ProcessReport, Recent};
 
 use super::*;

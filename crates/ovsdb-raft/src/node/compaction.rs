@@ -1,0 +1,167 @@
+//! Compaction of the log file: it is replaced by one that starts with a new snapshot. Writes continue meanwhile.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use ovsdb_file::{CompactionSchedule, Model};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+use super::raft_instance::{MAX_RETAINED_ENTRIES, RaftInstance};
+use super::{Inner, Node};
+use crate::database_snapshot::now;
+use crate::file::StoreError;
+use crate::file::create::write_data;
+use crate::raft::state_machine::purge_through;
+
+/// Schedule and state of compactions. The schedule follows the rules of `ovsdb-server`.
+pub(super) struct CompactionState {
+    schedule: Mutex<CompactionSchedule>,
+    /// Start of the schedule's time.
+    started: Instant,
+    running: AtomicBool,
+    /// End of the last successful compaction, or `None` if there was none.
+    last: Mutex<Option<Instant>>,
+}
+
+impl CompactionState {
+    pub(super) fn new() -> CompactionState {
+        let started = Instant::now();
+        let schedule = CompactionSchedule::new(Model::Clustered, started.elapsed(), random());
+        CompactionState {
+            schedule: Mutex::new(schedule),
+            started,
+            running: AtomicBool::new(false),
+            last: Mutex::default(),
+        }
+    }
+
+    fn finished(&self, succeeded: bool) {
+        let mut schedule = self.schedule.lock();
+        schedule.finished(self.started.elapsed(), succeeded, random());
+    }
+}
+
+fn random() -> u64 {
+    Uuid::new_v4().as_u64_pair().1
+}
+
+impl Inner {
+    /// Starts a compaction if one is due.
+    pub(super) fn compact_if_due(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
+        let status = instance.store.status();
+        if status.compacting || self.compaction.running.load(Ordering::Relaxed) {
+            return;
+        }
+        let due = self.compaction.schedule.lock().is_due(
+            self.compaction.started.elapsed(),
+            status.records,
+            status.size,
+            status.base,
+            random(),
+        );
+        if due {
+            let (inner, instance) = (self.clone(), instance.clone());
+            tokio::spawn(async move {
+                if let Err(error) = inner.compact(&instance).await {
+                    tracing::warn!(db = inner.db(), "compaction failed: {error}");
+                }
+            });
+        }
+    }
+
+    /// Compacts the log, and waits until the new file is in use.
+    async fn compact(&self, instance: &RaftInstance) -> Result<(), String> {
+        if self.compaction.running.swap(true, Ordering::AcqRel) {
+            return Err("another compaction is in progress".to_owned());
+        }
+        let before = instance.store.status().size;
+        let result = compact(instance).await;
+        self.compaction.running.store(false, Ordering::Release);
+        self.compaction.finished(result.is_ok());
+        if let Ok(index) = result {
+            *self.compaction.last.lock() = Some(Instant::now());
+            let after = instance.store.status().size;
+            tracing::info!(
+                db = self.db(),
+                before,
+                after,
+                "log compacted up to index {index}"
+            );
+        }
+        result.map(drop)
+    }
+}
+
+/// Replaces the file by one that starts with a new snapshot, and purges older entries from memory. Returns the index of
+/// the snapshot.
+async fn compact(instance: &RaftInstance) -> Result<u64, String> {
+    let snapshot = match instance.raft.get_snapshot().await {
+        Ok(Some(current)) => current.snapshot,
+        Ok(None) => return Err("there is no snapshot yet".to_owned()),
+        Err(error) => return Err(crate::raft::error_text(&error)),
+    };
+    let index = snapshot.meta.index;
+    if instance
+        .store
+        .snapshot()
+        .is_some_and(|own| own.index >= index)
+    {
+        // No entry was applied since the last compaction.
+        return Ok(index);
+    }
+    let (sender, receiver) = oneshot::channel();
+    let started = instance.store.compact(
+        index,
+        Box::new(move |out| write_data(out, &snapshot.version, now(), None)),
+        Box::new(move |result| {
+            let _ = sender.send(result);
+        }),
+    );
+    match started {
+        Ok(()) => {}
+        Err(StoreError::Busy) => return Err("another snapshot is being written".to_owned()),
+        Err(StoreError::Failed(error)) => return Err(error.to_string()),
+        Err(StoreError::Full | StoreError::Closed) => return Err("the log is closed".to_owned()),
+        Err(StoreError::Invalid(why)) => return Err(why),
+    }
+    match receiver.await {
+        Ok(result) => result.map(|_| ()).map_err(|error| error.to_string())?,
+        Err(_) => return Err("the log has stopped".to_owned()),
+    }
+    // Both calls fail only if openraft has stopped. There is nothing left to update then.
+    let _ = instance.raft.trigger().snapshot().await;
+    let purge = purge_through(index, MAX_RETAINED_ENTRIES);
+    let _ = instance.raft.trigger().purge_log(purge).await;
+    Ok(index)
+}
+
+impl Node {
+    /// Returns the time since the last compaction, or `None` if there was none since the start.
+    pub fn last_compaction(&self) -> Option<Duration> {
+        self.inner.compaction.last.lock().map(|at| at.elapsed())
+    }
+
+    /// Returns the sizes and the state of the file, or `None` while it is not in use.
+    pub fn file_status(&self) -> Option<ovsdb_file::Status> {
+        Some(self.inner.instance()?.store.status())
+    }
+
+    /// Returns the path of the file.
+    pub fn path(&self) -> &std::path::Path {
+        &self.inner.path
+    }
+
+    /// Compacts the log, and waits until the new file is in use.
+    ///
+    /// # Errors
+    /// If the server has not joined its cluster yet, another compaction is in progress, or writing fails.
+    pub async fn compact(&self) -> Result<(), String> {
+        let Some(instance) = self.inner.instance() else {
+            return Err("the server has not joined its cluster yet".to_owned());
+        };
+        self.inner.compact(&instance).await
+    }
+}

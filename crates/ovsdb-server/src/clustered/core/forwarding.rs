@@ -1,0 +1,412 @@
+//! A follower's queue of transactions that its leader executes.
+//!
+//! The transactions of a session are executed in the order of their requests, even if the leader changes. So a new
+//! leader receives nothing until the outcome of all transactions that an earlier leader received is known. Those that
+//! must be executed again are sent first.
+//!
+//! # Protocol
+//!
+//! 1. The follower numbers its transactions and gives each an ID. It sends them to the leader in a [`ForwardRequest`].
+//!    Each number stands for one transaction only.
+//! 2. The leader executes each number at most once in its term (see [`requests`](super::requests)). Its reply has a
+//!    result for each transaction, and the log index up to which the follower must apply the log first.
+//! 3. A reply without results means that the receiver does not accept transactions now. The follower sends all
+//!    unanswered ones again after a delay. After a lost connection it sends them again on the next one.
+//! 4. After a change of leader, the log decides: see `leader_change`.
+//!
+//! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
+
+mod leader_change;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::time::Instant;
+
+use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb_raft::wire::transport::ConnectionId;
+
+use self::leader_change::{Attempts, LogEvidence};
+use super::super::protocol::{ClientPermissions, ForwardRequest, ForwardedTransaction};
+use crate::job::Job;
+use crate::locks::SessionId;
+
+pub use self::leader_change::LoggedExecution;
+
+/// Maximum number of transactions in a request. Further ones are in the next request.
+const MAX_REQUEST_TRANSACTIONS: usize = 512;
+/// Maximum total length of the transactions in a request, in bytes. A longer transaction has a request of its own.
+const MAX_REQUEST_BYTES: usize = 1 << 20;
+
+/// Length of results, in bytes, from which on the leader is told at once that they have arrived. It keeps them until
+/// the next request otherwise, and they count as memory of its clients.
+const ACKNOWLEDGE_BYTES: usize = 1 << 20;
+
+/// Position of a job among all jobs of the database, see [`Job::order`].
+type JobOrder = u64;
+
+struct QueuedForward {
+    job: Job,
+    id: Uuid,
+    /// Term in which the transaction was sent, and its number. `None` if it is to be sent under a new number.
+    sent: Option<(u64, u64)>,
+    evidence: LogEvidence,
+    attempts: Attempts,
+    /// Index up to which the log must be applied before the result is valid, and the results. The results are `None`
+    /// if the leader has not executed the transaction.
+    answer: Option<(u64, Option<Vec<u8>>)>,
+}
+
+/// Outcome of a transaction that has left the queue.
+pub enum ForwardResolution {
+    /// The leader has executed the transaction, with these results.
+    Done(Job, Vec<u8>),
+    /// The transaction was not executed. The database must try it again.
+    Again(Job),
+    /// The leader has executed the transaction, but its results were lost. They must be computed again.
+    ResultsLost(Job, Box<LoggedExecution>),
+    /// The transaction was not executed and never will be, for this reason.
+    Refused(Job, Error),
+    /// This server cannot know whether the transaction was executed, or an earlier one of its session.
+    Unknown(Job),
+}
+
+impl ForwardResolution {
+    /// Returns the transaction's job.
+    pub fn job(&self) -> &Job {
+        match self {
+            ForwardResolution::Done(job, _)
+            | ForwardResolution::Again(job)
+            | ForwardResolution::ResultsLost(job, _)
+            | ForwardResolution::Refused(job, _)
+            | ForwardResolution::Unknown(job) => job,
+        }
+    }
+}
+
+/// A follower's transactions for the leader.
+pub struct ForwardQueue {
+    incarnation: Uuid,
+    /// Number of the next transaction that is sent.
+    next_number: u64,
+    entries: BTreeMap<JobOrder, QueuedForward>,
+    ids: HashMap<Uuid, JobOrder>,
+    /// Sent transactions by number.
+    numbers: BTreeMap<u64, JobOrder>,
+    /// Transactions to send under a new number.
+    unsent: BTreeSet<JobOrder>,
+    /// Numbers to send again to the same leader.
+    resend: BTreeSet<u64>,
+    /// Transactions with a result, by the log index that the result needs.
+    answered: BTreeSet<(u64, JobOrder)>,
+    /// Term in which the transactions of `numbers` were sent. None are sent in another term before these have ended.
+    sent_term: u64,
+    /// Highest number that the applied part of the log has, or 0.
+    last_seen: u64,
+    /// Whether the connection to the leader of `sent_term` was lost after its last result.
+    is_leader_gone: bool,
+    /// Highest term of an applied entry. Leaders of earlier terms receive no new transactions.
+    applied_term: u64,
+    /// Whether the leader has rejected a request since the last [`retry_rejected`](Self::retry_rejected).
+    rejected: bool,
+    /// Length of the results that have left the queue since the last request, in bytes.
+    unacknowledged: usize,
+    /// Connection of the last request.
+    connection: Option<ConnectionId>,
+}
+
+impl ForwardQueue {
+    /// Creates an empty queue. `incarnation` must be new at each start of the server, as the numbers begin again at 1.
+    pub fn new(incarnation: Uuid) -> ForwardQueue {
+        ForwardQueue {
+            incarnation,
+            next_number: 1,
+            entries: BTreeMap::new(),
+            ids: HashMap::new(),
+            numbers: BTreeMap::new(),
+            unsent: BTreeSet::new(),
+            resend: BTreeSet::new(),
+            answered: BTreeSet::new(),
+            sent_term: 0,
+            last_seen: 0,
+            is_leader_gone: false,
+            applied_term: 0,
+            rejected: false,
+            unacknowledged: 0,
+            connection: None,
+        }
+    }
+
+    /// Adds a transaction. `id` is its ID in the log, and must be unique.
+    pub fn push(&mut self, job: Job, id: Uuid) {
+        let order = job.order;
+        self.ids.insert(id, order);
+        self.unsent.insert(order);
+        let entry = QueuedForward {
+            job,
+            id,
+            sent: None,
+            evidence: LogEvidence::None,
+            attempts: Attempts::default(),
+            answer: None,
+        };
+        self.entries.insert(order, entry);
+    }
+
+    /// Returns the session whose transaction has this ID, or `None` if this server has not forwarded it.
+    pub fn session_of(&self, id: Uuid) -> Option<SessionId> {
+        let entry = self.entries.get(self.ids.get(&id)?)?;
+        entry.job.key.client_session()
+    }
+
+    /// Returns whether a sent transaction has no outcome yet.
+    pub fn has_sent(&self) -> bool {
+        !self.numbers.is_empty()
+    }
+
+    /// Returns whether there are transactions to send, for the first time or again.
+    pub fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty() || !self.resend.is_empty()
+    }
+
+    /// Returns whether a request is due even without transactions, so that the leader can forget large results.
+    pub fn must_acknowledge(&self) -> bool {
+        self.unacknowledged >= ACKNOWLEDGE_BYTES
+    }
+
+    /// Sets the connection for the next requests. If it has changed, all unanswered transactions are sent again, as the
+    /// old connection may have lost some of them, and later ones must not overtake those.
+    pub fn use_connection(&mut self, link: ConnectionId) {
+        if self.connection.replace(link) != Some(link) {
+            self.send_again();
+        }
+    }
+
+    /// Returns the next request for the leader of `term`, or `None` if there is nothing to send now.
+    ///
+    /// Also returns the transactions that must not be sent:
+    ///
+    /// - those that need a lock which their session has lost;
+    /// - those that were parsed for another schema than `schema`. An earlier leader may have canceled them because of a
+    ///   conversion, and may have executed later ones of the same session;
+    /// - those whose client has disconnected.
+    pub fn next_message(
+        &mut self,
+        term: u64,
+        schema: &Arc<Schema>,
+        now: Instant,
+    ) -> (Option<ForwardRequest>, Vec<ForwardResolution>) {
+        let acknowledges = self.must_acknowledge() && term == self.sent_term;
+        self.unacknowledged = 0;
+        let first_sent = self.numbers.keys().next().copied();
+        let mut request = ForwardRequest {
+            incarnation: self.incarnation,
+            term,
+            first_unanswered: first_sent.unwrap_or(self.next_number),
+            all: Vec::new(),
+        };
+        let mut resolutions = Vec::new();
+        let mut bytes = 0;
+        while let Some(number) = self.resend.first().copied() {
+            let order = self.numbers.get(&number).copied();
+            if let Some(order) = order
+                && let Some(entry) = self.entries.get(&order)
+                && entry.job.is_abandoned(now)
+            {
+                let entry = self.remove(order);
+                resolutions.extend(entry.map(|entry| ForwardResolution::Unknown(entry.job)));
+                continue;
+            }
+            let entry = order.and_then(|order| self.entries.get(&order));
+            // A transaction of another term is not sent again before `term_ended` has decided on it.
+            if let Some(entry) = entry.filter(|entry| entry.sent == Some((term, number))) {
+                if !fits(&request, bytes, entry) {
+                    return (Some(request), resolutions);
+                }
+                bytes += entry.job.text.len();
+                request.all.push(forwarded_transaction(entry, number, now));
+            }
+            self.resend.remove(&number);
+        }
+        // Transactions that another leader received may have to be executed again, before all later ones.
+        let must_wait = self.has_sent() && self.sent_term != term || term < self.applied_term;
+        while !must_wait && let Some(order) = self.unsent.first().copied() {
+            let Some(entry) = self.entries.get_mut(&order) else {
+                self.unsent.remove(&order);
+                continue;
+            };
+            let job = &entry.job;
+            let misses_lock = job
+                .transaction
+                .asserted_locks()
+                .any(|lock| !(job.owns_lock)(lock));
+            let has_other_schema = !Arc::ptr_eq(job.transaction.schema(), schema);
+            if misses_lock || has_other_schema || job.is_abandoned(now) {
+                let entry = self.remove(order);
+                resolutions.extend(entry.map(|entry| ForwardResolution::Again(entry.job)));
+                continue;
+            }
+            if !fits(&request, bytes, entry) {
+                break;
+            }
+            self.unsent.remove(&order);
+            let number = self.next_number;
+            self.next_number += 1;
+            entry.sent = Some((term, number));
+            self.numbers.insert(number, order);
+            self.is_leader_gone &= self.sent_term == term;
+            self.sent_term = term;
+            bytes += entry.job.text.len();
+            request.all.push(forwarded_transaction(entry, number, now));
+        }
+        let is_due = acknowledges || !request.all.is_empty();
+        (is_due.then_some(request), resolutions)
+    }
+
+    /// Removes the transaction of a request that is longer than a member accepts, and returns an error as its result.
+    /// Such a request has only one transaction, see `MAX_REQUEST_BYTES`.
+    pub fn too_long(&mut self, message: &ForwardRequest, length: usize) -> Vec<ForwardResolution> {
+        let details = format!("a transaction of {length} bytes is too long for the leader");
+        let error = Error::new(Tag::ResourcesExhausted, details);
+        let mut resolutions = Vec::new();
+        for transaction in &message.all {
+            let order = self.numbers.get(&transaction.number).copied();
+            if let Some(entry) = order.and_then(|order| self.remove(order)) {
+                resolutions.push(ForwardResolution::Refused(entry.job, error.clone()));
+            }
+        }
+        resolutions
+    }
+
+    /// Schedules all unanswered transactions to be sent again, because the connection was lost or the leader has
+    /// rejected them.
+    pub fn send_again(&mut self) {
+        let unanswered = self.entries.values().filter(|entry| entry.answer.is_none());
+        let numbers = unanswered.filter_map(|entry| entry.sent.map(|(_, number)| number));
+        self.resend.extend(numbers);
+    }
+
+    /// Records that the leader has rejected a request. It may not know yet that it is the leader.
+    pub fn reply_rejected(&mut self, incarnation: Uuid) {
+        self.rejected |= incarnation == self.incarnation;
+    }
+
+    /// Returns whether the leader has rejected a request. Nothing should be sent for a moment then.
+    pub fn has_rejection(&self) -> bool {
+        self.rejected
+    }
+
+    /// Schedules the rejected transactions to be sent again.
+    pub fn retry_rejected(&mut self) {
+        if std::mem::take(&mut self.rejected) {
+            self.send_again();
+        }
+    }
+
+    /// Records a result from the leader of `term`. It is valid once the log is applied up to `index`. `results` is
+    /// `None` if the leader has not executed the transaction.
+    pub fn answer(
+        &mut self,
+        incarnation: Uuid,
+        term: u64,
+        number: u64,
+        index: u64,
+        results: Option<Vec<u8>>,
+    ) {
+        if incarnation != self.incarnation {
+            return;
+        }
+        if let Some(order) = self.numbers.get(&number)
+            && let Some(entry) = self.entries.get_mut(order)
+            && entry.sent == Some((term, number))
+            && entry.answer.is_none()
+        {
+            entry.answer = Some((index, results));
+            self.answered.insert((index, *order));
+            self.resend.remove(&number);
+            self.is_leader_gone = false;
+        }
+    }
+
+    /// Removes the number and the result of a transaction.
+    fn clear_sent(&mut self, order: JobOrder) {
+        let Some(entry) = self.entries.get_mut(&order) else {
+            return;
+        };
+        if let Some((index, _)) = entry.answer.take() {
+            self.answered.remove(&(index, order));
+        }
+        if let Some((_, number)) = entry.sent.take() {
+            self.numbers.remove(&number);
+            self.resend.remove(&number);
+        }
+    }
+
+    /// Removes a transaction and returns it with its result.
+    fn remove(&mut self, order: JobOrder) -> Option<QueuedForward> {
+        let answer = self.entries.get(&order)?.answer.clone();
+        self.clear_sent(order);
+        let mut entry = self.entries.remove(&order)?;
+        entry.answer = answer;
+        self.ids.remove(&entry.id);
+        self.unsent.remove(&order);
+        Some(entry)
+    }
+
+    /// Returns the transactions whose result is valid now that the log is applied up to `index`, ordered by the index
+    /// that the result needs.
+    pub fn applied(&mut self, index: u64) -> Vec<ForwardResolution> {
+        let mut resolutions = Vec::new();
+        while let Some(&(needed, order)) = self.answered.first()
+            && needed <= index
+        {
+            self.answered.pop_first();
+            let Some(entry) = self.remove(order) else {
+                continue;
+            };
+            resolutions.push(match entry.answer {
+                Some((_, Some(results))) => {
+                    self.unacknowledged += results.len();
+                    ForwardResolution::Done(entry.job, results)
+                }
+                _ => ForwardResolution::Again(entry.job),
+            });
+        }
+        resolutions
+    }
+
+    /// Removes and returns the transactions that were not sent, because another way is open to them.
+    pub fn take_unsent(&mut self) -> Vec<Job> {
+        self.unacknowledged = 0;
+        let unsent: Vec<JobOrder> = self.unsent.iter().copied().collect();
+        let removed = unsent.into_iter().filter_map(|order| self.remove(order));
+        removed.map(|entry| entry.job).collect()
+    }
+
+    /// Removes and returns all transactions, because this server stops and will not receive their results.
+    pub fn take_all(&mut self) -> Vec<ForwardResolution> {
+        let mut resolutions = self.take_executed();
+        resolutions.extend(self.take_as_unknown(|_| true));
+        resolutions
+    }
+}
+
+/// Returns whether a request with transactions of `bytes` in total has room for another one.
+fn fits(request: &ForwardRequest, bytes: usize, entry: &QueuedForward) -> bool {
+    let all = &request.all;
+    all.is_empty()
+        || all.len() < MAX_REQUEST_TRANSACTIONS && bytes + entry.job.text.len() <= MAX_REQUEST_BYTES
+}
+
+fn forwarded_transaction(entry: &QueuedForward, number: u64, now: Instant) -> ForwardedTransaction {
+    let elapsed = (now - entry.job.arrived).as_millis();
+    ForwardedTransaction {
+        number,
+        id: entry.id,
+        elapsed: u64::try_from(elapsed).unwrap_or(u64::MAX),
+        permissions: ClientPermissions {
+            read_only: entry.job.read_only,
+            role: entry.job.role.clone(),
+        },
+        text: entry.job.text.clone(),
+    }
+}

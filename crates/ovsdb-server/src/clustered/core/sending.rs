@@ -1,0 +1,99 @@
+//! What a follower sends to its leader next.
+//!
+//! Transactions keep their order when the leader changes, even between this server, an ovn-ic-db member and an
+//! `ovsdb-server`. So nothing is sent while the outcome of transactions on another of these ways is open.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use ovsdb::Schema;
+use ovsdb_raft::wire::message::ExecuteCommandRequest;
+use ovsdb_raft::wire::transport::ConnectionId;
+
+use super::super::protocol::ForwardRequest;
+use super::Core;
+use super::forwarding::ForwardResolution;
+use crate::job::Job;
+
+/// How the leader can be reached.
+#[derive(Debug, Clone, Copy)]
+pub struct LeaderConnection {
+    /// Whether the leader is an `ovsdb-server`.
+    pub is_legacy: bool,
+    /// The connection, or `None` if there is none.
+    pub link: Option<ConnectionId>,
+}
+
+/// What to do for the transactions that wait for the leader.
+pub enum SendStep {
+    /// Put these transactions into the queue for an `ovsdb-server`.
+    QueueForLegacy(Vec<Job>),
+    /// Put these transactions into the queue for an ovn-ic-db member.
+    QueueForForwarding(Vec<Job>),
+    /// Execute this transaction, as the leader accepts only changes.
+    Execute(Job),
+    /// Send the changes of a transaction that was executed here.
+    SendChanges(ConnectionId, ExecuteCommandRequest),
+    /// Report the outcomes of transactions that must not be sent, and send the request, if any.
+    Forward(ConnectionId, Option<ForwardRequest>, Vec<ForwardResolution>),
+    /// Try again after a delay.
+    Retry,
+    /// Nothing before the next event.
+    Wait,
+}
+
+impl Core {
+    /// Returns the next step. `schema` is that of the committed data.
+    pub(in crate::clustered) fn next_send_step(
+        &mut self,
+        leader: LeaderConnection,
+        schema: &Arc<Schema>,
+        now: Instant,
+    ) -> SendStep {
+        let Some((server, term)) = self.role.leader() else {
+            return SendStep::Wait;
+        };
+        if self.has_rejected() {
+            return SendStep::Retry;
+        }
+        if leader.is_legacy {
+            let jobs = self.forwarding.take_unsent();
+            if !jobs.is_empty() {
+                return SendStep::QueueForLegacy(jobs);
+            }
+            let must_wait = self.proposals.is_open_before(u64::MAX) || self.forwarding.has_sent();
+            if !must_wait && let Some(job) = self.legacy.next() {
+                return SendStep::Execute(job);
+            }
+        } else {
+            let jobs = self.legacy.take_queued();
+            if !jobs.is_empty() {
+                return SendStep::QueueForForwarding(jobs);
+            }
+        }
+        let Some(link) = leader.link else {
+            return if self.has_work() {
+                SendStep::Retry
+            } else {
+                SendStep::Wait
+            };
+        };
+        // Any leader accepts a transaction that was executed here.
+        if let Some(request) = self.legacy.next_message() {
+            return SendStep::SendChanges(link, request);
+        }
+        if leader.is_legacy || self.proposals.is_open_before(term) || self.legacy.is_busy() {
+            return SendStep::Wait;
+        }
+        self.forwarding.use_connection(link);
+        match self.forwarding.next_message(term, schema, now) {
+            (None, resolutions) if resolutions.is_empty() => SendStep::Wait,
+            (request, resolutions) => {
+                if request.is_some() {
+                    self.forwarded_to = Some(server);
+                }
+                SendStep::Forward(link, request, resolutions)
+            }
+        }
+    }
+}

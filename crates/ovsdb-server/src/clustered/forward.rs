@@ -1,0 +1,122 @@
+//! Sends a follower's transactions to the leader, and receives the results.
+
+use std::sync::atomic::Ordering;
+use std::time::Instant;
+
+use bytes::Bytes;
+use ovsdb::Uuid;
+use ovsdb_raft::node::Node;
+use ovsdb_raft::wire::Body;
+use ovsdb_raft::wire::message::ExtensionMessage;
+use ovsdb_raft::wire::transport::{ConnectionId, SendError};
+use ovsdb_util::blocking::block_if_large;
+
+use super::ClusteredDatabase;
+use super::core::sending::{LeaderConnection, SendStep};
+use super::legacy_leader;
+use super::protocol::{ForwardOutcome, ForwardReply, ForwardRequest, TRANSACTIONS};
+
+impl ClusteredDatabase {
+    /// Sends all transactions that can be sent now. Returns whether the rest has to be tried again after a delay.
+    pub(super) fn send_to_leader(&self) -> bool {
+        let (Some(node), Some(database)) = (self.node.get(), self.database.get()) else {
+            return false;
+        };
+        loop {
+            let mut core = self.core();
+            let Some((leader, _)) = core.role.leader() else {
+                return false;
+            };
+            // A leader rejects all that a joining server forwards, and the copies would delay that server's replies.
+            let is_member = node.is_member(node.identity().server_id);
+            let leader = LeaderConnection {
+                is_legacy: !self.has_extensions(leader),
+                link: node.link_to(leader).filter(|_| is_member),
+            };
+            let committed = database.committed();
+            match core.next_send_step(leader, committed.version.schema(), Instant::now()) {
+                SendStep::QueueForLegacy(jobs) => {
+                    for job in jobs {
+                        self.forwarded.remove(job.key.session);
+                        core.legacy.push(job);
+                    }
+                }
+                SendStep::QueueForForwarding(jobs) => {
+                    for job in jobs {
+                        self.forwarded.add(job.key.session);
+                        core.forwarding.push(job, Uuid::new_v4());
+                    }
+                }
+                SendStep::Execute(job) => {
+                    if let Some(transaction) = legacy_leader::execute(database, job) {
+                        core.legacy.executed(transaction);
+                    }
+                }
+                SendStep::SendChanges(link, request) => {
+                    drop(core);
+                    let message = Body::ExecuteCommandRequest(request);
+                    if let Err(error) = self.send_request(node, link, &message) {
+                        let db = &*self.name;
+                        tracing::debug!(db, "{db}: cannot send execute_command_request: {error}");
+                        self.core().legacy.send_again();
+                        return true;
+                    }
+                }
+                SendStep::Forward(link, request, resolutions) => {
+                    self.resolve_all(resolutions);
+                    drop(core);
+                    if request.is_some_and(|request| !self.send_transactions(node, link, &request))
+                    {
+                        self.core().forwarding.send_again();
+                        return true;
+                    }
+                }
+                SendStep::Retry => return true,
+                SendStep::Wait => return false,
+            }
+        }
+    }
+
+    /// Sends a request. Returns false if it has to be sent again.
+    fn send_transactions(&self, node: &Node, link: ConnectionId, request: &ForwardRequest) -> bool {
+        let message = Body::Extension(ExtensionMessage {
+            kind: TRANSACTIONS.to_owned(),
+            data: block_if_large(request.length(), || request.write()),
+        });
+        match self.send_request(node, link, &message) {
+            Err(SendError::TooLong(length)) => {
+                self.resolve_all(self.core().forwarding.too_long(request, length));
+                true
+            }
+            result => result.is_ok(),
+        }
+    }
+
+    /// Handles the leader's results for forwarded transactions.
+    pub(super) fn receive_answers(&self, from: Uuid, data: &Bytes) {
+        let Some(reply) = ForwardReply::read(data) else {
+            return self.warn_limited(|| format!("ignoring malformed results from server {from}"));
+        };
+        let last_index = reply.all.iter().map(|result| result.index).max();
+        if let (Some(last_index), Some(node)) = (last_index, self.node.get()) {
+            node.note_committed(from, reply.term, last_index);
+        }
+        let mut core = self.core();
+        if reply.all.is_empty() {
+            core.forwarding.reply_rejected(reply.incarnation);
+        }
+        for result in reply.all {
+            let results = match result.verdict {
+                ForwardOutcome::Results(results) => Some(results.to_vec()),
+                ForwardOutcome::NotExecuted => None,
+            };
+            let (incarnation, term) = (reply.incarnation, reply.term);
+            let queue = &mut core.forwarding;
+            queue.answer(incarnation, term, result.number, result.index, results);
+        }
+        // Entries that were applied before these results came did not resolve them.
+        let applied = self.applied.load(Ordering::Acquire);
+        self.resolve_all(core.forwarding.applied(applied));
+        self.continue_work(&core);
+    }
+}

@@ -1,0 +1,229 @@
+//! A clustered database: a cluster member's copy of the data, served to clients.
+//!
+//! [`ClusteredDatabase`] connects two crates. It is the [`CommitLog`](crate::commit_log::CommitLog) of its
+//! [`Database`], and the [`Replica`](ovsdb_raft::replica::Replica) to which the member applies committed entries. The
+//! leader executes transactions and proposes their changes. A follower forwards transactions to the leader.
+//!
+//! The state machines in `core` decide, and `driver` carries the decisions out. `replica` applies the log, `forward` talks
+//! to the leader and `serve_followers` to followers.
+
+mod admin;
+mod commit_log;
+mod conversion;
+mod conversion_protocol;
+mod core;
+mod driver;
+mod event;
+mod failure_injection;
+mod forward;
+mod forwarded_sessions;
+mod legacy_leader;
+mod log_data;
+mod lost_results;
+mod protocol;
+mod replica;
+mod row_uuids;
+mod serve_followers;
+mod server_row;
+#[cfg(feature = "testing")]
+pub mod testing;
+
+use std::pin::Pin;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock, Weak};
+
+use ovsdb::Uuid;
+use ovsdb_file::FileSystem;
+use ovsdb_raft::file::ClusterFile;
+use ovsdb_raft::node::{JoinConnections, Node, NodeConfig, StartError};
+use ovsdb_raft::replica::Leadership;
+use ovsdb_raft::wire::Announcement;
+use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+
+use self::core::Core;
+use self::event::Event;
+use self::forwarded_sessions::ForwardedSessions;
+use self::serve_followers::QueuedRequest;
+use crate::database::Database;
+use crate::local_members::LocalMembers;
+use crate::memory::Account;
+use crate::service::Service;
+
+/// Maximum number of queued messages with transactions of followers. Further ones are rejected, and the followers send
+/// them again.
+const MAX_QUEUED_REQUESTS: usize = 64;
+/// Maximum number of transactions of `ovsdb-server` followers in progress. Further ones are rejected.
+const MAX_LEGACY_REQUESTS: usize = 64;
+
+/// A clustered database.
+pub struct ClusteredDatabase {
+    itself: Weak<ClusteredDatabase>,
+    service: Arc<Service>,
+    name: String,
+    server: Uuid,
+    /// The database. It is set when the first snapshot is there.
+    database: OnceLock<Arc<Database>>,
+    node: OnceLock<Arc<Node>>,
+    /// Index of the last applied entry, or 0 before the first one.
+    applied: AtomicU64,
+    /// The member's leadership, as far as clients are concerned.
+    leadership: watch::Sender<Leadership>,
+    /// Held while the database's row in `_Server` is updated.
+    updating_row: Mutex<()>,
+    core: Mutex<Core>,
+    /// Events for the core, in their order.
+    events: mpsc::UnboundedSender<Event>,
+    /// The task that handles the events.
+    driver: Mutex<Option<JoinHandle<()>>>,
+    forwarded: ForwardedSessions,
+    queued_requests: mpsc::Sender<QueuedRequest>,
+    /// Memory of the followers' transactions and of their results.
+    followers_account: Arc<Account>,
+    /// A permit is held for each transaction of an `ovsdb-server` follower.
+    commands: Arc<Semaphore>,
+    /// Whether the leader has converted the data, by its last reply to this server's request.
+    conversion_reply: watch::Sender<bool>,
+    stop: CancellationToken,
+}
+
+impl std::fmt::Debug for ClusteredDatabase {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ClusteredDatabase")
+            .field("name", &self.name)
+            .field("server", &self.server)
+            .finish_non_exhaustive()
+    }
+}
+
+impl ClusteredDatabase {
+    /// Returns the features that members of this program announce to other members.
+    pub fn announcement() -> Announcement {
+        Announcement::new([EXTENSION_MESSAGES, PRE_VOTE])
+    }
+
+    /// Returns the database's name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Starts a member on its file, and serves its database in `service` as soon as it has data. The member is in
+    /// `members` before that, so that its database is never taken for a standalone one. Must be called in a runtime.
+    ///
+    /// The future is boxed, so that it is compiled here and not once more in each program that awaits it.
+    pub fn start(
+        service: Arc<Service>,
+        members: Arc<LocalMembers>,
+        file: ClusterFile,
+        fs: Arc<dyn FileSystem>,
+        settings: NodeConfig,
+        connections: Option<JoinConnections>,
+    ) -> Pin<Box<dyn Future<Output = Result<Arc<ClusteredDatabase>, StartError>> + Send>> {
+        Box::pin(ClusteredDatabase::start_here(
+            service,
+            members,
+            file,
+            fs,
+            settings,
+            connections,
+        ))
+    }
+
+    async fn start_here(
+        service: Arc<Service>,
+        members: Arc<LocalMembers>,
+        file: ClusterFile,
+        fs: Arc<dyn FileSystem>,
+        settings: NodeConfig,
+        connections: Option<JoinConnections>,
+    ) -> Result<Arc<ClusteredDatabase>, StartError> {
+        ovsdb_raft::failure_test::set_crash_hook(crate::runtime_files::remove_all);
+        let identity = file.replayed().header.identity.clone();
+        let (events, to_handle) = mpsc::unbounded_channel();
+        let (queued_requests, to_execute) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        let clustered = Arc::new_cyclic(|itself| ClusteredDatabase {
+            itself: itself.clone(),
+            followers_account: service.memory.followers_account(&service.span),
+            service,
+            name: identity.name.clone(),
+            server: identity.server_id,
+            database: OnceLock::new(),
+            node: OnceLock::new(),
+            applied: AtomicU64::new(0),
+            leadership: watch::Sender::new(Leadership::default()),
+            updating_row: Mutex::default(),
+            core: Mutex::new(Core::new(Uuid::new_v4())),
+            events,
+            driver: Mutex::default(),
+            forwarded: ForwardedSessions::default(),
+            queued_requests,
+            commands: Arc::new(Semaphore::new(MAX_LEGACY_REQUESTS)),
+            conversion_reply: watch::Sender::default(),
+            stop: CancellationToken::new(),
+        });
+        clustered.update_row(identity.cluster_id);
+        let weak = Arc::downgrade(&clustered);
+        let refresh = move || {
+            if let Some(clustered) = weak.upgrade() {
+                clustered.update_row(clustered.cluster());
+            }
+        };
+        let service = &clustered.service;
+        service.refresh_by(&clustered.name, Arc::new(refresh));
+        members.add(&clustered.name, clustered.clone());
+        let node = Node::start(file, fs, clustered.clone(), settings, connections).await;
+        let node = node.inspect_err(|_| members.remove(&clustered.name))?;
+        // It is only set here.
+        let _ = clustered.node.set(Arc::new(node));
+        let stop = clustered.stop.clone();
+        let driver = driver::run(Arc::downgrade(&clustered), to_handle, stop);
+        *clustered.driver.lock() = Some(tokio::spawn(driver));
+        tokio::spawn(server_row::keep_up_to_date(clustered.clone()));
+        tokio::spawn(serve_followers::execute_all(clustered.clone(), to_execute));
+        Ok(clustered)
+    }
+
+    /// Returns the member, or `None` while it starts.
+    pub fn node(&self) -> Option<&Arc<Node>> {
+        self.node.get()
+    }
+
+    /// Returns the database, or `None` as long as it has no data.
+    pub fn database(&self) -> Option<&Arc<Database>> {
+        self.database.get()
+    }
+
+    /// Returns the member's leadership and its changes.
+    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+        self.leadership.subscribe()
+    }
+
+    /// Transfers the leadership and stops the member. Clients can still read the database.
+    pub async fn stop(&self) {
+        if let Some(node) = self.node.get() {
+            node.stop().await;
+        }
+        self.stop.cancel();
+        self.service.set_leaderless(&self.name, false);
+        let driver = self.driver.lock().take();
+        if let Some(driver) = driver
+            && let Err(error) = driver.await
+        {
+            tracing::error!(db = &*self.name, "{}: task failed: {error}", self.name);
+        }
+    }
+
+    fn cluster(&self) -> Option<Uuid> {
+        self.node.get().and_then(|node| node.cluster_id())
+    }
+
+    /// Returns whether another member supports extension messages. An `ovsdb-server` does not.
+    fn has_extensions(&self, server: Uuid) -> bool {
+        let node = self.node.get();
+        let announcement = node.and_then(|node| node.announcement(server));
+        announcement.is_some_and(|it| it.has_feature(EXTENSION_MESSAGES))
+    }
+}

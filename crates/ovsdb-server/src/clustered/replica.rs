@@ -1,0 +1,204 @@
+//! Applies the member's committed entries to the database.
+
+use std::sync::atomic::Ordering;
+
+use ovsdb::{Error, Uuid};
+use ovsdb_engine::Version;
+use ovsdb_raft::database_snapshot::{self, ApplyOutcome, DatabaseSnapshot};
+use ovsdb_raft::entry::{Entry, Index, Payload, ServerId};
+use ovsdb_raft::replica::{Leadership, Replica};
+use ovsdb_raft::wire::message::{ExecuteCommandReply, ExecuteCommandRequest, ExtensionMessage};
+use ovsdb_raft::wire::transport::MessageMemory;
+use ovsdb_util::blocking::block_if_large;
+
+use super::ClusteredDatabase;
+use super::conversion_protocol::{CONVERT, CONVERTED};
+use super::core::Core;
+use super::event::Event;
+use super::protocol::{ANSWERS, TRANSACTIONS};
+use crate::commit_log::LossKind;
+use crate::server_database::{Model, Status};
+
+impl Replica for ClusteredDatabase {
+    fn apply(&self, entries: &[Entry]) -> Result<(), Error> {
+        let mut core = self.core();
+        for entry in entries {
+            if entry.index > self.applied.load(Ordering::Acquire) {
+                self.apply_entry(&mut core, entry)?;
+            }
+        }
+        let applied = self.applied.load(Ordering::Acquire);
+        self.resolve_all(core.forwarding.applied(applied));
+        self.resolve_all(core.take_orphaned());
+        self.continue_work(&core);
+        Ok(())
+    }
+
+    fn install(&self, snapshot: &DatabaseSnapshot) {
+        let index = snapshot.meta.index;
+        if index <= self.applied.load(Ordering::Acquire) {
+            return;
+        }
+        let version = snapshot.version.clone();
+        let mut core = self.core();
+        match self.database.get() {
+            None => self.serve(version),
+            Some(database) => {
+                let proposals = core.proposals.take_all();
+                self.report_losses(&mut core, proposals, LossKind::Unknown);
+                if database.replace_foreign(version) {
+                    let version = &database.committed().version;
+                    self.service.schema_changed(version.schema().clone());
+                }
+                core.forwarding.data_replaced();
+                // A snapshot does not show whether the transaction in flight is in the log.
+                let unknown = core.legacy.take_in_flight();
+                unknown.into_iter().for_each(|job| job.answer.unknown());
+            }
+        }
+        self.applied.fetch_max(index, Ordering::AcqRel);
+        self.resolve_all(core.forwarding.applied(index));
+        self.term_applied(&mut core, snapshot.meta.term);
+        self.continue_work(&core);
+    }
+
+    fn version(&self) -> Option<(Index, Version)> {
+        let database = self.database.get()?;
+        // Both belong together only while no entry is being applied.
+        let _core = self.core();
+        let applied = self.applied.load(Ordering::Acquire);
+        Some((applied, database.committed().version.clone()))
+    }
+
+    fn leadership_changed(&self, leadership: &Leadership) {
+        self.leadership.send_replace(leadership.clone());
+        self.post(Event::LeadershipChanged);
+    }
+
+    fn received(&self, from: ServerId, message: ExtensionMessage, held: MessageMemory) {
+        match &*message.kind {
+            TRANSACTIONS => self.receive_transactions(from, message.data, held),
+            ANSWERS => block_if_large(message.data.len(), || {
+                self.receive_answers(from, &message.data)
+            }),
+            CONVERT => self.receive_conversion_request(from, message.data, held),
+            CONVERTED => self.receive_converted(&message.data),
+            other => tracing::debug!(
+                db = &*self.name,
+                "{}: ignoring unknown message {other} from {from}",
+                self.name
+            ),
+        }
+    }
+
+    fn disconnected(&self, from: ServerId) {
+        let mut core = self.core();
+        core.disconnected(from);
+        self.continue_work(&core);
+    }
+
+    fn command(&self, from: ServerId, request: ExecuteCommandRequest) {
+        self.execute_command(from, request);
+    }
+
+    fn command_reply(&self, _: ServerId, reply: ExecuteCommandReply) {
+        let mut core = self.core();
+        core.legacy.reply(&reply);
+        self.continue_work(&core);
+    }
+}
+
+impl ClusteredDatabase {
+    fn apply_entry(&self, core: &mut Core, entry: &Entry) -> Result<(), Error> {
+        if let Payload::Data { eid, data } = &entry.payload {
+            let own = core.proposals.commit(*eid);
+            match own.first().map(|proposal| proposal.term) {
+                Some(term) => {
+                    // The results contain this index.
+                    self.applied.fetch_max(entry.index, Ordering::AcqRel);
+                    own.into_iter().for_each(|proposal| (proposal.done)(Ok(())));
+                    if !core.role.is_leader_in(term)
+                        && let Some(database) = self.database.get()
+                    {
+                        database.catch_up();
+                    }
+                }
+                None => self.apply_foreign(core, *eid, data)?,
+            }
+            if let Some((job, results)) = core.legacy.applied(*eid) {
+                job.answer.done(results);
+            }
+        }
+        self.applied.fetch_max(entry.index, Ordering::AcqRel);
+        self.term_applied(core, entry.term);
+        Ok(())
+    }
+
+    /// Applies a transaction of another server.
+    fn apply_foreign(&self, core: &mut Core, id: Uuid, data: &bytes::Bytes) -> Result<(), Error> {
+        let Some(database) = self.database.get() else {
+            return Ok(());
+        };
+        let committed = database.committed();
+        match database_snapshot::apply(Some(&committed.version), data, id)? {
+            ApplyOutcome::Changed(version, changes) => {
+                let version = if changes.is_empty() {
+                    version.with_sequence(committed.version.sequence() + 1)
+                } else {
+                    version
+                };
+                let session = core.forwarding.session_of(id);
+                let session = session.or_else(|| core.legacy.session_of(id));
+                core.forwarding.seen(id, &committed.version, &version);
+                database.apply_remote(version, changes, session);
+            }
+            ApplyOutcome::Replaced(version) => {
+                let schema = version.schema().clone();
+                if database.replace_foreign(version) {
+                    self.service.schema_changed(schema);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Resolves what earlier terms have left open. An entry of a later term shows which of their entries are committed.
+    fn term_applied(&self, core: &mut Core, term: u64) {
+        if core.role.entry_applied(term) {
+            let proposals = core.proposals.term_ended(term);
+            self.report_losses(core, proposals, LossKind::NotKept);
+            if let Some(database) = self.database.get() {
+                let (index, now) = (self.applied.load(Ordering::Acquire), database.committed());
+                self.resolve_all(core.forwarding.term_ended(term, index, &now.version));
+            }
+        }
+    }
+
+    /// Serves the database, which has its first data now.
+    fn serve(&self, version: Version) {
+        let Some(itself) = self.itself.upgrade() else {
+            return;
+        };
+        let status = Status {
+            model: Model::Clustered,
+            connected: false,
+            leader: false,
+            schema: Some(version.schema().clone()),
+            cluster: self.cluster(),
+            server: Some(self.server),
+            index: None,
+        };
+        match self.service.add_with(version, Box::new(itself), &status) {
+            Some(database) => {
+                // It is only set here, and only once.
+                let _ = self.database.set(database);
+                self.post(Event::LeadershipChanged);
+            }
+            None => tracing::error!(
+                db = &*self.name,
+                "{}: already served from another file",
+                self.name
+            ),
+        }
+    }
+}

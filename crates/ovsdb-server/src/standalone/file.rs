@@ -1,0 +1,161 @@
+//! Opening, creating and rewriting a database file before it is served.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use ovsdb::{Error, Schema};
+use ovsdb_engine::Version;
+use ovsdb_file::{
+    Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
+};
+
+use super::record::write_whole;
+use super::replay::replay;
+use super::standalone_log::StandaloneLog;
+
+/// The reason why a database file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The file, its lock or its record headers.
+    #[error(transparent)]
+    Log(#[from] LogError),
+    /// An invalid record.
+    #[error("{path}: record at offset {offset}: {}", error.summary())]
+    Record {
+        /// Path of the file.
+        path: PathBuf,
+        /// Offset of the record in the file, in bytes.
+        offset: u64,
+        /// Reason.
+        error: Error,
+    },
+}
+
+/// How to handle a record that cannot be applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BadRecordPolicy {
+    /// Opening the file fails.
+    None,
+    /// The record and all later ones are dropped, as `ovsdb-server` does.
+    DropRest,
+}
+
+/// A locked database file and its data, before the first write.
+#[derive(Debug)]
+pub struct DatabaseFile {
+    fs: Arc<dyn FileSystem>,
+    lock: Lock,
+    end: LogEnd,
+    version: Version,
+}
+
+impl DatabaseFile {
+    /// Locks and replays a file, without changing it.
+    pub fn open(path: &Path) -> Result<DatabaseFile, OpenError> {
+        DatabaseFile::open_on(Arc::new(Disk), path)
+    }
+
+    /// Opens a file like [`open`](Self::open), on any file system.
+    pub fn open_on(fs: Arc<dyn FileSystem>, path: &Path) -> Result<DatabaseFile, OpenError> {
+        DatabaseFile::open_with(fs, path, BadRecordPolicy::None)
+    }
+
+    /// Opens a file like [`open_on`](Self::open_on), with a policy for records that cannot be applied.
+    pub fn open_with(
+        fs: Arc<dyn FileSystem>,
+        path: &Path,
+        policy: BadRecordPolicy,
+    ) -> Result<DatabaseFile, OpenError> {
+        let lock = Lock::acquire(path)?;
+        let (version, end) = match (replay(&*fs, &lock, None), policy) {
+            (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
+                if offset > 0 =>
+            {
+                replay(&*fs, &lock, Some((offset, &error)))?
+            }
+            (outcome, _) => outcome?,
+        };
+        Ok(DatabaseFile {
+            fs,
+            lock,
+            end,
+            version,
+        })
+    }
+
+    /// Creates a file with a schema and no rows.
+    pub fn create(path: &Path, schema: Arc<Schema>) -> Result<DatabaseFile, OpenError> {
+        DatabaseFile::create_on(Arc::new(Disk), path, schema)
+    }
+
+    /// Creates a file like [`create`](Self::create), on any file system.
+    pub fn create_on(
+        fs: Arc<dyn FileSystem>,
+        path: &Path,
+        schema: Arc<Schema>,
+    ) -> Result<DatabaseFile, OpenError> {
+        let lock = Lock::acquire(path)?;
+        let made = Appender::create(fs.clone(), lock, Magic::Json, |writer| {
+            writer.record(|out| schema.write_json(out))
+        })?;
+        let (lock, end) = made.into_parts();
+        Ok(DatabaseFile {
+            fs,
+            lock,
+            end,
+            version: Version::empty(schema),
+        })
+    }
+
+    /// Returns the data.
+    pub fn version(&self) -> &Version {
+        &self.version
+    }
+
+    /// Returns the absolute path of the file, with symbolic links resolved.
+    pub fn path(&self) -> &Path {
+        self.lock.file()
+    }
+
+    /// Returns the lock, for a caller that replaces the file.
+    pub fn into_lock(self) -> Lock {
+        self.lock
+    }
+
+    /// Returns the incomplete last record, if any. [`start`](Self::start) drops it.
+    pub fn torn(&self) -> Option<&TornRecord> {
+        self.end.torn.as_ref()
+    }
+
+    /// Saves a copy of the incomplete last record beside the file ([`TornRecord::save`]). Returns a description
+    /// of both, or `None` if the file is complete. Blocks.
+    pub fn save_torn(&self) -> Option<String> {
+        self.torn().map(|torn| torn.save(self.path()))
+    }
+
+    /// Replaces all data by `version`, with its schema, before the file is served. On an error, the file and
+    /// the data in memory are unchanged. Blocks.
+    pub fn rewrite(&mut self, version: Version) -> Result<(), OpenError> {
+        self.end = ovsdb_file::replace(&*self.fs, &self.lock, Magic::Json, |writer| {
+            write_whole(writer, &version, "converted to another schema")
+        })?;
+        self.version = version;
+        Ok(())
+    }
+
+    /// Starts the log, which makes transactions durable.
+    pub fn start(self, sync: SyncPolicy) -> Result<(Version, Arc<StandaloneLog>), OpenError> {
+        self.start_with(Options {
+            sync,
+            ..Options::default()
+        })
+    }
+
+    /// Starts the log like [`start`](Self::start), with other options.
+    pub fn start_with(self, options: Options) -> Result<(Version, Arc<StandaloneLog>), OpenError> {
+        let appender = Appender::open(self.fs, self.lock, &self.end)?;
+        let writer = Log::start(appender, options)?;
+        let log = StandaloneLog::new(writer, options.sync, self.version.schema().clone());
+        Ok((self.version, log))
+    }
+}

@@ -1,0 +1,122 @@
+//! Encoding commits as records of the file.
+
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ovsdb::datum::Datum;
+use ovsdb::{Atom, Error, Tag};
+use ovsdb_engine::record::write_contents;
+use ovsdb_engine::{Changes, Version};
+use ovsdb_file::{LogError, RecordBuffer, RecordWriter};
+use ovsdb_util::text::os_error_text;
+
+use crate::file_form::write_changes;
+
+/// A transaction to be written by the log's thread. It is kept until the write has succeeded, as an
+/// acknowledged transaction must be written again after a failure.
+#[derive(Debug)]
+pub(super) struct Record {
+    changes: Arc<Changes>,
+    comment: Option<String>,
+    /// Time of the execution, in milliseconds since the epoch.
+    date: u64,
+}
+
+impl Record {
+    pub(super) fn new(changes: Arc<Changes>, comment: Option<String>) -> Record {
+        Record {
+            changes,
+            comment,
+            date: now(),
+        }
+    }
+
+    /// Appends the record to the buffer, unless only ephemeral columns have changed.
+    pub(super) fn encode(&self, buffer: &mut RecordBuffer) {
+        buffer
+            .record_if(|out| write_changes(out, &self.changes, self.date, self.comment.as_deref()));
+    }
+
+    /// Returns the approximate size of the record in bytes. The writer waits for this, so that it only checks
+    /// the changed columns, without encoding them.
+    pub(super) fn size_hint(&self) -> usize {
+        const HEAD: usize = 150;
+        const ROW: usize = 50;
+        let changes = &self.changes;
+        let mut size = HEAD + self.comment.as_ref().map_or(0, String::len);
+        for table in &changes.tables {
+            let schema = changes.schema.table(table.table);
+            for row in &table.rows {
+                size += ROW;
+                let Some(new) = &row.new else { continue };
+                for (id, column) in schema.own_columns() {
+                    let value = new.get(id);
+                    match &row.old {
+                        Some(old) if old.get(id) == value => {}
+                        // A difference has at most the elements of both values.
+                        Some(old) => {
+                            size += column.name.len() + weight(value) + weight(old.get(id))
+                        }
+                        None if value.is_empty() => {}
+                        None => size += column.name.len() + weight(value),
+                    }
+                }
+            }
+        }
+        size
+    }
+}
+
+fn weight(datum: &Datum) -> usize {
+    let atom = |atom: &Atom| atom.as_str().map_or(20, |text| text.len() + 4);
+    let element = |(key, value): (_, Option<_>)| atom(key) + value.map_or(0, |it| atom(it) + 4);
+    datum.elements().map(element).sum()
+}
+
+/// Writes a complete file: the schema, and all rows in one transaction, as any row may refer to any other. For
+/// [`Appender::create`](ovsdb_file::Appender::create) and [`replace`](ovsdb_file::replace()). `comment` is stored
+/// in the file.
+pub fn write_whole(
+    writer: &mut RecordWriter,
+    version: &Version,
+    comment: &str,
+) -> Result<(), LogError> {
+    writer.record(|out| version.schema().write_json(out))?;
+    writer.record(|out| write_contents(out, version, now(), Some(comment)))
+}
+
+fn now() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |time| {
+        u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+    })
+}
+
+/// Converts a failure of the log into an error for clients.
+pub(super) fn io_error(error: &LogError) -> Error {
+    Error {
+        io_error: error.io_error().map(os_error_text),
+        ..Error::new(Tag::IoError, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn io_error_omits_error_number() {
+        let error = io_error(&LogError::Io {
+            file: "a.db".into(),
+            action: "cannot write".to_owned(),
+            error: std::io::Error::from_raw_os_error(28),
+        });
+        assert_eq!(error.tag, Tag::IoError);
+        assert_eq!(error.io_error.as_deref(), Some("No space left on device"));
+        assert!(
+            error
+                .details
+                .is_some_and(|text| text.starts_with("a.db: cannot write"))
+        );
+    }
+}

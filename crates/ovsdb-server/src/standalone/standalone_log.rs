@@ -1,0 +1,323 @@
+//! The log of a standalone database: submits proposals to the file's log and calls their callbacks in order.
+//!
+//! With [`SyncPolicy::OnRequest`], most proposals are acknowledged as soon as the file's log has accepted them.
+//! If their write fails later, clients have already seen them. They are kept in memory and written before
+//! anything else. Until that succeeds, nothing more is acknowledged before it is written.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb_engine::Version;
+use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status, SyncPolicy};
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use super::completion_queue::CompletionKind;
+use super::record::Record;
+use super::state::{CallerKind, LogTask, State, Write};
+use crate::commit_log::{CommitCallback, CommitLog, DeferredIo, Proposal};
+
+/// The log of a database in a file.
+pub struct StandaloneLog {
+    pub(super) log: Log,
+    pub(super) sync: SyncPolicy,
+    state: Mutex<State>,
+    /// Notified when no write is in flight.
+    idle: Condvar,
+    schedule: Mutex<Schedule>,
+    weak_self: Weak<StandaloneLog>,
+}
+
+struct Schedule {
+    rules: CompactionSchedule,
+    opened: Instant,
+    is_requested: bool,
+    last: Option<Instant>,
+}
+
+impl std::fmt::Debug for StandaloneLog {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Standalone")
+            .field("log", &self.log)
+            .field("sync", &self.sync)
+            .finish_non_exhaustive()
+    }
+}
+
+impl StandaloneLog {
+    pub(super) fn new(log: Log, sync: SyncPolicy, schema: Arc<Schema>) -> Arc<StandaloneLog> {
+        let opened = Instant::now();
+        let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), random());
+        let file = log.path().to_path_buf();
+        Arc::new_cyclic(|weak_self| StandaloneLog {
+            log,
+            sync,
+            state: Mutex::new(State::new(schema, file)),
+            idle: Condvar::new(),
+            schedule: Mutex::new(Schedule {
+                rules,
+                opened,
+                is_requested: false,
+                last: None,
+            }),
+            weak_self: weak_self.clone(),
+        })
+    }
+
+    /// Returns the absolute path of the file, with symbolic links resolved.
+    pub fn path(&self) -> &Path {
+        self.log.path()
+    }
+
+    /// Returns the status of the file. It counts as failed until the disk accepts as many bytes as in the
+    /// failed write.
+    pub fn status(&self) -> Status {
+        let status = self.log.status();
+        let failed = self.state.lock().disk.failure().cloned();
+        Status {
+            failed: failed.or(status.failed),
+            ..status
+        }
+    }
+
+    /// Returns the counters of the file.
+    pub fn counters(&self) -> &Arc<ovsdb_file::Counters> {
+        self.log.counters()
+    }
+
+    /// Returns the number of acknowledged transactions that are not in the file because writing them has
+    /// failed.
+    pub fn unwritten(&self) -> usize {
+        let state = self.state.lock();
+        state.unwritten.len() + state.retrying.len()
+    }
+
+    /// Returns whether the file should be compacted now by the rules of `ovsdb-server`. This is cheap and
+    /// should be called every few seconds. After returning true, it returns false until the caller reports the
+    /// result with [`StandaloneLog::compacted`].
+    pub fn compaction_due(&self) -> bool {
+        let status = self.log.status();
+        let mut schedule = self.schedule.lock();
+        if schedule.is_requested || status.compacting {
+            return false;
+        }
+        let now = schedule.opened.elapsed();
+        schedule.is_requested =
+            schedule
+                .rules
+                .is_due(now, status.records, status.size, status.base, random());
+        schedule.is_requested
+    }
+
+    /// Reports the result of a compaction, requested or scheduled.
+    pub fn compacted(&self, succeeded: bool) {
+        let mut schedule = self.schedule.lock();
+        let now = schedule.opened.elapsed();
+        schedule.rules.finished(now, succeeded, random());
+        schedule.is_requested = false;
+        if succeeded {
+            schedule.last = Some(Instant::now());
+        }
+    }
+
+    /// Returns the time since the last compaction, or `None` if there was none since the file was opened.
+    pub fn last_compaction(&self) -> Option<Duration> {
+        self.schedule.lock().last.map(|last| last.elapsed())
+    }
+
+    /// Retries the write of acknowledged transactions. If there are none, checks whether the disk has
+    /// recovered. Should be called about once a second. Blocks.
+    pub fn tick(&self) {
+        let end = self.log.status().size;
+        let (unwritten, probe_range) = {
+            let state = self.state.lock();
+            (!state.unwritten.is_empty(), state.disk.probe_range(end))
+        };
+        if unwritten {
+            self.change(|state| state.retry = true);
+        } else if let Some(range) = probe_range
+            && self.log.probe(range).is_ok()
+        {
+            self.change(|state| {
+                state.disk.recovered();
+                // Otherwise the log would resume with the next transaction and report a failure until then.
+                if state.log_failed && state.in_log == 0 {
+                    self.log.resume();
+                    state.log_failed = false;
+                }
+            });
+        }
+    }
+
+    /// Writes pending transactions, syncs, and closes the file. A compaction or conversion in progress is
+    /// canceled, with all that waits for it. Blocks. Must not be called by a callback.
+    pub fn close(&self) -> Result<(), LogError> {
+        // The first round may end with failed writes, which the second one retries.
+        for _ in 0..2 {
+            self.change(|state| state.retry = true);
+            let mut state = self.state.lock();
+            while !state.is_idle() {
+                self.idle.wait(&mut state);
+            }
+        }
+        self.log.close()?;
+        let state = self.state.lock();
+        match (&state.last_failure, state.unwritten.len()) {
+            (Some(failure), lost @ 1..) => Err(LogError::Io {
+                file: self.log.path().to_path_buf(),
+                action: format!("cannot write {lost} acknowledged transactions"),
+                error: match failure.io_error() {
+                    Some(source) => std::io::Error::new(source.kind(), source.to_string()),
+                    None => std::io::Error::other(failure.to_string()),
+                },
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Changes the state, and then submits and completes all that has become possible.
+    pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
+        self.change_on(CallerKind::Any, change);
+    }
+
+    fn change_on(
+        &self,
+        caller: CallerKind,
+        change: impl FnOnce(&mut State),
+    ) -> Option<CommitPermit> {
+        let mut state = self.state.lock();
+        change(&mut state);
+        self.submit_and_complete(caller, state)
+    }
+
+    fn submit_and_complete(
+        &self,
+        caller: CallerKind,
+        mut state: MutexGuard<'_, State>,
+    ) -> Option<CommitPermit> {
+        let log = self.weak_self.upgrade()?;
+        let permit = log.submit_all(caller, &mut state);
+        run_callbacks(&mut state);
+        if state.is_idle() {
+            self.idle.notify_all();
+        }
+        let space_wanted = state.space_wanted.take();
+        drop(state);
+        // The mutex must be released, as the callback may be called at once.
+        if let Some(size) = space_wanted {
+            self.log
+                .on_space(size, Box::new(move || log.space_available()));
+        }
+        permit
+    }
+
+    fn space_available(&self) {
+        let mut state = self.state.lock();
+        state.no_space = false;
+        self.submit_and_complete(CallerKind::Any, state);
+    }
+
+    fn propose_on(&self, caller: CallerKind, proposal: Proposal) -> Option<CommitPermit> {
+        let Proposal {
+            commit,
+            comment,
+            durable,
+            done,
+            ..
+        } = proposal;
+        let Some(commit) = commit else {
+            return self.change_on(caller, |state| {
+                let outcome = state.failed.clone().map(Err);
+                state
+                    .completions
+                    .push(CompletionKind::Barrier, outcome, done);
+            });
+        };
+        let schema = commit.changes.schema.clone();
+        let record = Arc::new(Record::new(commit.changes.clone(), comment));
+        let size = record.size_hint();
+        self.change_on(caller, |state| {
+            let outcome = state.failed.clone().map(Err);
+            let fails = outcome.is_some();
+            let number = state.completions.push(CompletionKind::Write, outcome, done);
+            if fails {
+                return;
+            }
+            if same_schema(&schema, &state.schema) {
+                state.overflow.push_back(LogTask::Write(Write {
+                    number,
+                    record,
+                    size,
+                    durable,
+                }));
+            } else {
+                let error = "the transaction follows a schema that the database does not have";
+                state.fail(number, Error::new(Tag::OvsdbError, error));
+            }
+        })
+    }
+}
+
+impl CommitLog for Arc<StandaloneLog> {
+    fn propose(&self, proposal: Proposal) {
+        self.propose_on(CallerKind::Any, proposal);
+    }
+
+    fn propose_inline(&self, proposal: Proposal) -> Option<DeferredIo> {
+        let permit = self.propose_on(CallerKind::CanDoIo, proposal)?;
+        Some(Box::new(move || permit.commit()))
+    }
+
+    fn resume(&self) {
+        self.change(|state| state.failed = None);
+    }
+
+    /// A compaction runs on one of the log's threads and may end at any time. A conversion is executed in the
+    /// order of the proposals. Later writes wait for it and must use the new schema. If the conversion fails,
+    /// so do they, and only then must the writer call [`resume`](CommitLog::resume). Reads of the new data look
+    /// like other reads: they must not be proposed before the conversion has succeeded.
+    fn replace(&self, _: u64, version: Version, done: CommitCallback) {
+        self.change(|state| {
+            if let Some(error) = state.failed.clone() {
+                state.unordered.push((done, Err(error)));
+            } else if same_schema(version.schema(), &state.schema) {
+                state.overflow.push_back(LogTask::Compact(version, done));
+            } else {
+                state.schema = version.schema().clone();
+                let number = state.completions.push(CompletionKind::Write, None, done);
+                state.overflow.push_back(LogTask::Convert(version, number));
+            }
+        });
+    }
+}
+
+fn same_schema(a: &Arc<Schema>, b: &Arc<Schema>) -> bool {
+    Arc::ptr_eq(a, b) || a == b
+}
+
+/// Calls the callbacks of all known outcomes. The mutex is released during each call.
+fn run_callbacks(state: &mut MutexGuard<'_, State>) {
+    for (done, outcome) in std::mem::take(&mut state.unordered) {
+        MutexGuard::unlocked(state, || run_callback(done, outcome));
+    }
+    if state.is_calling_back {
+        return;
+    }
+    state.is_calling_back = true;
+    while let Some((done, outcome)) = state.completions.next() {
+        MutexGuard::unlocked(state, || run_callback(done, outcome));
+    }
+    state.is_calling_back = false;
+}
+
+fn run_callback(done: CommitCallback, outcome: Result<(), Error>) {
+    if catch_unwind(AssertUnwindSafe(|| done(outcome))).is_err() {
+        tracing::error!("commit callback panicked");
+    }
+}
+
+fn random() -> u64 {
+    Uuid::new_v4().as_u64_pair().1
+}

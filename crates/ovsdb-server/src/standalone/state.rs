@@ -1,0 +1,271 @@
+//! The state of a standalone log between calls from the writer and the file's log.
+
+use std::collections::VecDeque;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ovsdb::{Error, Schema};
+use ovsdb_engine::Version;
+use ovsdb_file::LogError;
+use tracing::Span;
+
+use super::completion_queue::CompletionQueue;
+use super::disk_health::DiskHealth;
+use super::record::{Record, io_error};
+use crate::commit_log::CommitCallback;
+
+/// The kind of the calling thread.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CallerKind {
+    /// The thread must not block.
+    Any,
+    /// The thread can commit, after it has released all locks.
+    CanDoIo,
+}
+
+/// A task for the file's log.
+pub(super) enum LogTask {
+    Write(Write),
+    /// Rewrites the file with the same schema. It is not in the completion queue, as no proposal depends on it.
+    Compact(Version, CommitCallback),
+    /// Rewrites the file with another schema. The number is that in the completion queue.
+    Convert(Version, u64),
+}
+
+pub(super) struct Write {
+    /// Number in the completion queue.
+    pub(super) number: u64,
+    pub(super) record: Arc<Record>,
+    pub(super) size: usize,
+    pub(super) durable: bool,
+}
+
+/// A compaction or conversion in progress.
+pub(super) enum Replacing {
+    Compaction(CommitCallback),
+    Conversion(u64, Arc<Schema>),
+}
+
+/// The state that the mutex of a standalone log protects.
+pub(super) struct State {
+    pub(super) completions: CompletionQueue,
+    /// Span of its log lines.
+    pub(super) span: Span,
+    /// Whether a thread is calling callbacks. Other threads leave their outcomes to it.
+    pub(super) is_calling_back: bool,
+    /// Callbacks that are called without regard to the order of proposals.
+    pub(super) unordered: Vec<(CommitCallback, Result<(), Error>)>,
+    /// Tasks that the file's log has not accepted yet. Their number is limited, as each session may only have a
+    /// limited number of requests in flight.
+    pub(super) overflow: VecDeque<LogTask>,
+    /// Whether the log's queue is full. Nothing is submitted until the log reports free space.
+    pub(super) no_space: bool,
+    /// Space to wait for, in bytes. `None` if no wait has to be started.
+    pub(super) space_wanted: Option<usize>,
+    /// Number of batches that the log has accepted and not reported.
+    pub(super) in_log: usize,
+    /// Whether the log has failed. It can be resumed when it has reported all batches.
+    pub(super) log_failed: bool,
+    /// Error for all proposals until the writer has returned to the last committed version.
+    pub(super) failed: Option<Error>,
+    /// Number below which all writes are acknowledged, except for failed ones.
+    pub(super) acknowledged: u64,
+    /// Acknowledged transactions whose write has failed. They must be written before anything newer. The log's
+    /// queue limits their number.
+    pub(super) unwritten: Vec<Arc<Record>>,
+    /// Formerly unwritten transactions that were submitted again.
+    pub(super) retrying: Vec<Arc<Record>>,
+    /// Whether `unwritten` must be submitted even if there are no new tasks.
+    pub(super) retry: bool,
+    pub(super) replacing: Option<Replacing>,
+    /// Schema for new proposals: that of the file, or that of a conversion in progress.
+    pub(super) schema: Arc<Schema>,
+    pub(super) schema_in_file: Arc<Schema>,
+    pub(super) last_failure: Option<Arc<LogError>>,
+    pub(super) disk: DiskHealth,
+}
+
+impl State {
+    pub(super) fn new(schema: Arc<Schema>, file: PathBuf) -> State {
+        State {
+            completions: CompletionQueue::default(),
+            span: Span::current(),
+            is_calling_back: false,
+            unordered: Vec::new(),
+            overflow: VecDeque::new(),
+            no_space: false,
+            space_wanted: None,
+            in_log: 0,
+            log_failed: false,
+            failed: None,
+            acknowledged: 0,
+            unwritten: Vec::new(),
+            retrying: Vec::new(),
+            retry: false,
+            replacing: None,
+            schema: schema.clone(),
+            schema_in_file: schema,
+            last_failure: None,
+            disk: DiskHealth::new(file),
+        }
+    }
+
+    pub(super) fn is_converting(&self) -> bool {
+        matches!(self.replacing, Some(Replacing::Conversion(..)))
+    }
+
+    /// Returns whether no write is in flight. Tasks that wait for a rewrite of the file do not count, as that
+    /// may never end if the disk fails.
+    pub(super) fn is_idle(&self) -> bool {
+        self.in_log == 0 && (self.overflow.is_empty() || self.replacing.is_some())
+    }
+
+    /// Returns whether there are tasks for the log.
+    pub(super) fn has_work(&self) -> bool {
+        !self.overflow.is_empty() || self.retry && !self.unwritten.is_empty()
+    }
+
+    /// Acknowledges a write that the log has just accepted, before it is written. This requires that all
+    /// earlier writes are acknowledged, and that none of those has failed.
+    pub(super) fn acknowledge_early(&mut self, number: u64) {
+        if self.unwritten.is_empty()
+            && self.retrying.is_empty()
+            && self.completions.is_settled_before(number)
+        {
+            self.acknowledge(number);
+        }
+    }
+
+    fn acknowledge(&mut self, number: u64) {
+        if self.completions.settle(number, Ok(())) {
+            self.acknowledged = number + 1;
+        }
+    }
+
+    /// Handles the result of a write. `end` is the size of the file after it.
+    pub(super) fn reported(
+        &mut self,
+        number: u64,
+        record: Arc<Record>,
+        result: Result<(), Arc<LogError>>,
+        end: u64,
+    ) {
+        self.in_log -= 1;
+        match result {
+            Ok(()) => {
+                self.disk.reached(end);
+                self.acknowledge(number);
+            }
+            Err(error) => {
+                self.disk.failed(&error, end, record.size_hint());
+                if number < self.acknowledged {
+                    self.unwritten.push(record);
+                } else {
+                    self.fail(number, io_error(&error));
+                }
+                self.note_failure(error);
+            }
+        }
+    }
+
+    /// Handles the result of writing acknowledged transactions again.
+    pub(super) fn retried(&mut self, result: Result<(), Arc<LogError>>, end: u64) {
+        self.in_log -= 1;
+        let records = std::mem::take(&mut self.retrying);
+        match result {
+            Ok(()) => {
+                self.disk.reached(end);
+                tracing::info!(
+                    parent: &self.span,
+                    "{} acknowledged transactions written after a disk failure",
+                    records.len()
+                );
+            }
+            Err(error) => {
+                let bytes = records.iter().map(|record| record.size_hint()).sum();
+                self.disk.failed(&error, end, bytes);
+                self.unwritten = records;
+                // All waiting writes follow these and must fail too, including those that the log has not
+                // accepted. Otherwise they would be retried forever.
+                match self.completions.first_unsettled() {
+                    Some(first) => self.fail(first, io_error(&error)),
+                    None => self.drop_overflow(&io_error(&error)),
+                }
+                self.note_failure(error);
+            }
+        }
+    }
+
+    fn note_failure(&mut self, error: Arc<LogError>) {
+        self.log_failed = true;
+        self.last_failure = Some(error);
+    }
+
+    /// Handles the result of a compaction or conversion.
+    pub(super) fn replaced(&mut self, result: Result<(), Error>) {
+        if result.is_ok() {
+            // The disk has accepted a complete file.
+            self.disk.recovered();
+        }
+        match self.replacing.take() {
+            None => {}
+            Some(Replacing::Compaction(done)) => self.unordered.push((done, result)),
+            Some(Replacing::Conversion(number, schema)) => match result {
+                Ok(()) => {
+                    self.schema_in_file = schema;
+                    self.acknowledge(number);
+                }
+                Err(error) => self.conversion_failed(number, error),
+            },
+        }
+    }
+
+    /// Handles a failed conversion, which changes nothing. If no proposal followed it, the writer need not
+    /// return to the last committed version.
+    fn conversion_failed(&mut self, number: u64, error: Error) {
+        if self.completions.settle(number, Err(error.clone())) {
+            self.schema = self.schema_in_file.clone();
+            if self.completions.fail_after(number, &error) {
+                self.give_up(error);
+            }
+        }
+    }
+
+    /// Fails a write and all later proposals.
+    pub(super) fn fail(&mut self, number: u64, error: Error) {
+        if self.completions.settle(number, Err(error.clone())) {
+            self.completions.fail_after(number, &error);
+            self.give_up(error);
+        }
+    }
+
+    /// Fails all tasks that the log has not accepted.
+    pub(super) fn fail_overflow(&mut self, error: Error) {
+        let first = self.overflow.iter().find_map(|item| match item {
+            LogTask::Write(write) => Some(write.number),
+            LogTask::Convert(_, number) => Some(*number),
+            LogTask::Compact(..) => None,
+        });
+        match first {
+            Some(first) => self.fail(first, error),
+            None => self.drop_overflow(&error),
+        }
+    }
+
+    /// Drops all waiting tasks, as they depend on a failed one.
+    fn give_up(&mut self, error: Error) {
+        self.drop_overflow(&error);
+        self.schema = self.schema_in_file.clone();
+        self.failed = Some(error);
+    }
+
+    /// Drops the tasks that the log has not accepted. Only compactions need their callback here: the others
+    /// have their outcome in the completion queue.
+    fn drop_overflow(&mut self, error: &Error) {
+        for item in self.overflow.drain(..) {
+            if let LogTask::Compact(_, done) = item {
+                self.unordered.push((done, Err(error.clone())));
+            }
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! Submitting proposals to the file's log, as far as it accepts them.
+
+use std::sync::Arc;
+
+use ovsdb_file::{Batch, CommitPermit, LogError, SubmitError, SyncPolicy};
+
+use super::record::{io_error, write_whole};
+use super::standalone_log::StandaloneLog;
+use super::state::{CallerKind, LogTask, Replacing, State, Write};
+
+impl StandaloneLog {
+    /// Submits tasks until the log accepts no more. Returns a permit if the calling thread has to commit them.
+    pub(super) fn submit_all(
+        self: &Arc<Self>,
+        caller: CallerKind,
+        state: &mut State,
+    ) -> Option<CommitPermit> {
+        let mut permit = None;
+        if !state.has_work() || state.no_space || state.is_converting() {
+            return permit;
+        }
+        if state.log_failed {
+            if state.in_log > 0 {
+                // The log still reports batches. The last report calls this again.
+                return permit;
+            }
+            self.log.resume();
+            state.log_failed = false;
+        }
+        if !state.unwritten.is_empty() && !self.submit_unwritten(state) {
+            return permit;
+        }
+        state.retry = false;
+        while let Some(item) = state.overflow.pop_front() {
+            let rejected = match item {
+                LogTask::Write(write) => self.submit_write(caller, state, write, &mut permit),
+                LogTask::Compact(..) | LogTask::Convert(..) => self.begin_replacing(state, item),
+            };
+            if let Some(item) = rejected {
+                state.overflow.push_front(item);
+                break;
+            }
+            if state.is_converting() {
+                break;
+            }
+        }
+        permit
+    }
+
+    /// Submits the unwritten transactions in one batch, so that the file gets all of them or none. Returns
+    /// whether the log has accepted it.
+    fn submit_unwritten(self: &Arc<Self>, state: &mut State) -> bool {
+        let records = state.unwritten.clone();
+        let itself = self.clone();
+        let batch = Batch {
+            encode: Box::new(move |buffer| {
+                records.iter().for_each(|record| record.encode(buffer));
+            }),
+            // Their size was already limited by the queue when they were first submitted.
+            size_hint: 0,
+            durable: false,
+            done: Box::new(move |result| {
+                let end = itself.log.status().size;
+                itself.change(|state| state.retried(result, end));
+            }),
+        };
+        match self.log.try_submit(batch) {
+            Ok(()) => {
+                state.in_log += 1;
+                state.retrying = std::mem::take(&mut state.unwritten);
+                return true;
+            }
+            Err(SubmitError::Full(_)) => wait_for_space(state, 0),
+            Err(SubmitError::Failed(..)) => state.log_failed = true,
+            Err(SubmitError::Closed(_)) => {
+                state.retry = false;
+                state.fail_overflow(io_error(&self.closed()));
+            }
+        }
+        false
+    }
+
+    /// Submits a write. Returns it if the log does not accept it yet.
+    fn submit_write(
+        self: &Arc<Self>,
+        caller: CallerKind,
+        state: &mut State,
+        write: Write,
+        permit: &mut Option<CommitPermit>,
+    ) -> Option<LogTask> {
+        let (number, durable) = (write.number, write.durable);
+        let (itself, to_encode, record) =
+            (self.clone(), write.record.clone(), write.record.clone());
+        let batch = Batch {
+            encode: Box::new(move |buffer| to_encode.encode(buffer)),
+            size_hint: write.size,
+            durable,
+            done: Box::new(move |result| {
+                let end = itself.log.status().size;
+                itself.change(|state| state.reported(number, record, result, end));
+            }),
+        };
+        let submitted = match caller {
+            CallerKind::CanDoIo => self.log.submit_inline(batch),
+            CallerKind::Any => self.log.try_submit(batch).map(|()| None),
+        };
+        match submitted {
+            Ok(own_permit) => {
+                state.in_log += 1;
+                if own_permit.is_some() {
+                    *permit = own_permit;
+                }
+                if self.sync == SyncPolicy::OnRequest && !durable {
+                    state.acknowledge_early(number);
+                }
+                None
+            }
+            Err(SubmitError::Full(_)) => {
+                wait_for_space(state, write.size);
+                Some(LogTask::Write(write))
+            }
+            Err(SubmitError::Failed(..)) => {
+                state.log_failed = true;
+                Some(LogTask::Write(write))
+            }
+            Err(SubmitError::Closed(_)) => {
+                state.fail(number, io_error(&self.closed()));
+                None
+            }
+        }
+    }
+
+    /// Starts a compaction or a conversion. Returns it if the log does not accept it yet.
+    fn begin_replacing(self: &Arc<Self>, state: &mut State, item: LogTask) -> Option<LogTask> {
+        let (version, comment, replacing) = match item {
+            LogTask::Convert(..) if state.replacing.is_some() => return Some(item),
+            LogTask::Convert(version, number) => {
+                let schema = version.schema().clone();
+                let replacing = Replacing::Conversion(number, schema);
+                (version, "converted to another schema", replacing)
+            }
+            LogTask::Compact(version, done) => (version, "compacted", Replacing::Compaction(done)),
+            LogTask::Write(_) => return Some(item),
+        };
+        if state.replacing.is_some() {
+            if let Replacing::Compaction(done) = replacing {
+                let file = self.log.path().to_path_buf();
+                let error = io_error(&LogError::CompactionRunning { file });
+                state.unordered.push((done, Err(error)));
+            }
+            return None;
+        }
+        let (itself, snapshot) = (self.clone(), version.clone());
+        let begun = self.log.begin_compaction(
+            move |writer| write_whole(writer, &snapshot, comment),
+            move |result| {
+                let result = result.map(|_| ()).map_err(|error| io_error(&error));
+                itself.change(|state| state.replaced(result));
+            },
+        );
+        state.replacing = Some(replacing);
+        let error = begun.err()?;
+        if matches!(
+            *error,
+            LogError::CompactionRunning { .. } | LogError::Closed { .. }
+        ) {
+            state.replaced(Err(io_error(&error)));
+            return None;
+        }
+        // The log has failed. It reports the reason with the pending batches.
+        state.log_failed = true;
+        Some(match state.replacing.take()? {
+            Replacing::Compaction(done) => LogTask::Compact(version, done),
+            Replacing::Conversion(number, _) => LogTask::Convert(version, number),
+        })
+    }
+
+    fn closed(&self) -> LogError {
+        LogError::Closed {
+            file: self.log.path().to_path_buf(),
+        }
+    }
+}
+
+fn wait_for_space(state: &mut State, size: usize) {
+    state.no_space = true;
+    state.space_wanted = Some(size);
+}

@@ -1,0 +1,124 @@
+//! The real file system, with switches that make operations fail or writes wait.
+
+use std::io;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Condvar, Mutex};
+
+use ovsdb_file::{Access, Disk, FileSystem, LogFile, Replace};
+
+/// The faults of a [`FailingDisk`].
+#[derive(Debug, Default)]
+pub struct Switches {
+    /// Whether writes that extend a file fail.
+    pub full: AtomicBool,
+    pub sync_fails: AtomicBool,
+    pub rename_fails: AtomicBool,
+    /// Whether writes wait.
+    held: Mutex<bool>,
+    released: Condvar,
+}
+
+impl Switches {
+    pub fn set(switch: &AtomicBool, on: bool) {
+        switch.store(on, Ordering::SeqCst);
+    }
+
+    /// Makes all writes wait until [`release`](Switches::release).
+    pub fn hold(&self) {
+        *self.held.lock().unwrap() = true;
+    }
+
+    pub fn release(&self) {
+        *self.held.lock().unwrap() = false;
+        self.released.notify_all();
+    }
+
+    fn wait_until_released(&self) {
+        let mut held = self.held.lock().unwrap();
+        while *held {
+            held = self.released.wait(held).unwrap();
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct FailingDisk(pub Arc<Switches>);
+
+#[derive(Debug)]
+struct FailingFile(Arc<dyn LogFile>, Arc<Switches>);
+
+impl FailingDisk {
+    fn file(&self, file: io::Result<Arc<dyn LogFile>>) -> io::Result<Arc<dyn LogFile>> {
+        Ok(Arc::new(FailingFile(file?, self.0.clone())))
+    }
+}
+
+impl FileSystem for FailingDisk {
+    fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn LogFile>> {
+        self.file(Disk.open(path, access))
+    }
+
+    fn create_new(&self, path: &Path, like: Option<&Path>) -> io::Result<Arc<dyn LogFile>> {
+        self.file(Disk.create_new(path, like))
+    }
+
+    fn rename(&self, from: &Path, to: &Path, replace: Replace) -> io::Result<()> {
+        if self.0.rename_fails.load(Ordering::SeqCst) {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        Disk.rename(from, to, replace)
+    }
+
+    fn remove(&self, path: &Path) -> io::Result<()> {
+        Disk.remove(path)
+    }
+
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        Disk.exists(path)
+    }
+
+    fn sync_dir(&self, dir: &Path) -> io::Result<()> {
+        Disk.sync_dir(dir)
+    }
+}
+
+impl LogFile for FailingFile {
+    fn len(&self) -> io::Result<u64> {
+        self.0.len()
+    }
+
+    fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.0.read_at(buf, offset)
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
+        self.1.wait_until_released();
+        // A full disk still accepts writes within the file's size.
+        if self.1.full.load(Ordering::SeqCst) && offset + bytes.len() as u64 > self.0.len()? {
+            let part = bytes.len() / 2;
+            self.0.write_at(&bytes[..part], offset)?;
+            return Err(io::Error::from_raw_os_error(28));
+        }
+        self.0.write_at(bytes, offset)
+    }
+
+    fn truncate(&self, len: u64) -> io::Result<()> {
+        self.0.truncate(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        if self.1.sync_fails.load(Ordering::SeqCst) {
+            return Err(io::Error::from_raw_os_error(5));
+        }
+        self.0.sync_data()
+    }
+
+    fn sync_all(&self) -> io::Result<()> {
+        self.sync_data()
+    }
+
+    fn drop_cache(&self) -> io::Result<()> {
+        self.0.drop_cache()
+    }
+}
