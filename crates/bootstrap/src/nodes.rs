@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use ovsdb_sockets::address::{Address, Host, Transport};
+use ovsdb_net::address::{Address, Host, Transport};
 
 /// The nodes of a cluster, as this node's settings name them.
 #[derive(Debug, Clone, PartialEq, Eq)]

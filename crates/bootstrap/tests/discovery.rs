@@ -15,9 +15,9 @@ use ovsdb_bootstrap::{
 };
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
+use ovsdb_net::address::Transport;
 use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 use ovsdb_raft::wire::{Announcement, transport};
-use ovsdb_sockets::address::Transport;
 
 const DATABASE: &str = "D";
 const TIMEOUT: Duration = Duration::from_secs(30);

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::json::{Document, Scanner};
+use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::message_log;
-use ovsdb_server::stream::{Connection, Stream};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;

@@ -3,9 +3,9 @@
 //! The first byte has the purpose in its lowest bit, and the number of authorities in the next two. Certificates follow,
 //! each after its length in two bytes: the authorities, the peer's own, and those that the peer sends with it.
 
-use ovsdb_tls::CertificateRejection;
-use ovsdb_tls::certificate::Certificate;
-use ovsdb_tls::chain::{Purpose, TrustStore};
+use ovsdb_net::tls::CertificateRejection;
+use ovsdb_net::tls::certificate::Certificate;
+use ovsdb_net::tls::chain::{Purpose, TrustStore};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm, alg_id,

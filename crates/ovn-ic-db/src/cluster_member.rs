@@ -10,13 +10,13 @@ use anyhow::{Context, bail};
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::Uuid;
 use ovsdb_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use ovsdb_net::address::Transport;
+use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
 use ovsdb_raft::node::{self, JoinConnections};
 use ovsdb_raft::wire::transport;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_sockets::address::Transport;
-use ovsdb_tls::{SharedTls, Tls};
 use parking_lot::Mutex;
 use tracing::Instrument;
 

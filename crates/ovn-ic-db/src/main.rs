@@ -57,9 +57,9 @@ use std::process::ExitCode;
 use clap::Parser;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_logging::Logging;
+use ovsdb_net::tls::Tls;
 use ovsdb_process::program;
 use ovsdb_process::threads::Threads;
-use ovsdb_tls::Tls;
 
 use command_line::{ClusterCommand, Command, CommandLine, RunFlags};
 use decision_command::Decision;

@@ -12,10 +12,10 @@ use ovsdb_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
 use ovsdb_bootstrap::{ClusterData, NodeReport, connected_nodes};
+use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_sockets::address::{Address, Host, Transport};
 use ovsdb_util::blocking::block_if_many_rows;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_control::Commands;
-use ovsdb_sockets::address::Address;
-use ovsdb_tls::Files;
+use ovsdb_net::address::Address;
+use ovsdb_net::tls::Files;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 

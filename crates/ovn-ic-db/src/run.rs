@@ -10,6 +10,7 @@ use ovn_ic_observability::interconnection::{Interconnection, InterconnectionConf
 use ovn_ic_observability::observed_server::ObservedServer;
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_logging::Logging;
+use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_process::pid_file::PidFile;
 use ovsdb_process::shutdown::{ShutdownSignal, Signals};
@@ -19,7 +20,6 @@ use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::standalone::DatabaseFile;
-use ovsdb_tls::{SharedTls, Tls};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 

@@ -3,7 +3,8 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use ovsdb_tls::PendingConnections;
+use ovsdb_net::stream::Connection;
+use ovsdb_net::tls::PendingConnections;
 use ovsdb_util::descriptors::ClientDescriptor;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
@@ -15,7 +16,6 @@ use crate::mailbox::Mailbox;
 use crate::remote_context::{RemoteContext, RemoteLookup};
 use crate::service::Service;
 use crate::session;
-use crate::stream::Connection;
 
 impl Service {
     /// Accepts clients until the listener fails. `remotes` returns the remote of each connection. Cancelling

@@ -1,18 +1,18 @@
 //! Admission of TCP clients while TLS is on: one port accepts connections with and without TLS. The first byte
 //! tells them apart: it is 22 for TLS (RFC 8446 section 5.1, `handshake`), which no JSON text starts with.
 //!
-//! Each new connection has its own task ([`ovsdb_tls::PendingConnections`]) and a deadline.
+//! Each new connection has its own task ([`ovsdb_net::tls::PendingConnections`]) and a deadline.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb_tls::SharedTls;
+use ovsdb_net::stream::{Connection, Stream};
+use ovsdb_net::tls::SharedTls;
 use tokio::net::TcpStream;
 use tracing::Span;
 
 use crate::counters::{ClientRejection, ServiceCounters};
 use crate::per_host_log_limit::PerHostLogLimit;
-use crate::stream::{Connection, Stream};
 
 /// First byte of a TLS connection.
 const TLS_HANDSHAKE_BYTE: u8 = 22;

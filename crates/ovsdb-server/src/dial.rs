@@ -4,11 +4,10 @@
 use std::io;
 use std::path::Path;
 
-use ovsdb_sockets::address::{Address, AddressError};
-use ovsdb_sockets::connect::{ConnectTimeouts, RawConnection, connect};
-use ovsdb_tls::SharedTls;
-
-use crate::stream::{Connection, Stream};
+use ovsdb_net::address::{Address, AddressError};
+use ovsdb_net::connect::{ConnectTimeouts, RawConnection, connect};
+use ovsdb_net::stream::{Connection, Stream};
+use ovsdb_net::tls::SharedTls;
 
 /// Default port.
 const DEFAULT_PORT: u16 = 6640;

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use ovsdb_sockets::unix::{self, SocketFile};
+use ovsdb_net::stream::{Connection, Stream, mark};
+use ovsdb_net::unix::{self, SocketFile};
 use ovsdb_util::descriptors::{self, ClientDescriptor};
 use parking_lot::Mutex;
 use socket2::{Domain, SockAddr, SockRef, Socket, Type};
@@ -16,7 +17,6 @@ use tokio::net::{TcpListener, UnixListener};
 
 use crate::admission::{Admission, Plaintext};
 use crate::remote::Remote;
-use crate::stream::{Connection, Stream, mark};
 
 /// Listen backlog. It is longer than the 64 of `ovsdb-server`, as many clients may reconnect at once.
 const BACKLOG: i32 = 4096;

@@ -5,9 +5,9 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ovsdb_net::stream::Stream;
 
 use crate::memory::{Account, Reservation, Share, SharedBuffer};
-use crate::stream::Stream;
 
 /// Size from which on buffers are queued as they are instead of copied, in bytes.
 const COPY_BELOW: usize = 16 << 10;

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-
-use crate::stream::Connection;
+use ovsdb_net::stream::Connection;
 
 /// Default maximum pause between two connection attempts.
 pub const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(8);

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 
 use ovsdb::Schema;
 use ovsdb_engine::Version;
+use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::commit_log::InMemoryLog;
-use ovsdb_server::in_memory_stream::InMemoryStream;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
-use ovsdb_server::stream::{Connection, Stream};
 
 const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
     "A":{"columns":{"text":{"type":"string"}}},"B":{"columns":{"text":{"type":"string"}}}}}"#;

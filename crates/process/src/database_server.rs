@@ -11,6 +11,7 @@ use anyhow::Context;
 use ovsdb_control::Commands;
 use ovsdb_file::SyncPolicy;
 use ovsdb_logging::DatabaseLog;
+use ovsdb_net::tls::SharedTls;
 use ovsdb_remotes::{DefaultOptions, RemoteManager, ServedPort, TcpAdmission};
 use ovsdb_server::database::Database;
 use ovsdb_server::listener::Listener;
@@ -18,7 +19,6 @@ use ovsdb_server::memory::ClientMemory;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
-use ovsdb_tls::SharedTls;
 use tokio::task::{JoinHandle, JoinSet};
 use tracing::{Instrument as _, Span};
 

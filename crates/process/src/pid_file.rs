@@ -115,7 +115,7 @@ impl PidFile {
             return Err(error);
         }
         held.push(id);
-        ovsdb_server::runtime_files::register(path, id);
+        ovsdb_net::runtime_files::register(path, id);
         Ok(PidFile {
             path: path.to_path_buf(),
             file: Some(file),
@@ -132,7 +132,7 @@ impl PidFile {
 impl Drop for PidFile {
     fn drop(&mut self) {
         let mut held = HELD.lock();
-        ovsdb_server::runtime_files::remove(&self.path, self.id);
+        ovsdb_net::runtime_files::remove(&self.path, self.id);
         self.file = None;
         held.retain(|id| *id != self.id);
     }

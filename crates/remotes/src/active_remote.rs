@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use ovsdb_net::address::Address;
+use ovsdb_net::connect::ConnectTimeouts;
+use ovsdb_net::tls::SharedTls;
 use ovsdb_server::dial::dial;
 use ovsdb_server::locks::SessionId;
 use ovsdb_server::remote_context::RemoteContext;
 use ovsdb_server::service::Service;
-use ovsdb_sockets::address::Address;
-use ovsdb_sockets::connect::ConnectTimeouts;
-use ovsdb_tls::SharedTls;
 use parking_lot::Mutex;
 
 use crate::status::RemoteStatus;

@@ -13,14 +13,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::probe;
+use ovsdb_net::tls::SharedTls;
 use ovsdb_server::admission::{Admission, Plaintext};
 use ovsdb_server::dial;
 use ovsdb_server::listener::Listener;
-use ovsdb_server::probe;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
-use ovsdb_tls::SharedTls;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
 use ovsdb_server::service::Service;
-use ovsdb_server::stream::{Connection, Stream};
 use parking_lot::Mutex;
 
 use crate::DesiredRemotes;

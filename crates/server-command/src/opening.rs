@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_file::{Disk, SyncPolicy, TornRecord};
+use ovsdb_net::tls::SharedTls;
 use ovsdb_process::control_commands::ServerContext;
 use ovsdb_raft::wire::transport;
 use ovsdb_replication::relay::Relay;
@@ -14,7 +15,6 @@ use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
 use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile};
-use ovsdb_tls::SharedTls;
 use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 

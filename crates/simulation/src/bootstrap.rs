@@ -10,11 +10,11 @@ use ovsdb_bootstrap::{
 };
 use ovsdb_engine::Version;
 use ovsdb_file::{FileSystem, Lock};
+use ovsdb_net::address::Transport;
 use ovsdb_raft::file::{
     ClusterFile, FileMembership, Identity, NewClusterSpec, NewLogFile, Position,
 };
 use ovsdb_raft::node::{JoinConnections, NodeConfig};
-use ovsdb_sockets::address::Transport;
 use serde::{Deserialize, Serialize};
 
 use crate::database::{DATABASE, schema};

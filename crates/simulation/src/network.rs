@@ -7,8 +7,8 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::address::Address;
 use ovsdb_raft::wire::transport::{Connecting, Incoming, ListenAddress, Network};
-use ovsdb_sockets::address::Address;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex};
 use tokio::sync::mpsc;

@@ -8,11 +8,11 @@ use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, Ra
 use ovn_ic_interconnection::view::Timestamp;
 use ovn_ic_schemas::IcDatabase;
 use ovsdb::Tag;
+use ovsdb_net::tls::Tls;
 use ovsdb_raft::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::service::client_host;
-use ovsdb_tls::Tls;
 use ovsdb_util::counters::HistogramValues;
 
 use super::recent_durations::RecentDurations;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ovsdb_engine::Version;
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use crate::client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
 use crate::command_line::{BackupFlags, DatabaseFilter};

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use anyhow::{Context, bail};
 use ovsdb::json::{Document, Json, write};
 use ovsdb::{Schema, TableSchema, Uuid, atom};
-use ovsdb_client::{Client, quoted};
 use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
+use ovsdb_net::client::{Client, quoted};
 use serde_json::json;
 
 use super::leader::{LeaderAccess, ServerConnection, forwarding_operation, schema_of, server_row};

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::{Schema, Uuid};
-use ovsdb_client::{CallError, Client};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};

@@ -1,8 +1,8 @@
 //! Queries a server's cluster in `_Server`, which all OVSDB servers have.
 
 use ovsdb::Uuid;
-use ovsdb_client::{CallError, Client};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
 
 /// A server's membership in a database's cluster.

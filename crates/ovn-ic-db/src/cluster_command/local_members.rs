@@ -8,10 +8,10 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use ovn_ic_interconnection::view::{Member, View};
 use ovn_ic_schemas::IcDatabase;
+use ovsdb_net::address::Address;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseReport};
 use ovsdb_server::service::client_host;
-use ovsdb_sockets::address::Address;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::{CallError, Client, ServerAddresses, quoted};

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ovsdb_net::address::Address;
 use ovsdb_server::report::{self, DatabaseReport};
-use ovsdb_sockets::address::Address;
 
 use crate::client::{CallError, Client, quoted};
 use crate::command_line::{CompactFlags, DatabaseFilter};

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::backup_command;

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use crate::directories::Directories;
 use crate::inspection::{Problem, inspect};

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ovsdb::{Schema, Uuid};
+use ovsdb_net::address::Address;
 use ovsdb_server::report;
-use ovsdb_sockets::address::Address;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 

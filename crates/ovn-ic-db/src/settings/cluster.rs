@@ -8,9 +8,9 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use ovsdb_bootstrap::{ClusterNodes, MemberAddresses};
+use ovsdb_net::address::Transport;
 use ovsdb_raft::file::create::ELECTION_TIMER_RANGE;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
-use ovsdb_sockets::address::Transport;
 
 use crate::command_line::RunFlags;
 use ovn_ic_schemas::IcDatabase;

@@ -12,10 +12,10 @@ use std::time::Duration;
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_file::SyncPolicy;
 use ovsdb_logging::Shape;
+use ovsdb_net::address::Transport;
 use ovsdb_process::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
 };
-use ovsdb_sockets::address::Transport;
 use tracing::level_filters::LevelFilter;
 
 use crate::command_line::RunFlags;

@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use ovsdb_net::tls::Files;
 use ovsdb_server::admission::Plaintext;
-use ovsdb_tls::Files;
 
 use crate::command_line::{KeyFlags, RunFlags};
 use ovsdb_process::settings::Environment;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ovn_ic_interconnection::terminal;
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use crate::repair::describe_failed_start;
 use crate::screen_output::plain;

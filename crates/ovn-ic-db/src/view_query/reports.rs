@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use crate::server_status::{ServerLine, Summary};
 

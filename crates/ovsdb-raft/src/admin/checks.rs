@@ -3,7 +3,7 @@
 use super::AdminError;
 use crate::entry::ServerId;
 use crate::status::{MemberState, MemberStatus, Phase, Role, short_id};
-use ovsdb_sockets::address::same_address;
+use ovsdb_net::address::same_address;
 
 /// Minimum election timer, in milliseconds.
 pub const MIN_ELECTION_TIMER: u64 = 100;

@@ -11,7 +11,7 @@ use super::entries::Position;
 use super::header::{Header, Identity, LogStart, Snapshot, SnapshotMeta, write_snapshot};
 use super::record::{Record, RecordBody, write_entry};
 use crate::entry::{Entry, Index, Payload, ServerId, Servers, Term};
-use ovsdb_sockets::address::{Address, AddressError, same_address};
+use ovsdb_net::address::{Address, AddressError, same_address};
 
 /// Valid election timers, in milliseconds.
 pub const ELECTION_TIMER_RANGE: std::ops::RangeInclusive<u64> = 100..=600_000;

@@ -6,7 +6,7 @@ use ovsdb::members::{Kinds, Members};
 use ovsdb::{Error, Tag, Uuid, atom};
 
 use crate::entry::{Payload, ServerId, Servers};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 /// Returns an unsigned number, or 0 if it is missing, as in Open vSwitch. JSON integers are signed here, so numbers
 /// from 2^63 on are written as negative ones.

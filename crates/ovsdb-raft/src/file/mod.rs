@@ -18,7 +18,7 @@ pub mod store;
 pub use create::{NewClusterSpec, NewLogFile};
 pub use entries::{Entries, Position};
 pub use header::{Header, Identity, LogStart, Snapshot, SnapshotMeta};
-pub use ovsdb_sockets::address::{Address, same_address};
+pub use ovsdb_net::address::{Address, same_address};
 pub use record::{Record, RecordBody};
 pub use replay::{FileMembership, Replay, Replayed};
 pub use store::{ClusterFile, RejectedWrite, Store, StoreError, TermRecord};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::core::MemberCore;

@@ -22,7 +22,7 @@ use crate::wire::message::{
 };
 use crate::wire::transport::{ConnectionEvent, ConnectionId, MessageMemory};
 use crate::wire::{Body, Message};
-use ovsdb_sockets::address::same_address;
+use ovsdb_net::address::same_address;
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 
 /// Maximum number of known addresses of members. Further ones are ignored.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use super::core::membership::{
     AddDecision, ReconfigureError, decide_add_request, members_without, predecessor,

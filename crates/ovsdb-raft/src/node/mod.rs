@@ -60,7 +60,7 @@ use crate::raft::ProposalCommand;
 use crate::replica::Replica;
 use crate::wire::transport::{ConnectionEvent, ConnectionId, Progress, SendError};
 use crate::wire::{Announcement, Body};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 use ovsdb_util::LogRateLimiter;
 
 pub use self::core::elections::LastElection;

@@ -11,7 +11,7 @@ pub mod transport;
 pub use extension::Announcement;
 pub use frame::Frame;
 pub use message::{Body, Head, Message};
-pub use ovsdb_sockets::address::Address;
+pub use ovsdb_net::address::Address;
 
 /// ID of a cluster, which all its members share.
 pub type ClusterId = uuid::Uuid;

@@ -1,6 +1,6 @@
 //! Reasons for the end of sessions, and for rejecting clients.
 
-use ovsdb_tls::HandshakeError;
+use ovsdb_net::tls::HandshakeError;
 use ovsdb_util::counters::CounterLabel;
 
 /// The reason for the end of a session.

@@ -2,11 +2,12 @@
 
 use std::time::Instant;
 
+use ovsdb_net::probe::Action;
+
 use super::Session;
 use super::exit::SessionExit;
 use crate::counters::SessionEnd;
 use crate::host_check::{self, HostCheck};
-use crate::probe::Action;
 
 impl Session {
     pub(super) fn next_deadline(&self) -> Option<Instant> {

@@ -8,14 +8,14 @@ use std::time::{Duration, Instant};
 
 use ovsdb::Schema;
 use ovsdb_engine::Version;
+use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::{Connection, Stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
 use crate::commit_log::{CommitCallback, CommitLog, InMemoryLog, Proposal};
-use crate::in_memory_stream::InMemoryStream;
 use crate::remote_context::{RemoteContext, SessionOptions};
 use crate::service::Service;
-use crate::stream::{Connection, Stream};
 
 fn empty(name: &str) -> Version {
     let schema = json!({"name": name, "tables": {"T": {"columns": {"n": {"type": "integer"}}}}});

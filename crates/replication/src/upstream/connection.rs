@@ -4,10 +4,10 @@ use std::io;
 use std::time::Instant;
 
 use ovsdb::message::Message;
+use ovsdb_net::probe::{Action, Probe};
+use ovsdb_net::stream::Stream;
 use ovsdb_server::input::Input;
 use ovsdb_server::message_log;
-use ovsdb_server::probe::{Action, Probe};
-use ovsdb_server::stream::Stream;
 use ovsdb_util::blocking::block_if_large;
 use tokio::io::Interest;
 use tokio::sync::Notify;

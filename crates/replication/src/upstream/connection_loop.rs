@@ -13,7 +13,7 @@ use super::protocol::{DisconnectAction, UpstreamProtocol};
 use super::reconnect::Reconnect;
 use super::remotes::SourceRemote;
 use super::settings::UpstreamConfig;
-use ovsdb_server::probe::Probe;
+use ovsdb_net::probe::Probe;
 
 /// Runs a protocol on one connection after another, until `stop` or [`DisconnectAction::GiveUp`]. `wake` makes the
 /// connection call [`UpstreamProtocol::process_pending`].

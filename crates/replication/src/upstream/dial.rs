@@ -4,12 +4,12 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use ovsdb_sockets::connect::ConnectTimeouts;
-use ovsdb_tls::SharedTls;
+use ovsdb_net::connect::ConnectTimeouts;
+use ovsdb_net::tls::SharedTls;
 
 use super::remotes::SourceRemote;
+use ovsdb_net::stream::Stream;
 use ovsdb_server::dial;
-use ovsdb_server::stream::Stream;
 
 /// Minimum timeout of a TLS handshake.
 const MIN_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use ovsdb::{Uuid, atom};
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 
 use ovsdb_server::dial;
 

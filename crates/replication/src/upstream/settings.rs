@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ovsdb_tls::SharedTls;
+use ovsdb_net::tls::SharedTls;
 
 use super::SourceRemotes;
 

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::Schema;
+use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::database::Database;
-use ovsdb_server::in_memory_stream::InMemoryStream;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
-use ovsdb_server::stream::{Connection, Stream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::io::Interest;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ovsdb_server::in_memory_stream::InMemoryStream;
+use ovsdb_net::in_memory_stream::InMemoryStream;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::io::Interest;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use ovsdb_server::in_memory_stream::InMemoryStream;
+use ovsdb_net::in_memory_stream::InMemoryStream;
 use parking_lot::Mutex;
 
 use crate::network::ProcessLifetime;

@@ -12,8 +12,8 @@ mod raft;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ovn_ic_schemas::IcDatabase;
+use ovsdb_net::tls::KeySet;
 use ovsdb_server::database_handles::DatabaseHandle;
-use ovsdb_tls::KeySet;
 
 use self::exposition::{Exposition, float};
 use super::{HttpContext, readiness};

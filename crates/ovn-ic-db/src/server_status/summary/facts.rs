@@ -1,8 +1,8 @@
 //! Functions that evaluate single replies.
 
 use ovsdb::Uuid;
+use ovsdb_net::address::{Address, Host};
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
-use ovsdb_sockets::address::{Address, Host};
 
 use super::super::reply::{ReplyContent, ServerReply};
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 use serde_json::{Value, json};
 
 use super::build::FetchResult;

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use ovsdb_sockets::address::same_address;
+use ovsdb_net::address::same_address;
 
 use crate::entry::{Index, ServerId, Servers};
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb_tls::SharedTls;
+use ovsdb_net::tls::SharedTls;
 
 use super::network::Network;
 use crate::wire::Address;

@@ -354,7 +354,7 @@ impl ConnectionTask {
 }
 
 fn close_reason(error: &std::io::Error) -> CloseReason {
-    match ovsdb_tls::peer_refuses(error) {
+    match ovsdb_net::tls::peer_refuses(error) {
         Some(why) => CloseReason::Refused(PeerRejection::Tls(why).into()),
         None => CloseReason::Failed(error.to_string()),
     }

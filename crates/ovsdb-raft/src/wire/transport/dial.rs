@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb_sockets::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
+use ovsdb_net::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use crate::entry::{ServerId, Servers};
 use crate::wire::{Announcement, Body, ClusterId, Message};
-use ovsdb_sockets::address::same_address;
+use ovsdb_net::address::same_address;
 
 /// Identity of this server.
 #[derive(Debug, Clone)]

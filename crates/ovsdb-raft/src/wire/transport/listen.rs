@@ -3,7 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
-use ovsdb_sockets::unix::{self, SocketFile};
+use ovsdb_net::unix::{self, SocketFile};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};

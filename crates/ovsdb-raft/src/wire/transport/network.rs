@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
 
-use ovsdb_sockets::address::Address;
+use ovsdb_net::address::Address;
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 

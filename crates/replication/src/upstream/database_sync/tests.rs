@@ -79,7 +79,7 @@ impl SyncHandler for Recorder {
 /// The protocol with a socket, whose other end the test reads as the server.
 struct TestSync {
     sync: DatabaseSync<Recorder>,
-    stream: ovsdb_server::stream::Stream,
+    stream: ovsdb_net::stream::Stream,
     server_end: std::os::unix::net::UnixStream,
     out: Outgoing,
 }
@@ -96,7 +96,7 @@ impl TestSync {
         server_end.set_nonblocking(true).expect("socket");
         let mut test = TestSync {
             sync: DatabaseSync::new(NAME, &remotes, false, Recorder::default()),
-            stream: ovsdb_server::stream::Stream::Unix(stream),
+            stream: ovsdb_net::stream::Stream::Unix(stream),
             server_end,
             out: Outgoing::default(),
         };

@@ -1,0 +1,276 @@
+//! A client connection that sends one request at a time.
+
+use std::io;
+use std::time::Duration;
+
+use ovsdb::json::{Document, Json, Scanner, write};
+use ovsdb::message::Message;
+use ovsdb_util::text::os_error_text;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
+
+use crate::address::{Address, Transport};
+use crate::client::keys;
+use crate::stream::Stream;
+use crate::tls::HandshakeError;
+
+/// Timeout of a TLS handshake. Most callers use a shorter timeout for the whole request.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Default maximum length of a received message, in bytes. See [`Client::set_max_message`].
+const DEFAULT_MAX_MESSAGE: usize = 64 << 20;
+
+/// A connection to an OVSDB server. It has no timeouts: callers set them.
+#[derive(Debug)]
+pub struct Client {
+    stream: Stream,
+    scanner: Scanner,
+    input: Vec<u8>,
+    last_id: i64,
+    max_message: usize,
+    progress: ProgressCallback,
+}
+
+/// Called with the number of bytes received so far of the current message.
+struct ProgressCallback(Box<dyn Fn(usize) + Send>);
+
+impl std::fmt::Debug for ProgressCallback {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("ProgressCallback")
+    }
+}
+
+/// Why a call returned no result.
+#[derive(Debug, thiserror::Error)]
+pub enum CallError {
+    /// The connection failed.
+    #[error("{}", os_error_text(.0))]
+    Io(#[from] io::Error),
+    /// The server closed the connection.
+    #[error("the server closed the connection")]
+    Closed,
+    /// The server sent data that is not a valid reply.
+    #[error("the server does not speak OVSDB: {0}")]
+    Protocol(String),
+    /// The server does not know the method.
+    #[error("unknown method")]
+    UnknownMethod,
+    /// The server replied with an error, given here as text, or cannot be used for this reason.
+    #[error("{0}")]
+    Rejected(String),
+}
+
+impl Client {
+    /// Connects to a server. Resolves its name if necessary.
+    ///
+    /// # Errors
+    /// If the connection or the TLS handshake fails, or if no TLS files are loaded for an `ssl:` address.
+    pub async fn connect(remote: &Address) -> io::Result<Client> {
+        let stream = match remote {
+            Address::Unix(path) => Stream::Unix(UnixStream::connect(path).await?),
+            Address::Network {
+                transport,
+                host,
+                port,
+            } => {
+                let host = host.to_resolve();
+                let stream = TcpStream::connect((host.as_str(), *port)).await?;
+                stream.set_nodelay(true)?;
+                match transport {
+                    Transport::Tcp => Stream::Tcp(stream),
+                    Transport::Ssl => {
+                        let tls = keys::get().ok_or_else(no_keys)?;
+                        let stream = tls.connect(&host, stream, HANDSHAKE_TIMEOUT).await;
+                        let stream = stream.map_err(HandshakeError::into_io)?;
+                        Stream::Tls(Box::new(stream.into()))
+                    }
+                }
+            }
+        };
+        Ok(Client {
+            stream,
+            scanner: Scanner::new(),
+            input: Vec::new(),
+            last_id: 0,
+            max_message: DEFAULT_MAX_MESSAGE,
+            progress: ProgressCallback(Box::new(|_| {})),
+        })
+    }
+
+    /// Sets the maximum length of a received message, in bytes. Calls fail if the server sends a longer one.
+    pub fn set_max_message(&mut self, bytes: usize) {
+        self.max_message = bytes;
+    }
+
+    /// Sets a callback that gets the number of bytes received so far of the current message.
+    pub fn on_progress(&mut self, callback: impl Fn(usize) + Send + 'static) {
+        self.progress = ProgressCallback(Box::new(callback));
+    }
+
+    /// Calls a method and waits for its reply. `params` is a JSON array. Returns the result as JSON text.
+    ///
+    /// # Errors
+    /// If the server replies with an error, or if the connection fails.
+    pub async fn call(&mut self, method: &str, params: &str) -> Result<Vec<u8>, CallError> {
+        self.last_id += 1;
+        let id = self.last_id;
+        let request = format!(r#"{{"method":"{method}","params":{params},"id":{id}}}"#);
+        self.stream.write_all(request.as_bytes()).await?;
+        loop {
+            let document = self.receive().await?;
+            let message = Message::parse(document.root()).map_err(CallError::Protocol)?;
+            match message {
+                Message::Request { method, params, id } if method == "echo" => {
+                    let reply = echo_reply(params, id);
+                    self.stream.write_all(&reply).await?;
+                }
+                Message::Reply {
+                    id: reply_id,
+                    result,
+                    error,
+                } if reply_id.integer() == Some(id) => {
+                    return match (result, error) {
+                        (Some(result), None) => Ok(result.source().to_vec()),
+                        (_, Some(error)) => Err(error_of(error)),
+                        (None, None) => Ok(b"null".to_vec()),
+                    };
+                }
+                // Notifications and late replies are ignored.
+                _ => {}
+            }
+        }
+    }
+
+    async fn receive(&mut self) -> Result<Document<Vec<u8>>, CallError> {
+        let invalid = |what: &dyn std::fmt::Display| CallError::Protocol(what.to_string());
+        loop {
+            let end = self.scanner.scan(&self.input).map_err(|e| invalid(&e))?;
+            if let Some(length) = end {
+                let rest = self.input.split_off(length);
+                let text = std::mem::replace(&mut self.input, rest);
+                let document = Document::from_scanned(&mut self.scanner, text);
+                return document.ok_or_else(|| invalid(&"a message cannot be read"));
+            }
+            if self.input.len() >= self.max_message {
+                let limit = self.max_message;
+                return Err(invalid(&format!("message longer than {limit} bytes")));
+            }
+            if self.stream.read_buf(&mut self.input).await? == 0 {
+                return Err(CallError::Closed);
+            }
+            (self.progress.0)(self.input.len());
+        }
+    }
+}
+
+fn no_keys() -> io::Error {
+    io::Error::other("no TLS files are loaded")
+}
+
+fn echo_reply(params: Json<'_>, id: Json<'_>) -> Vec<u8> {
+    let mut out = b"{\"id\":".to_vec();
+    out.extend_from_slice(id.source());
+    out.extend_from_slice(b",\"result\":");
+    out.extend_from_slice(params.source());
+    out.extend_from_slice(b",\"error\":null}");
+    out
+}
+
+/// Converts the `error` member of a reply. The text is `details (error)` for an OVSDB error object, and the JSON text
+/// for anything else.
+fn error_of(error: Json<'_>) -> CallError {
+    let text = |name: &str| Some(error.member(name)?.string()?.into_owned());
+    if error.is_string("unknown method") {
+        return CallError::UnknownMethod;
+    }
+    CallError::Rejected(match (text("error"), text("details")) {
+        (Some(tag), Some(details)) => format!("{details} ({tag})"),
+        (Some(tag), None) => tag,
+        (None, _) => match error.string() {
+            Some(text) => text.into_owned(),
+            None => String::from_utf8_lossy(error.source()).into_owned(),
+        },
+    })
+}
+
+/// Returns a string as JSON text, for the parameters of a call.
+pub fn quoted(text: &str) -> String {
+    let mut out = Vec::new();
+    write::string(&mut out, text);
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::UnixListener;
+
+    use super::*;
+
+    /// Returns the result of a call that the server answers with these bytes.
+    async fn call(answer: &[u8]) -> Result<Vec<u8>, CallError> {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("s");
+        let listener = UnixListener::bind(&path).expect("a socket");
+        let answer = answer.to_vec();
+        let server = tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await.expect("a client");
+            let mut request = [0; 1024];
+            let length = stream.read(&mut request).await.expect("a request");
+            stream.write_all(&answer).await.expect("sent");
+            stream.shutdown().await.expect("the end");
+            // The client may reply to an echo, which must not fail: so the socket stays open until the client closes
+            // it.
+            let mut rest = Vec::new();
+            stream.read_to_end(&mut rest).await.expect("its end");
+            request[..length].to_vec()
+        });
+        let remote = Address::Unix(path.to_string_lossy().into_owned());
+        let mut client = Client::connect(&remote).await.expect("connected");
+        let result = tokio::time::timeout(Duration::from_secs(20), client.call("m", "[1]"));
+        let result = result.await.expect("an end");
+        drop(client);
+        let request = server.await.expect("no panic");
+        assert_eq!(request, br#"{"method":"m","params":[1],"id":1}"#);
+        result
+    }
+
+    #[tokio::test]
+    async fn call_skips_echoes_notifications_and_other_replies() {
+        let stream = concat!(
+            r#"{"id":"echo","method":"echo","params":[]}"#,
+            r#"{"id":null,"method":"update","params":[null,{}]}"#,
+            r#"{"id":7,"result":[],"error":null} {"id":1,"error":null,"result":{"a":[1]}}"#
+        );
+        assert_eq!(
+            call(stream.as_bytes()).await.expect("result"),
+            br#"{"a":[1]}"#
+        );
+        let errors = [
+            (
+                r#"{"error":"unknown database","details":"no D"}"#,
+                "no D (unknown database)",
+            ),
+            (r#"{"error":"timed out"}"#, "timed out"),
+            (r#""unknown method""#, "unknown method"),
+            (r#""canceled""#, "canceled"),
+            ("[1]", "[1]"),
+        ];
+        for (error, words) in errors {
+            let reply = format!(r#"{{"id":1,"result":null,"error":{error}}}"#);
+            let returned = call(reply.as_bytes()).await.expect_err(error);
+            assert_eq!(returned.to_string(), words);
+        }
+    }
+
+    #[tokio::test]
+    async fn invalid_reply_is_an_error() {
+        for (answer, words) in [
+            ("", "the server closed the connection"),
+            (r#"{"id":1,"#, "the server closed the connection"),
+            ("[]", "the server does not speak OVSDB: "),
+            ("HTTP/1.1 400", "the server does not speak OVSDB: "),
+        ] {
+            let error = call(answer.as_bytes()).await.expect_err(answer);
+            assert!(error.to_string().starts_with(words), "{answer}: {error}");
+        }
+    }
+}

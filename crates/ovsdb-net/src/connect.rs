@@ -1,0 +1,98 @@
+//! Opening a single connection.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::{TcpStream, UnixStream};
+use tokio::time::timeout;
+use tokio_rustls::client::TlsStream;
+
+use crate::address::{Address, Transport};
+use crate::tls::Tls;
+use crate::unix;
+
+/// Established connection.
+#[derive(Debug)]
+pub enum RawConnection {
+    /// TCP without TLS.
+    Plain(TcpStream),
+    /// Unix socket.
+    Unix(UnixStream),
+    /// TCP with TLS.
+    Tls(Box<TlsStream<TcpStream>>),
+}
+
+/// Reason why a connection attempt failed.
+#[derive(Debug)]
+pub struct ConnectError {
+    /// Error of the operating system or of TLS.
+    pub error: io::Error,
+    /// Whether the TCP connection was established, but the TLS handshake failed.
+    pub no_tls: bool,
+}
+
+impl From<io::Error> for ConnectError {
+    fn from(error: io::Error) -> ConnectError {
+        ConnectError {
+            error,
+            no_tls: false,
+        }
+    }
+}
+
+/// Timeouts of a connection attempt.
+#[derive(Debug, Clone, Copy)]
+pub struct ConnectTimeouts {
+    /// Timeout for the TCP connection.
+    pub connect: Duration,
+    /// Timeout for the TLS handshake that follows.
+    pub handshake: Duration,
+}
+
+/// Connects to an address, with TLS for `ssl:` addresses. Relative paths in `unix:` addresses start from `base_dir`.
+///
+/// # Errors
+/// If the connection is refused or times out, or if the TLS handshake fails.
+pub async fn connect(
+    address: &Address,
+    base_dir: &Path,
+    tls: Option<&Arc<Tls>>,
+    timeouts: ConnectTimeouts,
+) -> Result<RawConnection, ConnectError> {
+    let (transport, host, port) = match address {
+        Address::Unix(path) => {
+            return Ok(RawConnection::Unix(unix::connect(&base_dir.join(path))?));
+        }
+        Address::Network {
+            transport,
+            host,
+            port,
+        } => (transport, host, port),
+    };
+    let host = host.to_resolve();
+    let connect = TcpStream::connect((host.as_str(), *port));
+    let stream = timeout(timeouts.connect, connect)
+        .await
+        .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    // Without a listener, a socket can connect to itself if the port is in the range of ephemeral ports.
+    if stream.local_addr()? == stream.peer_addr()? {
+        return Err(io::Error::from(io::ErrorKind::ConnectionRefused).into());
+    }
+    stream.set_nodelay(true)?;
+    if *transport == Transport::Tcp {
+        return Ok(RawConnection::Plain(stream));
+    }
+    let Some(tls) = tls else {
+        let text = "no TLS keys configured";
+        return Err(io::Error::new(io::ErrorKind::Unsupported, text).into());
+    };
+    match tls.connect(&host, stream, timeouts.handshake).await {
+        Ok(stream) => Ok(RawConnection::Tls(Box::new(stream))),
+        Err(error) => Err(ConnectError {
+            no_tls: true,
+            error: error.into_io(),
+        }),
+    }
+}

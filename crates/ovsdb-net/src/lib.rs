@@ -1,0 +1,12 @@
+//! Connections: addresses, streams over TCP, TLS, Unix sockets or memory, their inactivity probes, and the client of an
+//! OVSDB server.
+
+pub mod address;
+pub mod client;
+pub mod connect;
+pub mod in_memory_stream;
+pub mod probe;
+pub mod runtime_files;
+pub mod stream;
+pub mod tls;
+pub mod unix;

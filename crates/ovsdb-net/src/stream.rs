@@ -1,0 +1,185 @@
+//! A connection over TCP, TLS, a Unix socket or memory, as one type.
+
+use std::io::{self, IoSlice};
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use socket2::SockRef;
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
+use tokio::net::{TcpStream, UnixStream};
+
+use crate::in_memory_stream::InMemoryStream;
+use crate::tls::TlsSocket;
+
+/// An accepted connection.
+#[derive(Debug)]
+pub struct Connection {
+    /// Stream of the connection.
+    pub stream: Stream,
+    /// Name of the peer in logs: `tcp:127.0.0.1:43210`, `ssl:127.0.0.1:43210`, `unix#7`.
+    pub peer: String,
+}
+
+impl Connection {
+    /// Moves the connection to the current runtime. A TLS connection stays with the runtime that accepted it.
+    pub fn moved_here(self) -> io::Result<Connection> {
+        let Connection { stream, peer } = self;
+        let stream = match stream {
+            Stream::Tcp(stream) => Stream::Tcp(TcpStream::from_std(stream.into_std()?)?),
+            Stream::Unix(stream) => Stream::Unix(UnixStream::from_std(stream.into_std()?)?),
+            other @ (Stream::Tls(_) | Stream::InMemory(_)) => other,
+        };
+        Ok(Connection { stream, peer })
+    }
+}
+
+/// A connected socket.
+#[derive(Debug)]
+pub enum Stream {
+    /// Over TCP.
+    Tcp(TcpStream),
+    /// Over a Unix socket.
+    Unix(UnixStream),
+    /// Over TLS. After `WouldBlock`, the next write must begin with the same bytes.
+    Tls(Box<TlsSocket>),
+    /// In memory, within this process.
+    InMemory(InMemoryStream),
+}
+
+impl Stream {
+    /// Returns the underlying TCP connection, or `None` if there is none.
+    pub fn tcp(&self) -> Option<&TcpStream> {
+        match self {
+            Stream::Tcp(stream) => Some(stream),
+            Stream::Unix(_) | Stream::InMemory(_) => None,
+            Stream::Tls(stream) => Some(stream.tcp()),
+        }
+    }
+
+    /// Sets the DiffServ code point of sent packets. Does nothing without TCP.
+    pub fn set_dscp(&self, dscp: u8) {
+        if let Some(stream) = self.tcp() {
+            mark(SockRef::from(stream), stream.local_addr().ok(), dscp);
+        }
+    }
+
+    /// Returns whether this is a Unix socket, whose peer needs no probing.
+    pub fn is_unix(&self) -> bool {
+        matches!(self, Stream::Unix(_))
+    }
+
+    /// Returns the common name of the peer's certificate, or `None` without TLS.
+    pub fn peer_name(&self) -> Option<String> {
+        match self {
+            Stream::Tls(stream) => stream.peer_common_name(),
+            Stream::Tcp(_) | Stream::Unix(_) | Stream::InMemory(_) => None,
+        }
+    }
+
+    /// Waits until the stream is ready for one of `interest`.
+    pub async fn ready(&self, interest: Interest) -> io::Result<Ready> {
+        match self {
+            Stream::Tcp(stream) => stream.ready(interest).await,
+            Stream::Unix(stream) => stream.ready(interest).await,
+            Stream::Tls(stream) => stream.ready(interest).await,
+            Stream::InMemory(stream) => Ok(stream.ready(interest).await),
+        }
+    }
+
+    /// Reads available bytes. Returns 0 at the end, and `WouldBlock` if there are none yet.
+    pub fn try_read(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self {
+            Stream::Tcp(stream) => stream.try_read(buffer),
+            Stream::Unix(stream) => stream.try_read(buffer),
+            Stream::Tls(stream) => stream.try_read(buffer),
+            Stream::InMemory(stream) => stream.try_read(buffer),
+        }
+    }
+
+    /// Writes as many bytes as fit. Returns `WouldBlock` if none do.
+    pub fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
+        match self {
+            Stream::Tcp(stream) => stream.try_write(bytes),
+            Stream::Unix(stream) => stream.try_write(bytes),
+            Stream::Tls(stream) => stream.try_write(bytes),
+            Stream::InMemory(stream) => stream.try_write(bytes),
+        }
+    }
+
+    /// Writes like [`Stream::try_write`], from several buffers.
+    pub fn try_write_vectored(&self, buffers: &[IoSlice<'_>]) -> io::Result<usize> {
+        match self {
+            Stream::Tcp(stream) => stream.try_write_vectored(buffers),
+            Stream::Unix(stream) => stream.try_write_vectored(buffers),
+            Stream::Tls(stream) => stream.try_write_vectored(buffers),
+            Stream::InMemory(stream) => {
+                let first = buffers.iter().find(|buffer| !buffer.is_empty());
+                stream.try_write(first.map_or(&[], |buffer| buffer))
+            }
+        }
+    }
+}
+
+/// Sets the DiffServ code point of a socket with a local `address`. Errors are ignored, as this is only an
+/// optimization.
+pub fn mark(socket: SockRef<'_>, address: Option<SocketAddr>, dscp: u8) {
+    let tos = u32::from(dscp) << 2;
+    if address.is_some_and(|address| address.is_ipv6()) {
+        let _ = socket.set_tclass_v6(tos);
+    }
+    // This also applies to IPv4 clients of a socket for both families.
+    let _ = socket.set_tos_v4(tos);
+}
+
+impl AsyncRead for Stream {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Stream::Tcp(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
+            Stream::InMemory(stream) => {
+                let count = ready!(stream.poll_read(context, buffer.initialize_unfilled()))?;
+                buffer.advance(count);
+                Poll::Ready(Ok(()))
+            }
+        }
+    }
+}
+
+impl AsyncWrite for Stream {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        match self.get_mut() {
+            Stream::Tcp(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            Stream::InMemory(stream) => stream.poll_write(context, bytes),
+        }
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Stream::Tcp(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Unix(stream) => Pin::new(stream).poll_flush(context),
+            Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            Stream::InMemory(_) => Poll::Ready(Ok(())),
+        }
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        match self.get_mut() {
+            Stream::Tcp(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            Stream::InMemory(_) => Poll::Ready(Ok(())),
+        }
+    }
+}

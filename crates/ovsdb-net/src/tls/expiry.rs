@@ -1,0 +1,193 @@
+//! Warnings about certificates that expire soon or have expired.
+
+use crate::tls::certificate::Certificate;
+use crate::tls::key_set::KeySet;
+
+/// The time before its expiry from which on a certificate causes warnings, in seconds.
+const WARNING_PERIOD: i64 = 14 * 86_400;
+const SECONDS_PER_DAY: i64 = 86_400;
+
+/// A log line about the expiry of a certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ExpiryWarning {
+    /// The certificate expires soon.
+    ExpiresSoon(String),
+    /// The certificate has expired.
+    Expired(String),
+}
+
+impl KeySet {
+    /// Returns the next authority to expire at the time `now`, in seconds since 1970, among the
+    /// trusted ones and the issuers of the own certificate.
+    ///
+    /// An expired authority only counts if it is an issuer of the own certificate, or if all
+    /// trusted ones have expired: the file may still have old ones. An authority does not count
+    /// either if there is a renewed certificate for it.
+    pub fn next_authority_to_expire(&self, now: i64) -> Option<&Certificate> {
+        let trusted = self.trust.authorities();
+        let all = || self.issuers.iter().chain(trusted);
+        let renewed = |one: &Certificate| {
+            all().any(|other| {
+                other.subject_der == one.subject_der && other.not_after > one.not_after
+            })
+        };
+        let all_expired = trusted.iter().all(|other| other.not_after < now);
+        let counts = |one: &&Certificate| {
+            let matters = one.not_after >= now || all_expired || self.issuers.contains(one);
+            matters && !renewed(one)
+        };
+        all().filter(counts).min_by_key(|one| one.not_after)
+    }
+
+    /// Returns the warnings that are due at a time, in seconds since 1970.
+    pub(crate) fn expiry_warnings(&self, now: i64) -> Vec<ExpiryWarning> {
+        let advice = "replace it; the new file is loaded automatically";
+        let own = expiry_warning(
+            &self.describe_certificate(),
+            "peers reject it",
+            advice,
+            self.certificate(),
+            now,
+        );
+        let authority = self.next_authority_to_expire(now).and_then(|authority| {
+            let name = format!(
+                "CA certificate \"{}\", valid until {}",
+                authority.subject, authority.end
+            );
+            let advice = "add its successor to the file of authorities on every node and zone, and have it issue new certificates";
+            let effect = "certificates that it has issued are rejected";
+            expiry_warning(&name, effect, advice, authority, now)
+        });
+        own.into_iter().chain(authority).collect()
+    }
+}
+
+fn expiry_warning(
+    name: &str,
+    effect: &str,
+    advice: &str,
+    certificate: &Certificate,
+    now: i64,
+) -> Option<ExpiryWarning> {
+    let left = certificate.not_after.saturating_sub(now);
+    if left < 0 {
+        let line = format!("the {name}, has expired, and {effect}: {advice}");
+        return Some(ExpiryWarning::Expired(line));
+    }
+    let days = left / SECONDS_PER_DAY;
+    (left < WARNING_PERIOD).then(|| {
+        ExpiryWarning::ExpiresSoon(format!("the {name}, expires in {days} days: {advice}"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::path::Path;
+
+    use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+
+    use super::*;
+    use crate::tls::{Files, TlsParameters};
+
+    const YEAR: i64 = 31_556_952;
+
+    /// Returns the approximate beginning of a year, in seconds since 1970.
+    fn at(year: i32) -> i64 {
+        i64::from(year - 1970) * YEAR
+    }
+
+    struct Authority {
+        pem: String,
+        issuer: Issuer<'static, KeyPair>,
+    }
+
+    fn authority(name: &str, end: i32, key: KeyPair) -> Authority {
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
+        params.not_after = rcgen::date_time_ymd(end, 1, 1);
+        let pem = params.self_signed(&key).expect("signed").pem();
+        let issuer = Issuer::new(params, key);
+        Authority { pem, issuer }
+    }
+
+    /// Creates keys with a certificate issued by `by`, valid until 2100, which trust `authorities`.
+    fn keys(dir: &Path, by: &Authority, authorities: &[&str]) -> KeySet {
+        let files = Files {
+            key: dir.join("key"),
+            certificate: dir.join("cert"),
+            authorities: dir.join("cacert"),
+            peer_authorities: None,
+            bootstrap: false,
+        };
+        let key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::default();
+        params.not_before = rcgen::date_time_ymd(2000, 1, 1);
+        params.not_after = rcgen::date_time_ymd(2100, 1, 1);
+        let own = params.signed_by(&key, &by.issuer).expect("signed").pem();
+        fs::write(&files.key, key.serialize_pem()).expect("written");
+        fs::write(&files.certificate, own).expect("written");
+        fs::write(&files.authorities, authorities.concat()).expect("written");
+        KeySet::load_at(&files, &TlsParameters::default(), at(2010)).expect("keys")
+    }
+
+    fn key() -> KeyPair {
+        KeyPair::generate().expect("a key")
+    }
+
+    #[test]
+    fn expiring_authority_causes_a_warning() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let first = authority("first", 2030, key());
+        let keys = keys(dir.path(), &first, &[&first.pem]);
+        assert_eq!(keys.expiry_warnings(at(2029)), []);
+        let end = keys
+            .next_authority_to_expire(at(2029))
+            .expect("one")
+            .not_after;
+        let [ExpiryWarning::ExpiresSoon(line)] =
+            &keys.expiry_warnings(end - 3 * SECONDS_PER_DAY)[..]
+        else {
+            panic!("{:?}", keys.expiry_warnings(end - 3 * SECONDS_PER_DAY));
+        };
+        assert!(line.contains("CA certificate \"CN="), "{line}");
+        assert!(
+            line.contains("expires in 3 days: add its successor"),
+            "{line}"
+        );
+        let over = keys.expiry_warnings(end + 1);
+        assert!(matches!(&over[..], [ExpiryWarning::Expired(_)]), "{over:?}");
+        // The own certificate causes a warning, too.
+        let own = keys.certificate().not_after;
+        assert_eq!(keys.expiry_warnings(own - SECONDS_PER_DAY).len(), 2);
+    }
+
+    #[test]
+    fn unused_and_renewed_authorities_cause_no_warning() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let dir = dir.path();
+        let last = authority("last", 2090, key());
+        let old = authority("old", 2020, key());
+        let of_last = keys(dir, &last, &[&old.pem, &last.pem]);
+        let end = of_last
+            .next_authority_to_expire(at(2015))
+            .expect("the old one")
+            .not_after;
+        assert_eq!(of_last.expiry_warnings(end - SECONDS_PER_DAY).len(), 1);
+        assert_eq!(of_last.expiry_warnings(end + 1), []);
+        // An expired authority counts if it has issued the own certificate.
+        let of_old = keys(dir, &old, &[&old.pem, &last.pem]);
+        assert_eq!(of_old.expiry_warnings(end + 1).len(), 1);
+        // A renewed authority has the same key and a later expiry.
+        let text = key().serialize_pem();
+        let [before, after] = [2020, 2080].map(|end| {
+            let pair = KeyPair::from_pem(&text).expect("a key");
+            authority("renewed", end, pair)
+        });
+        let renewed = keys(dir, &before, &[&before.pem, &after.pem]);
+        assert_eq!(renewed.expiry_warnings(end + 1), []);
+        assert_eq!(renewed.expiry_warnings(end - SECONDS_PER_DAY), []);
+    }
+}

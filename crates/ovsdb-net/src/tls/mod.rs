@@ -1,0 +1,37 @@
+//! TLS as OVSDB uses it (ovsdb(7), ovsdb-server(1) "Public Key Infrastructure Options").
+//!
+//! Both sides present a certificate. Each checks the other's chain and validity against its own
+//! authorities, but never the host name: certificates of `ovs-pki` have no suitable names, and may
+//! be of X.509 version 1.
+//!
+//! * [`certificate`] parses certificates, and [`chain`] checks them.
+//! * [`key_set`] reads the three files: key, certificate and authorities.
+//! * [`endpoint`] establishes connections and loads new files while the program runs. [`SharedTls`]
+//!   shares them between services.
+//! * [`socket`] is an established connection with non-blocking reads and writes.
+
+mod bootstrap;
+pub mod certificate;
+pub mod chain;
+mod chain_warnings;
+pub mod endpoint;
+pub mod error_words;
+mod expiry;
+pub mod key_set;
+mod parameters;
+mod pem_text;
+mod pending_connections;
+mod rejection;
+mod shared_tls;
+pub mod socket;
+mod verifier;
+mod watch;
+
+pub use bootstrap::BootstrapError;
+pub use endpoint::{HandshakeError, Tls, peer_refuses};
+pub use key_set::{Files, KeySet, LoadError};
+pub use parameters::TlsParameters;
+pub use pending_connections::PendingConnections;
+pub use rejection::CertificateRejection;
+pub use shared_tls::SharedTls;
+pub use socket::TlsSocket;
