@@ -15,10 +15,10 @@ use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOpt
 use ovsdb_process::pid_file::PidFile;
 use ovsdb_process::shutdown::{ShutdownSignal, Signals};
 use ovsdb_process::tls_sources::TlsSources;
-use ovsdb_remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
+use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_server::standalone::DatabaseFile;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;

@@ -30,6 +30,7 @@ mod per_host_log_limit;
 pub mod program_methods;
 pub mod remote;
 pub mod remote_context;
+pub mod remotes;
 mod reply_pace;
 pub mod report;
 pub mod server_database;

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb_remotes::{ColumnPath, DefaultOptions, DesiredRemotes, RemoteManager, differences};
 use ovsdb_server::own_transaction;
+use ovsdb_server::remotes::{
+    ColumnPath, DefaultOptions, DesiredRemotes, RemoteManager, differences,
+};
 use ovsdb_server::service::{DatabaseLookup, Service};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;

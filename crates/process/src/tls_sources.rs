@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
 use ovsdb_net::tls::{Files, Tls, TlsParameters};
-use ovsdb_remotes::ColumnPath;
+use ovsdb_server::remotes::ColumnPath;
 use ovsdb_server::service::DatabaseLookup;
 
 /// The TLS settings as they are configured. Each is a file name or a parameter, or `db:DATABASE,TABLE,COLUMN`, which

@@ -29,11 +29,11 @@ use ovsdb_process::settings::{
     Environment, Sources, client_memory, client_memory_limit, log_shape,
 };
 use ovsdb_process::shutdown::{ShutdownSignal, Signals};
-use ovsdb_remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_replication::standby::ActiveBackup;
 use ovsdb_replication::upstream::SourceRemotes;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
+use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;

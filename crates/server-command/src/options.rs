@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use ovsdb_file::SyncPolicy;
 use ovsdb_process::settings::sync_policy;
 use ovsdb_process::tls_sources::TlsSources;
-use ovsdb_remotes::DefaultOptions;
-use ovsdb_remotes::DesiredRemotes;
+use ovsdb_server::remotes::DefaultOptions;
+use ovsdb_server::remotes::DesiredRemotes;
 
 use super::known::{self, OptionId, OptionValue};
 use super::process_role::ProcessRole;

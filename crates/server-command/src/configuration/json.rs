@@ -5,9 +5,9 @@ use std::fmt::Display;
 
 use ovsdb::json::{Document, Json, JsonKind, SyntaxError, write};
 use ovsdb::members::{Kinds, Members};
-use ovsdb_remotes::DefaultOptions;
-use ovsdb_remotes::DesiredRemotes;
 use ovsdb_server::remote_context::SessionOptions;
+use ovsdb_server::remotes::DefaultOptions;
+use ovsdb_server::remotes::DesiredRemotes;
 
 use super::{Configuration, DatabaseConfig, ServiceModel, SyncConfig, Upstream};
 

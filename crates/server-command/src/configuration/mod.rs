@@ -6,9 +6,9 @@ mod json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ovsdb_remotes::DefaultOptions;
-use ovsdb_remotes::DesiredRemotes;
 use ovsdb_server::remote_context::SessionOptions;
+use ovsdb_server::remotes::DefaultOptions;
+use ovsdb_server::remotes::DesiredRemotes;
 
 pub use json::{MAX_SIZE, parse, write};
 

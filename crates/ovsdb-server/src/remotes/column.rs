@@ -3,9 +3,9 @@
 
 use ovsdb::{AtomicType, Column as ColumnSchema, ColumnId, TableId};
 use ovsdb_engine::{Row, Version};
-use ovsdb_server::service::DatabaseLookup;
 
-use crate::{DefaultOptions, DesiredRemotes};
+use crate::remotes::{DefaultOptions, DesiredRemotes};
+use crate::service::DatabaseLookup;
 
 /// The path of a column. It keeps the original text for messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

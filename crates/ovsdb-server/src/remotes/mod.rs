@@ -15,17 +15,18 @@ use std::time::Duration;
 
 use ovsdb_net::probe;
 use ovsdb_net::tls::SharedTls;
-use ovsdb_server::admission::{Admission, Plaintext};
-use ovsdb_server::dial;
-use ovsdb_server::listener::Listener;
-use ovsdb_server::remote::Remote;
-use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
-use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 use served_port::Claim;
+
+use crate::admission::{Admission, Plaintext};
+use crate::dial;
+use crate::listener::Listener;
+use crate::remote::Remote;
+use crate::remote_context::{RemoteContext, SessionOptions};
+use crate::service::Service;
 
 pub use column::{ColumnPath, Lookup};
 pub use rows::{StatusLookup, differences};

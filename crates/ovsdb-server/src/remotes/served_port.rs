@@ -7,14 +7,14 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ovsdb_net::stream::{Connection, Stream};
-use ovsdb_server::listener::Listener;
-use ovsdb_server::remote::Remote;
-use ovsdb_server::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
-use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
-use crate::DesiredRemotes;
-use crate::status::RemoteStatus;
+use crate::listener::Listener;
+use crate::remote::Remote;
+use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
+use crate::remotes::DesiredRemotes;
+use crate::remotes::status::RemoteStatus;
+use crate::service::Service;
 
 /// The relation of a remote to the served port.
 #[derive(Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@ use ovsdb::json::write;
 use ovsdb::{Atom, Datum};
 use ovsdb_engine::Version;
 
-use crate::column::{Cells, ColumnPath};
-use crate::status::RemoteStatus;
+use crate::remotes::column::{Cells, ColumnPath};
+use crate::remotes::status::RemoteStatus;
 
 /// Function that returns the status of the remote with a name.
 pub type StatusLookup<'a> = &'a dyn Fn(&str) -> RemoteStatus;

@@ -5,7 +5,7 @@ use ovsdb::{Schema, Uuid};
 use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
 
 use super::*;
-use crate::{RemoteStatus, differences};
+use crate::remotes::{RemoteStatus, differences};
 
 const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
 "Global":{"isRoot":true,"columns":{

@@ -1,7 +1,7 @@
 //! The status of a remote for the columns `is_connected` and `status` of its row (ovs-vswitchd.conf.db(5),
 //! table `Manager`, "Status").
 
-use ovsdb_server::locks::LockStatus;
+use crate::locks::LockStatus;
 
 /// The status of a remote.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use ovsdb_net::address::Address;
 use ovsdb_net::connect::ConnectTimeouts;
 use ovsdb_net::tls::SharedTls;
-use ovsdb_server::dial::dial;
-use ovsdb_server::locks::SessionId;
-use ovsdb_server::remote_context::RemoteContext;
-use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
-use crate::status::RemoteStatus;
+use crate::dial::dial;
+use crate::locks::SessionId;
+use crate::remote_context::RemoteContext;
+use crate::remotes::status::RemoteStatus;
+use crate::service::Service;
 
 /// Pause after the first failure. It doubles with each further one.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
