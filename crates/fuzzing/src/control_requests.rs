@@ -4,11 +4,11 @@ use std::io;
 use std::sync::{Arc, LazyLock};
 
 use ovsdb::json::{Document, JsonKind};
-use ovsdb_control::cluster_control;
-use ovsdb_control::vlog;
-use ovsdb_control::{CommandOutput, Commands};
-use ovsdb_logging::log_control::{LogControl, ModuleLevels};
-use ovsdb_logging::names::{Destination, Facility, Level};
+use ovsdb_daemon::control::cluster_control;
+use ovsdb_daemon::control::vlog;
+use ovsdb_daemon::control::{CommandOutput, Commands};
+use ovsdb_daemon::logging::log_control::{LogControl, ModuleLevels};
+use ovsdb_daemon::logging::names::{Destination, Facility, Level};
 use ovsdb_raft::wire::Address;
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::remote::Remote;

@@ -10,9 +10,9 @@ use anyhow::{Context, bail};
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::Uuid;
 use ovsdb_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::address::Transport;
 use ovsdb_net::tls::{SharedTls, Tls};
-use ovsdb_process::control_commands::ServerContext;
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
 use ovsdb_raft::node::{self, JoinConnections};
 use ovsdb_raft::wire::transport;
@@ -287,7 +287,7 @@ impl ClusterMember {
         }
         let path = file.path().to_owned();
         let start = self.context.add_member(file, settings, connections);
-        let span = ovsdb_logging::of_database(self.database);
+        let span = ovsdb_daemon::logging::of_database(self.database);
         let member = start.instrument(span).await;
         let member = member.map_err(|error| hints::with_file_hint(error, &path))?;
         let cluster = match identity.cluster_id {

@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::settings::Environment;
+use ovsdb_daemon::settings::Environment;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 
 /// The three directories as absolute paths. Each exists and is writable.

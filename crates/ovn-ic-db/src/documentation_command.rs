@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use clap::CommandFactory;
 use clap_complete::Shell;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 use crate::command_line::CommandLine;
 

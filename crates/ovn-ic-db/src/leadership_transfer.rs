@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_control::Commands;
+use ovsdb_daemon::control::Commands;
 use ovsdb_raft::admin::commands;
 use ovsdb_server::local_members::LocalMembers;
 

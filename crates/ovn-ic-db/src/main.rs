@@ -56,10 +56,10 @@ use std::process::ExitCode;
 
 use clap::Parser;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_logging::Logging;
+use ovsdb_daemon::logging::Logging;
+use ovsdb_daemon::program;
+use ovsdb_daemon::threads::Threads;
 use ovsdb_net::tls::Tls;
-use ovsdb_process::program;
-use ovsdb_process::threads::Threads;
 
 use command_line::{ClusterCommand, Command, CommandLine, RunFlags};
 use decision_command::Decision;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_control::Commands;
+use ovsdb_daemon::control::Commands;
 use ovsdb_net::address::Address;
 use ovsdb_net::tls::Files;
 use parking_lot::Mutex;

@@ -9,12 +9,12 @@ use ovn_ic_observability::http::{HttpContext, HttpServer};
 use ovn_ic_observability::interconnection::{Interconnection, InterconnectionConfig};
 use ovn_ic_observability::observed_server::ObservedServer;
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_logging::Logging;
+use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
+use ovsdb_daemon::logging::Logging;
+use ovsdb_daemon::pid_file::PidFile;
+use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
+use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_net::tls::{SharedTls, Tls};
-use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
-use ovsdb_process::pid_file::PidFile;
-use ovsdb_process::shutdown::{ShutdownSignal, Signals};
-use ovsdb_process::tls_sources::TlsSources;
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
@@ -125,12 +125,12 @@ async fn serve(
         watch_hosts: true,
     };
     let decisions: [Arc<Decisions>; 2] = Default::default();
-    let memory = ovsdb_process::settings::client_memory(settings.client_memory);
+    let memory = ovsdb_daemon::settings::client_memory(settings.client_memory);
     let mut ports = [0; 2];
     let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
     for ((database, decisions), port) in databases.zip(&mut ports) {
         // Log lines about listeners and control sockets belong to this database.
-        let _span = ovsdb_logging::of_database(database).entered();
+        let _span = ovsdb_daemon::logging::of_database(database).entered();
         let resources = open_resources(database, settings, directories, tls)?;
         *port = resources
             .listeners
@@ -284,7 +284,7 @@ async fn load(
     }
     if let (Err(_), Err(error)) = (&northbound, &southbound) {
         // The program exits with the first error, so the second one is logged here.
-        let span = ovsdb_logging::of_database(IcDatabase::Southbound);
+        let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound);
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     let found = [northbound?, southbound?];
@@ -330,7 +330,7 @@ async fn serve_standalone(
 ) -> anyhow::Result<()> {
     let file = prepare_standalone(database, path, settings.schemas).await?;
     let path = file.path().to_owned();
-    let span = ovsdb_logging::of_database(database);
+    let span = ovsdb_daemon::logging::of_database(database);
     let opened = span.in_scope(|| server.add(file, settings.durability))?;
     if database == IcDatabase::Northbound {
         let mut reconciler = SwitchReconciler::new(
@@ -370,7 +370,8 @@ async fn open_file(
     cluster: Option<ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
     let open = move || membership::open(database, &path, cluster.as_ref());
-    tokio::task::spawn_blocking(move || ovsdb_logging::of_database(database).in_scope(open)).await?
+    tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
+        .await?
 }
 
 async fn prepare_standalone(
@@ -382,8 +383,10 @@ async fn prepare_standalone(
         let found = open_standalone::open_existing(database, &path)?;
         open_standalone::prepare(database, Path::new(&path), found, schemas)
     };
-    tokio::task::spawn_blocking(move || ovsdb_logging::of_database(database).in_scope(prepare))
-        .await?
+    tokio::task::spawn_blocking(move || {
+        ovsdb_daemon::logging::of_database(database).in_scope(prepare)
+    })
+    .await?
 }
 
 fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {

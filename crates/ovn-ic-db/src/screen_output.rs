@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use serde::Serialize;
 
 use crate::settings::Environment;

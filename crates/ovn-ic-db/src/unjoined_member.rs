@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ovsdb_bootstrap::Decision;
-use ovsdb_process::control_commands::ServerContext;
+use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::failure_test::FailureTest;

@@ -14,7 +14,7 @@ use ovsdb_raft::wire::transport::{self, ListenAddress};
 use ovsdb_server::clustered::ClusteredDatabase;
 use tracing::Instrument as _;
 
-use ovsdb_process::control_commands::ServerContext;
+use ovsdb_daemon::control::server_commands::ServerContext;
 
 /// Maximum time to wait for the leadership of a cluster's only member, so that its first clients find a leader.
 const LEADERSHIP_TIMEOUT: Duration = Duration::from_secs(2);

@@ -4,9 +4,9 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ovsdb_control::{CommandOutput, Commands};
-use ovsdb_process::control_commands::{ServerContext, change_remotes};
-use ovsdb_process::remote_reconciler::RemoteReconciler;
+use ovsdb_daemon::control::server_commands::{ServerContext, change_remotes};
+use ovsdb_daemon::control::{CommandOutput, Commands};
+use ovsdb_daemon::remote_reconciler::RemoteReconciler;
 
 use super::configurator::Configurator;
 

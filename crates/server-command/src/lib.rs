@@ -17,18 +17,16 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use ovsdb_logging::Logging;
-use ovsdb_logging::log_control::LogControl;
-use ovsdb_logging::names::{Destination, Level};
-use ovsdb_logging::specification;
+use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
+use ovsdb_daemon::logging::Logging;
+use ovsdb_daemon::logging::log_control::LogControl;
+use ovsdb_daemon::logging::names::{Destination, Level};
+use ovsdb_daemon::logging::specification;
+use ovsdb_daemon::pid_file::PidFile;
+use ovsdb_daemon::program;
+use ovsdb_daemon::settings::{Environment, Sources, client_memory, client_memory_limit, log_shape};
+use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
 use ovsdb_net::tls::SharedTls;
-use ovsdb_process::database_server::{DatabaseServer, ServerResources, ServingOptions};
-use ovsdb_process::pid_file::PidFile;
-use ovsdb_process::program;
-use ovsdb_process::settings::{
-    Environment, Sources, client_memory, client_memory_limit, log_shape,
-};
-use ovsdb_process::shutdown::{ShutdownSignal, Signals};
 use ovsdb_replication::standby::ActiveBackup;
 use ovsdb_replication::upstream::SourceRemotes;
 use ovsdb_server::listener::Listener;

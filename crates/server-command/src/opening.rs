@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_file::{Disk, SyncPolicy, TornRecord};
 use ovsdb_net::tls::SharedTls;
-use ovsdb_process::control_commands::ServerContext;
 use ovsdb_raft::wire::transport;
 use ovsdb_replication::relay::Relay;
 use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};

@@ -4,9 +4,9 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
+use ovsdb_daemon::settings::sync_policy;
+use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_file::SyncPolicy;
-use ovsdb_process::settings::sync_policy;
-use ovsdb_process::tls_sources::TlsSources;
 use ovsdb_server::remotes::DefaultOptions;
 use ovsdb_server::remotes::DesiredRemotes;
 

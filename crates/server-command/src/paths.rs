@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::options::Options;
-use ovsdb_process::settings::{Environment, Sources};
+use ovsdb_daemon::settings::{Environment, Sources};
 
 /// The directories and files of the server. All are absolute, as the working directory may change.
 #[derive(Debug, PartialEq, Eq)]

@@ -16,7 +16,7 @@ use crate::command_line::{BackupFlags, DatabaseFilter};
 use crate::directories::Directories;
 use crate::progress::Progress;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 pub use write::{OverwritePolicy, write, write_for_user};
 
 /// The data of one database, and the server that it was fetched from.

@@ -11,7 +11,7 @@ use ovsdb_server::standalone::write_whole;
 
 use super::owner::chown_to_directory_owner;
 use crate::progress::Progress;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 use crate::lock_file;
 

@@ -11,7 +11,7 @@ use crate::command_line::CheckFlags;
 use crate::inspection::{Problem, inspect, recover};
 use crate::lock_file;
 use crate::progress::Progress;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// The exit status for a damaged file.
 const DAMAGED: u8 = 1;

@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
+use ovsdb_daemon::settings::{Given, Sources, addresses};
 use ovsdb_net::address::{Address, Host, Transport};
-use ovsdb_process::settings::{Given, Sources, addresses};
 
 use super::ServerAddresses;
 use super::remotes::RemotesError;

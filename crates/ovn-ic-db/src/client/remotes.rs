@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ovn_ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
-use ovsdb_process::program;
 
 use crate::command_line::{KeyFlags, ServerFlags};
 use crate::directories::Directories;

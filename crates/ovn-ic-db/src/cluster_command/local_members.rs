@@ -19,7 +19,7 @@ use crate::command_line::{DatabaseFilter, LocalMemberFlags, ServerFlags};
 use crate::directories::Directories;
 use crate::settings::{Environment, SettingError, Settings};
 use crate::view_query::{ViewQuery, record};
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

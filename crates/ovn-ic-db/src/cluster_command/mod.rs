@@ -8,7 +8,7 @@ mod transfer_leader;
 use std::process::ExitCode;
 
 use ovn_ic_interconnection::terminal;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use serde_json::{Value, json};
 
 use crate::command_line::{LocalMemberFlags, OutputFormat, QueryFlags};

@@ -13,7 +13,7 @@ use crate::directories::Directories;
 use crate::progress::Progress;
 use crate::settings::{Environment, SettingError, Settings};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Timeout of the query for the size of a file.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -20,7 +20,7 @@ use crate::restore_command::{BackupFile, RestoreTarget, restore_one};
 use crate::settings::{Environment, SettingError, Settings};
 use crate::view_query::record;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Pause before the server is queried again, as it may have been started just now.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

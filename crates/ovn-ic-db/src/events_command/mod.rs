@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ovn_ic_interconnection::terminal::{self, EventLog};
 use ovn_ic_interconnection::view::Event;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use tokio::time::sleep;
 
 use crate::command_line::{EventsFlags, OutputFormat};

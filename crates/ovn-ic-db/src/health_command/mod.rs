@@ -9,7 +9,7 @@ use crate::client::ServerAddresses;
 use crate::command_line::{HealthFlags, ServerFlags};
 use crate::server_status::{Summary, query};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use result::{HealthRequirement, HealthResult};
 
 /// Runs the command. Returns exit status 0 if the server is healthy, and 1 if not.

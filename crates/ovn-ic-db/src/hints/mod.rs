@@ -10,8 +10,8 @@ use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use ovsdb_daemon::pid_file::PidFileError;
 use ovsdb_file::{Holder, LogError};
-use ovsdb_process::pid_file::PidFileError;
 use ovsdb_raft::node::StartError;
 use ovsdb_server::standalone::OpenError;
 use rustix::io::Errno;

@@ -11,7 +11,7 @@ use anyhow::Context;
 use crate::command_line::PkiFlags;
 use authority::{Authority, KeyPairPem};
 use files::{Content, NewFiles};
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &PkiFlags) -> ExitCode {

@@ -18,7 +18,7 @@ use crate::inspection::{Recovered, recover};
 use crate::membership;
 use crate::progress::Progress;
 use crate::settings::{Environment, SettingError, Settings};
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use recovery_plan::RecoveryPlan;
 
 /// The part of a saved file's name that says why the file was saved: `FILE.old-cluster-DATE`.

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
+use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::Lock;
-use ovsdb_process::program;
 
 use super::cut::cut;
 use super::damaged_member::request_path;

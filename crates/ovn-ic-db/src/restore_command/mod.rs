@@ -23,7 +23,7 @@ use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::view_query::record;
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
 pub fn main(flags: &RestoreFlags) -> ExitCode {

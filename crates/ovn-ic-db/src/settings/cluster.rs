@@ -14,7 +14,7 @@ use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 
 use crate::command_line::RunFlags;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::settings::{Given, SettingError, Sources, addresses, own_address};
+use ovsdb_daemon::settings::{Given, SettingError, Sources, addresses, own_address};
 
 /// The cluster settings of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal, stderr};
 
-use ovsdb_logging::Shape;
+use ovsdb_daemon::logging::Shape;
 
 use super::Settings;
 

@@ -10,19 +10,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb_file::SyncPolicy;
-use ovsdb_logging::Shape;
-use ovsdb_net::address::Transport;
-use ovsdb_process::settings::{
+use ovsdb_daemon::logging::Shape;
+use ovsdb_daemon::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
 };
+use ovsdb_file::SyncPolicy;
+use ovsdb_net::address::Transport;
 use tracing::level_filters::LevelFilter;
 
 use crate::command_line::RunFlags;
 use crate::directories::DirectorySettings;
 use crate::transit_switches::DesiredSwitches;
 
-pub use ovsdb_process::settings::{Environment, SettingError};
+pub use ovsdb_daemon::settings::{Environment, SettingError};
 
 mod cluster;
 mod console;

@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 use std::path::PathBuf;
 
 use super::SettingError;
-use ovsdb_process::settings::{Given, Sources};
+use ovsdb_daemon::settings::{Given, Sources};
 
 /// Directory where Kubernetes mounts the files of the service account.
 const SERVICE_ACCOUNT_DIR: &str = "/var/run/secrets/kubernetes.io/serviceaccount";

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::SettingError;
 use crate::transit_switches::{DesiredSwitches, Families, MAX_SWITCHES};
-use ovsdb_process::settings::{Sources, addresses, subnets};
+use ovsdb_daemon::settings::{Sources, addresses, subnets};
 
 /// Reads `TS_NUM`, `TS_NAME` and the related variables.
 pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches, SettingError> {

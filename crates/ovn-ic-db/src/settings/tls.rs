@@ -7,8 +7,8 @@ use ovsdb_net::tls::Files;
 use ovsdb_server::admission::Plaintext;
 
 use crate::command_line::{KeyFlags, RunFlags};
-use ovsdb_process::settings::Environment;
-use ovsdb_process::settings::{SettingError, Sources};
+use ovsdb_daemon::settings::Environment;
+use ovsdb_daemon::settings::{SettingError, Sources};
 
 /// Default directory of the TLS files, as in the replaced deployments.
 const DEFAULT_TLS_DIR: &str = "/var/run/tls";

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use ovsdb_process::settings::{SERVICE_VARIABLE, is_service_address};
+use ovsdb_daemon::settings::{SERVICE_VARIABLE, is_service_address};
 
 /// An environment variable that `run` reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

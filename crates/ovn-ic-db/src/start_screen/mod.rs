@@ -73,7 +73,7 @@ impl StartScreen {
     pub fn show(&self) {
         let text = self.to_string();
         let printer = std::thread::Builder::new().spawn(move || {
-            ovsdb_logging::flush();
+            ovsdb_daemon::logging::flush();
             // The server also works if the terminal is gone.
             let _ = io::stderr().write_all(ovsdb_util::text::lines(&text).as_bytes());
         });

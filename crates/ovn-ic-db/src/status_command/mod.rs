@@ -24,7 +24,7 @@ use crate::server_status::{Summary, query};
 use crate::view_query::ViewQuery;
 use interconnection::Interconnection;
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// An element of the array that `--format json` prints.
 #[derive(Debug, Serialize)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use console::Term;
 use ovn_ic_interconnection::terminal;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use tokio::time::sleep;
 
 use crate::command_line::{OutputFormat, QueryFlags};

@@ -13,7 +13,7 @@ use crate::command_line::{OutputFormat, QueryFlags, ShowZoneFlags, ZoneCommand};
 use crate::screen_output::{print_json, print_screen};
 use crate::view_query::{ViewQuery, ViewReply};
 use lookup::find_zone;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 
 /// Runs the command. Returns its exit status.
 pub fn main(command: &ZoneCommand) -> ExitCode {

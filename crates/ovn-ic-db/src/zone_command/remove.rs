@@ -8,7 +8,7 @@ use ovn_ic_interconnection::format::short_name;
 use ovn_ic_interconnection::terminal;
 use ovn_ic_interconnection::view::{Connection, View};
 use ovn_ic_schemas::IcDatabase;
-use ovsdb_process::program;
+use ovsdb_daemon::program;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 

@@ -1,7 +1,7 @@
 //! Compares relays and standbys with those of `ovsdb-server`, and combines the two.
 //!
 //! A [`LocalServer`](local_server::LocalServer) runs this workspace's code in the test process. An
-//! [`OvsdbProcess`](ovsdb_process::OvsdbProcess) runs `ovsdb-server` from `PATH`, or the program that
+//! [`OvsdbProcess`](ovsdb_daemon::OvsdbProcess) runs `ovsdb-server` from `PATH`, or the program that
 //! `OVSDB_SERVER_BIN` names.
 
 mod client;

@@ -25,7 +25,7 @@ pub fn leave_session() -> io::Result<()> {
 pub fn report_ready(detached: bool, keep_working_dir: bool, keep_input: bool) -> io::Result<()> {
     let null = File::options().read(true).write(true).open("/dev/null")?;
     if detached {
-        ovsdb_logging::flush();
+        ovsdb_daemon::logging::flush();
         if !keep_working_dir {
             std::env::set_current_dir("/")?;
         }

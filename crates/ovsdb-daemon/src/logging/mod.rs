@@ -1,0 +1,301 @@
+//! The program's log: lines on the console, in files and in syslog.
+//!
+//! An event about one database has the field `db`: `"nb"`, `"sb"` or the database's name. The field can also be on a
+//! span around it ([`of_database`]). Such an event goes to the log file of that database; an event without the field
+//! goes to all log files. The console gets all events.
+//!
+//! The `vlog` module of an event follows from the Rust module that logs it (`modules`). The event can name another
+//! one as its target.
+
+mod database_log;
+mod json_line;
+mod levels;
+mod line;
+pub mod log_control;
+mod modules;
+pub mod names;
+mod pattern;
+mod problem;
+mod queue;
+mod rate_limit;
+mod sinks;
+pub mod specification;
+mod syslog;
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use ovn_ic_schemas::IcDatabase;
+use tracing::level_filters::LevelFilter;
+use tracing::span::{Attributes, Id};
+use tracing::subscriber::Interest;
+use tracing::{Event, Level, Metadata, Subscriber};
+use tracing_subscriber::Registry;
+use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
+use tracing_subscriber::registry::LookupSpan;
+
+use line::{DatabaseTag, Parts};
+use sinks::Sinks;
+use syslog::{Method, SyslogAddress, SyslogSender};
+
+pub use database_log::DatabaseLog;
+pub use problem::Problem;
+
+/// The format of log lines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Shape {
+    /// Text with the patterns of `ovsdb-server`.
+    #[default]
+    Text,
+    /// A JSON object for each line.
+    Json,
+}
+
+impl Shape {
+    /// Reads `text` or `json`. Returns `None` for any other text.
+    pub fn parse(text: &str) -> Option<Shape> {
+        match text {
+            "text" => Some(Shape::Text),
+            "json" => Some(Shape::Json),
+            _ => None,
+        }
+    }
+}
+
+/// The level up to which events are processed even if no destination logs them. Status reports show the last warning
+/// or error ([`problem`]), and the spans with the field `db` are at level error.
+const ALWAYS_ENABLED: LevelFilter = LevelFilter::WARN;
+
+/// Maximum levels of libraries whose events are too detailed for operators. Their callers log the results.
+const LIBRARY_LEVELS: [(&str, LevelFilter); 2] =
+    [("openraft", LevelFilter::OFF), ("hyper", LevelFilter::OFF)];
+
+/// The handle on the log: its levels, patterns and files can be changed at any time.
+#[derive(Clone)]
+pub struct Logging {
+    sinks: Arc<Sinks>,
+}
+
+/// The log of the process, after [`Logging::start`].
+static GLOBAL: OnceLock<Logging> = OnceLock::new();
+
+/// Waits until all lines are written, with a time limit for outputs that nothing reads. Returns whether the console
+/// has all its lines. To be called before the process ends, and before a direct write to the console.
+pub fn flush() -> bool {
+    GLOBAL.get().is_none_or(|logging| logging.sinks.flush())
+}
+
+impl Logging {
+    /// Starts to log to the console at `level`, for the whole process. With `per_database` each database has a log file
+    /// of its own. Otherwise there is one file, and the process logs as `ovsdb-server`.
+    ///
+    /// # Errors
+    /// If the process has a `tracing` subscriber already.
+    pub fn start(
+        level: LevelFilter,
+        shape: Shape,
+        per_database: bool,
+    ) -> Result<Self, tracing::dispatcher::SetGlobalDefaultError> {
+        let (logging, subscriber) = Self::build((level, level), shape, per_database);
+        tracing::subscriber::set_global_default(subscriber)?;
+        // It is not set yet: the line above fails for a second log.
+        let _ = GLOBAL.set(logging.clone());
+        Ok(logging)
+    }
+
+    fn build(
+        levels: (LevelFilter, LevelFilter),
+        shape: Shape,
+        per_database: bool,
+    ) -> (Self, impl Subscriber + Send + Sync) {
+        let sinks = Arc::new(Sinks::new(levels, shape, per_database));
+        let subscriber = Registry::default().with(LineLayer(Arc::clone(&sinks)));
+        (Logging { sinks }, subscriber)
+    }
+
+    /// Opens the log file of a database, or the only log file of a process without `per_database` (`None`).
+    ///
+    /// # Errors
+    /// If the file cannot be opened. The log continues as before, and [`Logging::reopen`] tries the path again.
+    pub fn open(&self, database: Option<IcDatabase>, path: &Path) -> io::Result<()> {
+        let state = &self.sinks.file(database).state;
+        let opened = append_to(path);
+        let mut log = state.lock();
+        log.path = Some(path.to_owned());
+        let opened = opened?;
+        let was_open = log.file.is_some();
+        if log.file.as_ref().is_some_and(|old| is_same(old, &opened)) {
+            return Ok(());
+        }
+        drop(log);
+        let db = database.map(IcDatabase::short);
+        if was_open {
+            tracing::info!(db, "closing log file");
+        }
+        state.lock().file = Some(Arc::new(opened));
+        tracing::info!(db, "opened log file {}", path.display());
+        Ok(())
+    }
+
+    /// Reopens a log file after log rotation has renamed it (`vlog/reopen`). Returns `None` if there is no log file.
+    pub fn reopen(&self, database: Option<IcDatabase>) -> Option<io::Result<()>> {
+        // The path is copied, so that the lock is not held while the file is opened.
+        let path = self.sinks.file(database).state.lock().path.clone()?;
+        Some(self.open(database, &path))
+    }
+
+    /// Reopens all log files, for SIGHUP. Logs failures.
+    pub fn reopen_all(&self) {
+        for file in &self.sinks.files {
+            if let Some(Err(error)) = self.reopen(file.database) {
+                tracing::warn!("cannot reopen the log file: {error}");
+            }
+            if file.database.is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Closes a log file (`vlog/close`).
+    pub fn close(&self, database: Option<IcDatabase>) {
+        self.sinks.file(database).state.lock().file = None;
+    }
+
+    /// Starts to send messages to syslog, with the values of `--syslog-method` (default `libc`) and `--syslog-target`.
+    ///
+    /// # Errors
+    /// The message of `ovsdb-server`, if the method is unknown.
+    pub fn open_syslog(&self, method: Option<&str>, target: Option<&str>) -> Result<(), String> {
+        let method = method.unwrap_or("libc");
+        let method = Method::parse(method)?;
+        let method_error = match &method {
+            Method::Invalid(error) => Some(error.clone()),
+            _ => None,
+        };
+        let address = target.map(|target| syslog::parse_address(target, None));
+        let (target, target_error) = match address {
+            None => (None, None),
+            Some(Ok(address)) => (Some(SyslogSender::new(SyslogAddress::Udp(address))), None),
+            Some(Err(error)) => (None, Some(error)),
+        };
+        let deprecated = target.is_some();
+        self.sinks.syslog.open(method, target);
+        for error in [method_error, target_error].into_iter().flatten() {
+            tracing::error!(target: "socket_util", "{error}");
+        }
+        if deprecated {
+            tracing::warn!("--syslog-target flag is deprecated, use --syslog-method instead");
+        }
+        Ok(())
+    }
+
+    /// Sets the name of this process in log lines (`%t`, `%T`), such as `monitor`.
+    pub fn set_subprogram(&self, name: &'static str) {
+        *self.sinks.subprogram.write() = name;
+    }
+
+    /// Returns the log as the control socket of one database changes it; `None` in a process without `per_database`.
+    pub fn database_log(&self, database: Option<IcDatabase>) -> DatabaseLog {
+        DatabaseLog::new(self.clone(), database)
+    }
+
+    /// Limits the console to warnings and errors, if it shows more. The log files keep their levels.
+    pub fn limit_console_to_warnings(&self) {
+        self.change_levels(|sinks| {
+            let levels = &sinks.console.levels;
+            if levels.most_detailed() > LevelFilter::WARN {
+                levels.set(None, levels::level_of(Level::WARN));
+            }
+        });
+    }
+
+    /// Returns whether errors are logged to the console.
+    pub fn console_shows_errors(&self) -> bool {
+        self.sinks.console.levels.is_enabled(0, Level::ERROR)
+    }
+
+    /// Changes levels. `tracing` has cached which call sites are enabled, and must ask for them again.
+    fn change_levels(&self, change: impl FnOnce(&Sinks)) {
+        change(&self.sinks);
+        tracing::callsite::rebuild_interest_cache();
+    }
+}
+
+/// Opens a file for appending. The group can read it, as a log file of `ovsdb-server`.
+fn append_to(path: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .append(true)
+        .create(true)
+        .mode(0o640)
+        .open(path)
+}
+
+fn is_same(one: &File, other: &File) -> bool {
+    let inode = |file: &File| file.metadata().map(|data| (data.dev(), data.ino())).ok();
+    inode(one).is_some_and(|one| Some(one) == inode(other))
+}
+
+/// The `tracing` layer that turns each event into a line for the destinations.
+struct LineLayer(Arc<Sinks>);
+
+/// Returns a span for work on one database. Events in the span, or with it as their parent, are about that database.
+pub fn of_database(database: IcDatabase) -> tracing::Span {
+    // At level error, so that no setting disables the span.
+    tracing::error_span!("database", db = database.short())
+}
+
+impl LineLayer {
+    fn is_enabled(&self, metadata: &Metadata<'_>) -> bool {
+        let target = metadata.target();
+        let library = LIBRARY_LEVELS
+            .iter()
+            .find(|(name, _)| target.starts_with(name));
+        library.is_none_or(|(_, max)| metadata.level() <= max) && self.0.is_enabled(metadata)
+    }
+}
+
+impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LineLayer {
+    // `tracing` calls this once for each call site, and again when levels have changed.
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        match self.is_enabled(metadata) {
+            true => Interest::always(),
+            false => Interest::never(),
+        }
+    }
+
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        self.is_enabled(metadata)
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(self.0.most_detailed_level())
+    }
+
+    fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
+        let mut tag = DatabaseTag::default();
+        attributes.record(&mut tag);
+        if let Some(span) = context.span(id)
+            && !tag.is_empty()
+        {
+            span.extensions_mut().insert(tag);
+        }
+    }
+
+    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+        let mut parts = Parts::of(event);
+        if parts.tag.is_empty()
+            && let Some(mut scope) = context.event_scope(event)
+            && let Some(tag) =
+                scope.find_map(|span| span.extensions().get::<DatabaseTag>().cloned())
+        {
+            parts.tag = tag;
+        }
+        self.0.log(&parts, event.metadata());
+    }
+}
+
+#[cfg(test)]
+mod tests;
