@@ -1,6 +1,6 @@
 //! Parses the file of `--config-file`.
 
-use ovsdb_server_command::configuration::{parse, write};
+use ovsdb_compat::configuration::{parse, write};
 
 /// Checks that a printed configuration parses without a warning, and prints as the same text.
 pub fn run(data: &[u8]) {

@@ -83,11 +83,11 @@ fn command() -> ExitCode {
     // A link named `ovsdb-server` behaves like that program.
     let program_name = arguments.first().map(Path::new).and_then(Path::file_name);
     if program_name.is_some_and(|name| name == SERVER_COMMAND) {
-        return ovsdb_server_command::main(arguments.split_off(1));
+        return ovsdb_compat::main(arguments.split_off(1));
     }
     // `clap` cannot parse these options, such as `-vconsole:off`.
     if arguments.get(1).is_some_and(|word| word == SERVER_COMMAND) {
-        return ovsdb_server_command::main(arguments.split_off(2));
+        return ovsdb_compat::main(arguments.split_off(2));
     }
     let line = match CommandLine::try_parse_from(arguments) {
         Ok(line) => line,
@@ -121,7 +121,7 @@ fn command() -> ExitCode {
         Some(Command::Health(flags)) => health_command::main(&flags),
         Some(Command::Completions { shell }) => documentation_command::print_completions(shell),
         Some(Command::Man { directory }) => documentation_command::write_manual(&directory),
-        Some(Command::OvsdbServer { arguments }) => ovsdb_server_command::main(arguments),
+        Some(Command::OvsdbServer { arguments }) => ovsdb_compat::main(arguments),
     }
 }
 

@@ -6,7 +6,6 @@ use std::io::{self, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ovsdb_replication::standby::BackupRole;
 use parking_lot::Mutex;
 use tokio::sync::Mutex as AsyncMutex;
 
@@ -15,6 +14,7 @@ use crate::configuration::{
     self, Configuration, DatabaseConfig, MAX_SIZE, ServiceModel, SyncConfig, Upstream,
     parse_argument,
 };
+use crate::replication::standby::BackupRole;
 
 /// The source of the configuration.
 pub enum ConfigSource {

@@ -16,8 +16,8 @@ use super::Relay;
 use super::commit_log::ForwardingLog;
 use super::server_row::SourceState;
 use super::source_requests::SourceRequest;
-use crate::upstream::sync_handler::{InitialData, SyncHandler};
-use crate::upstream::{Outgoing, Requests};
+use crate::replication::upstream::sync_handler::{InitialData, SyncHandler};
+use crate::replication::upstream::{Outgoing, Requests};
 
 /// Error for transactions that were in flight when the source was lost. Open vSwitch clients understand this text.
 const CANCELED: &[u8] = b"\"canceled\"";

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::standby_sync::StandbySync;
-use crate::upstream::{UpstreamConfig, run};
+use crate::replication::upstream::{UpstreamConfig, run};
 
 pub use active_backup::{ActiveBackup, ActiveServer, BackupRole};
 pub use excluded::ExcludedTables;
@@ -135,11 +135,14 @@ impl Replication {
         own_server_id: Uuid,
         settings: UpstreamConfig,
         excluded: ExcludedTables,
-    ) -> (Replication, crate::upstream::testing::ProtocolHarness) {
+    ) -> (
+        Replication,
+        crate::replication::upstream::testing::ProtocolHarness,
+    ) {
         let (replication, sync) = Replication::prepare(database, own_server_id, settings, excluded);
         (
             replication,
-            crate::upstream::testing::ProtocolHarness::new(sync),
+            crate::replication::upstream::testing::ProtocolHarness::new(sync),
         )
     }
 

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use super::excluded::ExcludedTables;
 use super::schema_check::is_compatible;
 use super::{Phase, SharedPhase};
-use crate::upstream::{
+use crate::replication::upstream::{
     DisconnectAction, Outgoing, Requests, UpstreamProtocol, parse_request_id, string_params,
 };
 use ovsdb_server::database::Database;

@@ -3,10 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ovsdb_compat::replication::relay::Relay;
+use ovsdb_compat::replication::standby::{ActiveBackup, ActiveServer, BackupRole};
+use ovsdb_compat::replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_file::SyncPolicy;
-use ovsdb_replication::relay::Relay;
-use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
-use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};

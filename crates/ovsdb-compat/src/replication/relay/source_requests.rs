@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use ovsdb::json::write;
 use rustc_hash::FxHashMap;
 
-use crate::upstream::{Outgoing, Requests};
+use crate::replication::upstream::{Outgoing, Requests};
 use ovsdb_server::commit_log::CommitCallback;
 use ovsdb_server::job::{Job, JobKey};
 use ovsdb_server::locks::SessionId;

@@ -10,9 +10,6 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_file::{Disk, SyncPolicy, TornRecord};
 use ovsdb_net::tls::SharedTls;
 use ovsdb_raft::wire::transport;
-use ovsdb_replication::relay::Relay;
-use ovsdb_replication::standby::{ActiveBackup, ActiveServer, BackupRole};
-use ovsdb_replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile};
 use ovsdb_util::text::os_error_text;
@@ -20,6 +17,9 @@ use parking_lot::Mutex;
 
 use super::clustered;
 use crate::configuration::{DatabaseConfig, ServiceModel, Upstream};
+use crate::replication::relay::Relay;
+use crate::replication::standby::{ActiveBackup, ActiveServer, BackupRole};
+use crate::replication::upstream::{SourceRemotes, UpstreamConfig};
 
 /// Maximum length of a damaged header line that the log quotes, in bytes. A longer one could be a password.
 const MAX_QUOTED_LINE: usize = 7;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use super::{ExcludedTables, Replication};
-use crate::upstream::{SourceRemotes, UpstreamConfig};
+use crate::replication::upstream::{SourceRemotes, UpstreamConfig};
 use ovsdb_server::service::Service;
 
 /// What a backup replicates.

@@ -4,7 +4,7 @@
 //! sends the resulting update before its reply, so clients of the relay see their own writes.
 //!
 //! [`Relay`] connects the two sides: `commit_log` has the [`CommitLog`](ovsdb_server::commit_log::CommitLog) of the
-//! relay's database, and `relay_sync` handles the source's data and replies ([`crate::upstream`]).
+//! relay's database, and `relay_sync` handles the source's data and replies ([`crate::replication::upstream`]).
 
 mod commit_log;
 mod relay_sync;
@@ -22,8 +22,8 @@ use tokio_util::task::TaskTracker;
 use self::relay_sync::RelaySync;
 use self::server_row::SourceState;
 use self::source_requests::SourceRequests;
-use crate::upstream::database_sync::DatabaseSync;
-use crate::upstream::{UpstreamConfig, run};
+use crate::replication::upstream::database_sync::DatabaseSync;
+use crate::replication::upstream::{UpstreamConfig, run};
 use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;
 
@@ -122,9 +122,15 @@ impl Relay {
         service: &Arc<Service>,
         name: &str,
         settings: UpstreamConfig,
-    ) -> Option<(Arc<Relay>, crate::upstream::testing::ProtocolHarness)> {
+    ) -> Option<(
+        Arc<Relay>,
+        crate::replication::upstream::testing::ProtocolHarness,
+    )> {
         let (relay, sync) = Relay::prepare(service, name, settings)?;
-        Some((relay, crate::upstream::testing::ProtocolHarness::new(sync)))
+        Some((
+            relay,
+            crate::replication::upstream::testing::ProtocolHarness::new(sync),
+        ))
     }
 
     /// Returns the name of the database.

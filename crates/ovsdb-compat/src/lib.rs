@@ -10,6 +10,7 @@ mod opening;
 mod options;
 mod paths;
 mod process_role;
+pub mod replication;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -27,8 +28,6 @@ use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Environment, Sources, client_memory, client_memory_limit, log_shape};
 use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
 use ovsdb_net::tls::SharedTls;
-use ovsdb_replication::standby::ActiveBackup;
-use ovsdb_replication::upstream::SourceRemotes;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
@@ -37,6 +36,8 @@ use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
 
 use crate::configuration::{Configuration, SyncConfig, parse_argument};
+use crate::replication::standby::ActiveBackup;
+use crate::replication::upstream::SourceRemotes;
 use commands::ConfiguratorCell;
 use configurator::{ConfigSource, Configurator};
 use opening::Opener;
