@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::Uuid;
-use ovsdb_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::address::Transport;
 use ovsdb_net::tls::{SharedTls, Tls};

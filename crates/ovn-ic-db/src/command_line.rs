@@ -12,7 +12,7 @@ pub use cluster::{
     ClusterCommand, DecisionFlags, FoundFromFlags, LocalMemberFlags, RemoveMemberFlags,
     TransferLeaderFlags,
 };
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 pub use view::{EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, ZoneCommand};
 
 /// An example in the help text of `run`.

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::settings::Environment;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 

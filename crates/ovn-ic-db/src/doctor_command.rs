@@ -2,8 +2,8 @@
 
 use std::process::ExitCode;
 
-use ovn_ic_interconnection::terminal;
-use ovn_ic_interconnection::view::{Finding, Severity};
+use ic_view::terminal;
+use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
 use crate::command_line::{OutputFormat, QueryFlags};

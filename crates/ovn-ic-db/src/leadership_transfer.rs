@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::Commands;
 use ovsdb_raft::admin::commands;
 use ovsdb_server::local_members::LocalMembers;

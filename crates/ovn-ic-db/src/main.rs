@@ -55,7 +55,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Parser;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;

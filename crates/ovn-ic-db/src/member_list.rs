@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use ovsdb_bootstrap::NodeNames;
+use ic_bootstrap::NodeNames;
 use ovsdb_raft::node::Node;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Time that a node of `NODE_IPS` may have no member before it is reported. The members of a new cluster join one by
 /// one.

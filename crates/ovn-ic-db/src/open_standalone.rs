@@ -9,7 +9,7 @@ use ovsdb_engine::convert::convert;
 use ovsdb_server::standalone::DatabaseFile;
 
 use crate::backup_copy;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 
 /// The result of [`open_existing`], which does not change the file.
 pub enum ExistingFile {

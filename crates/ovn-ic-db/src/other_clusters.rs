@@ -8,10 +8,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ovsdb_bootstrap::conflict::{
+use ic_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
-use ovsdb_bootstrap::{ClusterData, NodeReport, connected_nodes};
+use ic_bootstrap::{ClusterData, NodeReport, connected_nodes};
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::{Announcement, ClusterId};
@@ -28,7 +28,7 @@ use crate::own_contents::{cluster_data, describe};
 use crate::pending_decisions::{Decisions, PendingDecision, RenamedFile};
 use crate::settings::ClusterSettings;
 use crate::transit_switches::DesiredSwitches;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Interval between two checks for other clusters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

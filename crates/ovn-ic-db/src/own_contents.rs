@@ -1,11 +1,11 @@
 //! Determines whether a database contains data that this program would not generate again.
 
-use ovsdb_bootstrap::ClusterData;
+use ic_bootstrap::ClusterData;
 use ovsdb_engine::{Row, Version};
 
 use crate::switch_reconciler::read_switches;
 use crate::transit_switches::DesiredSwitches;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Tables whose only row clients create automatically.
 const GLOBAL_TABLES: [&str; 2] = ["IC_NB_Global", "IC_SB_Global"];

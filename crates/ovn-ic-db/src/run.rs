@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
+use ic_schemas::{IcDatabase, SchemaPolicy};
 use ovn_ic_observability::http::{HttpContext, HttpServer};
 use ovn_ic_observability::interconnection::{Interconnection, InterconnectionConfig};
 use ovn_ic_observability::observed_server::ObservedServer;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::pid_file::PidFile;

@@ -13,7 +13,7 @@ use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 
 use crate::backup_copy;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 
 /// Interval between two checks whether the schema can be converted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use ovsdb_server::own_transaction;
 use tokio::sync::watch;
 
 use crate::transit_switches::{DesiredSwitches, SwitchPlan, TransitSwitch, plan, plan_marks};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Maximum number of plans per round. A plan fails if a client changes its rows at the same time.
 const MAX_ATTEMPTS: u32 = 5;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb::json::write;
 
 /// Mark of generated switches in `external_ids`. Only marked switches are deleted, and Kube-OVN controllers since

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex, PoisonError};
 
-use ovsdb_bootstrap::Decision;
+use ic_bootstrap::Decision;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
@@ -11,7 +11,7 @@ use ovsdb_raft::status::{FileDamage, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
 
 use crate::settings::ClusterSettings;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Stands in for the Raft member until there is one.
 #[derive(Debug)]

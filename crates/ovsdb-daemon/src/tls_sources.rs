@@ -4,7 +4,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_net::tls::{Files, Tls, TlsParameters};
 use ovsdb_server::remotes::ColumnPath;
 use ovsdb_server::service::DatabaseLookup;

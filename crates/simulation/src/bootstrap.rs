@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use ovsdb::{Schema, Uuid};
-use ovsdb_bootstrap::{
+use ic_bootstrap::{
     ClusterNodes, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState, MemberAddresses,
 };
+use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{FileSystem, Lock};
 use ovsdb_net::address::Transport;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ovn_ic_interconnection::page;
+use ic_view::page;
 use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::Mutex;
 

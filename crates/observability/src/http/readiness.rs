@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 
 use super::HttpContext;

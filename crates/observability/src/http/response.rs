@@ -13,7 +13,7 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
-use ovn_ic_interconnection::page;
+use ic_view::page;
 use prometheus::TEXT_FORMAT;
 
 use super::documents::ApiRequest;

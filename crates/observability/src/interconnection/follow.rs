@@ -6,9 +6,9 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use ovn_ic_interconnection::input::{Commit, Origin, Row, RowChange, RowId};
-use ovn_ic_interconnection::view::Timestamp;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::input::{Commit, Origin, Row, RowChange, RowId};
+use ic_view::view::Timestamp;
 use ovsdb_engine::{Changes, PastCommit, Version};
 use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;
@@ -206,7 +206,7 @@ fn changed_rows(reader: &RowReader, changes: &Changes) -> Vec<RowChange> {
 
 #[cfg(test)]
 mod tests {
-    use ovn_ic_schemas::SchemaPolicy;
+    use ic_schemas::SchemaPolicy;
     use ovsdb_server::commit_log::InMemoryLog;
     use ovsdb_server::own_transaction;
 

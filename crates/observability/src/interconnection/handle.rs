@@ -3,10 +3,10 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ovn_ic_interconnection::input::MemberReport;
-use ovn_ic_interconnection::observer::Observer;
-use ovn_ic_interconnection::text::Text;
-use ovn_ic_interconnection::view::{Event, View};
+use ic_view::input::MemberReport;
+use ic_view::observer::Observer;
+use ic_view::text::Text;
+use ic_view::view::{Event, View};
 use ovsdb_util::blocking;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -158,7 +158,7 @@ fn differ(old: &View, new: &View) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ovn_ic_interconnection::view::{Member, Switch};
+    use ic_view::view::{Member, Switch};
 
     #[test]
     fn only_real_changes_are_announced() {

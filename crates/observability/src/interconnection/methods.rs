@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ovn_ic_interconnection::text::Text;
+use ic_view::text::Text;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
 use serde::{Deserialize, Serialize};
@@ -114,7 +114,7 @@ pub fn json(value: &impl Serialize) -> MethodResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ovn_ic_interconnection::observer::Observer;
+    use ic_view::observer::Observer;
 
     #[test]
     fn wrong_calls_are_rejected() {

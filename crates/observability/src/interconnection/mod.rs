@@ -21,10 +21,10 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ovn_ic_interconnection::input::{Commit, MemberReport, Session};
-use ovn_ic_interconnection::observer::Observer;
-use ovn_ic_interconnection::view::{Event, Timestamp};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::input::{Commit, MemberReport, Session};
+use ic_view::observer::Observer;
+use ic_view::view::{Event, Timestamp};
 use ovsdb_net::tls::Tls;
 use ovsdb_server::service::client_host;
 use ovsdb_util::LogRateLimiter;

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
-use ovn_ic_interconnection::view::Timestamp;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ic_view::view::Timestamp;
 use ovsdb::Tag;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};

@@ -7,9 +7,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovn_ic_interconnection::input::MemberReport;
-use ovn_ic_interconnection::view::Timestamp;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::input::MemberReport;
+use ic_view::view::Timestamp;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_server::report;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use ovn_ic_interconnection::view::Timestamp;
+use ic_view::view::Timestamp;
 use ovsdb_util::counters::{BUCKET_BOUNDS, HistogramValues};
 
 /// Time between two samples, in milliseconds.

@@ -7,9 +7,9 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
-use ovn_ic_interconnection::observer::Remembered;
-use ovn_ic_interconnection::view::Timestamp;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::observer::Remembered;
+use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Turns rows of the databases into those that the view is made from. Columns are found by name, once per schema: older
 //! schemas lack some of them.
 
-use ovn_ic_interconnection::input;
+use ic_view::input;
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
 use ovsdb_engine::Row;
 
@@ -239,8 +239,8 @@ fn map_value(row: &Row, column: MaybeColumn, key: &str) -> Option<String> {
 mod tests {
     use std::sync::Arc;
 
-    use ovn_ic_interconnection::input::Row as Input;
-    use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+    use ic_schemas::{IcDatabase, SchemaPolicy};
+    use ic_view::input::Row as Input;
 
     use super::*;
     use crate::interconnection::testing::{execute, version};

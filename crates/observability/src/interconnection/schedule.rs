@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::select_all;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_server::service::Service;
 use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::oneshot;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::{ExecutionContext, Outcome, Transaction, Version};

@@ -15,7 +15,7 @@ use crate::client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConn
 use crate::command_line::{BackupFlags, DatabaseFilter};
 use crate::directories::Directories;
 use crate::progress::Progress;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 pub use write::{OverwritePolicy, write, write_for_user};
 

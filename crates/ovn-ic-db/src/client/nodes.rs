@@ -8,7 +8,7 @@ use ovsdb_net::address::{Address, Host, Transport};
 use super::ServerAddresses;
 use super::remotes::RemotesError;
 use crate::settings::{self, Environment};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 impl ServerAddresses {
     /// Adds the servers of the other nodes in `NODE_IPS` to those of this machine. Returns them unchanged if the

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ovn_ic_interconnection::view::{Member, View};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::view::{Member, View};
 use ovsdb_net::address::Address;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseReport};

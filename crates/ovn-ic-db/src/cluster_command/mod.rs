@@ -7,7 +7,7 @@ mod transfer_leader;
 
 use std::process::ExitCode;
 
-use ovn_ic_interconnection::terminal;
+use ic_view::terminal;
 use ovsdb_daemon::program;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use ovn_ic_interconnection::view::Member;
+use ic_view::view::Member;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
 use ovsdb_server::service::client_host;

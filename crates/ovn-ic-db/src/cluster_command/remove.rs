@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use ovn_ic_interconnection::view::View;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::view::View;
 use ovsdb_raft::status::{MemberStatus, Role};
 use serde_json::{Value, json};
 

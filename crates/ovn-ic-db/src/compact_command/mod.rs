@@ -12,7 +12,7 @@ use crate::command_line::{CompactFlags, DatabaseFilter};
 use crate::directories::Directories;
 use crate::progress::Progress;
 use crate::settings::{Environment, SettingError, Settings};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
 /// Timeout of the query for the size of a file.

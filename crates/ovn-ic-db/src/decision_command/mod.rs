@@ -19,7 +19,7 @@ use crate::pending_decisions::{JOIN_OTHER, OTHER_SERVERS};
 use crate::restore_command::{BackupFile, RestoreTarget, restore_one};
 use crate::settings::{Environment, SettingError, Settings};
 use crate::view_query::record;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
 /// Pause before the server is queried again, as it may have been started just now.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ovn_ic_interconnection::view::{Event, Timestamp};
+use ic_view::view::{Event, Timestamp};
 use ovn_ic_observability::interconnection::EVENTS;
 use serde_json::json;
 use tokio::time::timeout;

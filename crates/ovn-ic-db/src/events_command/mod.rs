@@ -6,8 +6,8 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ovn_ic_interconnection::terminal::{self, EventLog};
-use ovn_ic_interconnection::view::Event;
+use ic_view::terminal::{self, EventLog};
+use ic_view::view::Event;
 use ovsdb_daemon::program;
 use tokio::time::sleep;
 

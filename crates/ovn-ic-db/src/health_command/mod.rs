@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::client::ServerAddresses;
 use crate::command_line::{HealthFlags, ServerFlags};
 use crate::server_status::{Summary, query};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use result::{HealthRequirement, HealthResult};
 

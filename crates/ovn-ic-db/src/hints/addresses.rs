@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use super::{append_hint, disk_hint};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Returns the error of a client port with a hint, if there is one for it.
 pub fn with_port_hint(error: io::Error, database: IcDatabase, port: u16) -> anyhow::Error {

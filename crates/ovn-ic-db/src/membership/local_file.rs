@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use ic_bootstrap::LocalFileState;
 use ovsdb::Uuid;
-use ovsdb_bootstrap::LocalFileState;
 use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
@@ -15,7 +15,7 @@ use ovsdb_server::standalone::{DatabaseFile, OpenError};
 
 use crate::settings::ClusterSettings;
 use crate::shell_word::shell_word;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// The file of one database. It is locked, and has not been changed.
 #[derive(Debug)]

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
+use ic_bootstrap::LocalFileState;
 use ovsdb::{Schema, Uuid};
-use ovsdb_bootstrap::LocalFileState;
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;
 use ovsdb_file::{Disk, FileSystem, Lock};
@@ -22,7 +22,7 @@ use super::backup_name;
 use super::local_file::LocalFile;
 use crate::backup_copy;
 use crate::settings::ClusterSettings;
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 
 /// The configuration of a new file.
 #[derive(Debug, Clone, Copy)]

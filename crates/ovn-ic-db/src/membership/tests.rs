@@ -7,9 +7,9 @@ use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
+use ic_bootstrap::LocalFileState;
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
-use ovsdb_bootstrap::LocalFileState;
 use ovsdb_file::Options;
 use ovsdb_raft::file::record::LEFT;
 use ovsdb_raft::file::{FileMembership, LogStart, Snapshot};
@@ -18,7 +18,7 @@ use super::*;
 use crate::command_line::RunFlags;
 use crate::hints::with_file_hint;
 use crate::settings::{ClusterSettings, Environment, Settings};
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 
 const DATABASE: IcDatabase = IcDatabase::Northbound;
 const STAMP: &str = "20260726T101112Z";

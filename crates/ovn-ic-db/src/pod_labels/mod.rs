@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

@@ -13,7 +13,7 @@ use std::cmp::Reverse;
 use std::fmt;
 use std::net::IpAddr;
 
-use ovsdb_bootstrap::NodeNames;
+use ic_bootstrap::NodeNames;
 use ovsdb_raft::entry::{Index, Term};
 
 /// What another node has.

@@ -8,7 +8,7 @@ use ovsdb_engine::Version;
 use crate::backup_command::backup_path;
 use crate::inspection::inspect;
 use crate::progress::Progress;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// A complete and valid backup of one database.
 #[derive(Debug)]

@@ -11,7 +11,7 @@ use tokio::task::JoinHandle;
 
 use super::reply::{ReplyContent, ServerReply, ServerRow};
 use crate::client::{CallError, Client, ServerAddresses, quoted};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Queries all servers about both databases. Returns the replies in the order of the addresses. A server that does not
 /// reply within `limit` gets an error as its reply.

@@ -7,13 +7,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ovsdb_bootstrap::{ClusterNodes, MemberAddresses};
+use ic_bootstrap::{ClusterNodes, MemberAddresses};
 use ovsdb_net::address::Transport;
 use ovsdb_raft::file::create::ELECTION_TIMER_RANGE;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 
 use crate::command_line::RunFlags;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::settings::{Given, SettingError, Sources, addresses, own_address};
 
 /// The cluster settings of a node.

@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, SchemaPolicy};
 use ovsdb_daemon::logging::Shape;
 use ovsdb_daemon::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,

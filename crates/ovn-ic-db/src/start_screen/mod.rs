@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 use crate::directories::Directories;
 use crate::membership;

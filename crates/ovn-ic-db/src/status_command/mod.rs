@@ -11,8 +11,8 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ovn_ic_interconnection::terminal;
-use ovn_ic_interconnection::view::View;
+use ic_view::terminal;
+use ic_view::view::View;
 use serde::Serialize;
 
 use crate::client::ServerAddresses;
@@ -22,8 +22,8 @@ use crate::screen_output::{print_json, print_screen};
 use crate::server_status::reply::ServerReply;
 use crate::server_status::{Summary, query};
 use crate::view_query::ViewQuery;
+use ic_schemas::IcDatabase;
 use interconnection::Interconnection;
-use ovn_ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
 /// An element of the array that `--format json` prints.

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use console::Term;
-use ovn_ic_interconnection::terminal;
+use ic_view::terminal;
 use ovsdb_daemon::program;
 use tokio::time::sleep;
 

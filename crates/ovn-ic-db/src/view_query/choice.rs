@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use ovn_ic_interconnection::view::View;
+use ic_view::view::View;
 
 /// Returns the best view with its server: of a server that has leaders before one that has none, then the one with the
 /// newest data. The first of equal ones wins.
@@ -25,7 +25,7 @@ fn rank(view: &View) -> (usize, Reverse<u64>, usize) {
 
 #[cfg(test)]
 mod tests {
-    use ovn_ic_interconnection::view::{Database, Member};
+    use ic_view::view::{Database, Member};
 
     use super::*;
 

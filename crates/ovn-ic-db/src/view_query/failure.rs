@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ovn_ic_interconnection::terminal;
+use ic_view::terminal;
 use ovsdb_net::address::Address;
 
 use crate::repair::describe_failed_start;

@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use ovn_ic_interconnection::view::{View, is_starting};
+use ic_schemas::IcDatabase;
+use ic_view::view::{View, is_starting};
 use ovn_ic_observability::interconnection::{INTERCONNECTION, MAX_TEXT, RECORD};
-use ovn_ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use serde_json::{Value, json};

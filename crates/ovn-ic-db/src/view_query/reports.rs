@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ovn_ic_interconnection::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use ovsdb_net::address::Address;
 
 use crate::server_status::{ServerLine, Summary};

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use anyhow::Context;
-use ovn_ic_interconnection::input::{Commit, RowChange};
-use ovn_ic_interconnection::observer::Observer;
-use ovn_ic_interconnection::view::{Timestamp, View};
+use ic_schemas::IcDatabase;
+use ic_view::input::{Commit, RowChange};
+use ic_view::observer::Observer;
+use ic_view::view::{Timestamp, View};
 use ovn_ic_observability::interconnection::RowReader;
-use ovn_ic_schemas::IcDatabase;
 use tokio::time::timeout;
 
 use super::reports::Reports;

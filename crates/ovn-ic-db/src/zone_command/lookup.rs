@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ovn_ic_interconnection::view::{View, Zone};
+use ic_view::view::{View, Zone};
 
 /// Minimum similarity of a name that is suggested, from 0 to 1.
 const MIN_SIMILARITY: f64 = 0.8;

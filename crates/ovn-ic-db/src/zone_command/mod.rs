@@ -6,7 +6,7 @@ mod transaction;
 
 use std::process::ExitCode;
 
-use ovn_ic_interconnection::terminal;
+use ic_view::terminal;
 use serde_json::json;
 
 use crate::command_line::{OutputFormat, QueryFlags, ShowZoneFlags, ZoneCommand};

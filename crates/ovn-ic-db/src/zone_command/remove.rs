@@ -4,10 +4,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ovn_ic_interconnection::format::short_name;
-use ovn_ic_interconnection::terminal;
-use ovn_ic_interconnection::view::{Connection, View};
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
+use ic_view::format::short_name;
+use ic_view::terminal;
+use ic_view::view::{Connection, View};
 use ovsdb_daemon::program;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};

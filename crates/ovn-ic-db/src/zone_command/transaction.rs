@@ -77,7 +77,7 @@ pub fn deletes(rows: &[RowSelection], results: &[Value]) -> Vec<Value> {
 
 #[cfg(test)]
 mod tests {
-    use ovn_ic_schemas::{IcDatabase, SchemaPolicy};
+    use ic_schemas::{IcDatabase, SchemaPolicy};
 
     use super::*;
 

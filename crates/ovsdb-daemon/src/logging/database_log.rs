@@ -1,6 +1,6 @@
 //! The part of the log that one control socket shows and changes: the console, syslog and one log file.
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 use crate::logging::Logging;
 use crate::logging::log_control::{LogControl, ModuleLevels};

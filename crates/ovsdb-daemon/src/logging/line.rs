@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use serde_json::Value;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Instant;
 
+use ic_schemas::IcDatabase;
 use jiff::Timestamp;
-use ovn_ic_schemas::IcDatabase;
 use parking_lot::{Mutex, RwLock};
 use tracing::level_filters::LevelFilter;
 use tracing::{Level, Metadata};

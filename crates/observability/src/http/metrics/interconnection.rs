@@ -1,6 +1,6 @@
 //! Metrics of the interconnection, from the view that all its readers get.
 
-use ovn_ic_interconnection::view::{Connection, FindingKind, Severity, Timestamp, View, Zone};
+use ic_view::view::{Connection, FindingKind, Severity, Timestamp, View, Zone};
 use serde::Serialize;
 
 use super::catalogue::{DISK_FREE, FINDINGS, GATEWAYS, ZONE_CONNECTED, ZONE_LAST_CHANGE, ZONES};
@@ -120,7 +120,7 @@ fn name(value: impl Serialize) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use ovn_ic_interconnection::view::{Finding, Gateway, Member};
+    use ic_view::view::{Finding, Gateway, Member};
 
     use super::*;
 

@@ -11,7 +11,7 @@ mod raft;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 use ovsdb_net::tls::KeySet;
 use ovsdb_server::database_handles::DatabaseHandle;
 

@@ -11,7 +11,7 @@ use super::tables::{self, FetchedTables, Tables};
 use crate::client::{CallError, Client, ServerAddresses, quoted};
 use crate::server_status::reply::ServerReply;
 use crate::server_status::summary;
-use ovn_ic_schemas::IcDatabase;
+use ic_schemas::IcDatabase;
 
 /// Fetches the rows of both databases, each from the best server that replied to the previous query. Tries the next one
 /// if a server does not reply within `limit`.

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use ovn_ic_db_tests::process::require;
-use ovsdb::{Schema, Uuid};
-use ovsdb_bootstrap::{
+use ic_bootstrap::{
     ClusterNodes, Decision, Discovery, DiscoveryConfig, DiscoveryStep, LocalFileState,
     MemberAddresses, WaitReason,
 };
+use ovn_ic_db_tests::process::require;
+use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
 use ovsdb_net::address::Transport;

@@ -3,9 +3,9 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use ovn_ic_interconnection::input::{Commit, Origin, Row, RowChange, RowId, Session};
-use ovn_ic_interconnection::observer::Observer;
-use ovn_ic_interconnection::page;
+use ic_view::input::{Commit, Origin, Row, RowChange, RowId, Session};
+use ic_view::observer::Observer;
+use ic_view::page;
 
 const ZONES: u64 = 1000;
 const SUBNETS: u64 = 200;
