@@ -89,7 +89,7 @@ bench: packages
 	$(CARGO) build --release -p ovn-ic-db
 	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-tests --bin look-figures
-	$(CARGO) bench -p ovn-ic-interconnection --bench thousand_zones
+	$(CARGO) bench -p ic-view --bench thousand_zones
 
 SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
@@ -114,7 +114,7 @@ soak: packages
 			$(CARGO) test --release -p ovn-ic-db-tests --test cluster snapshot:: -- --nocapture \
 			|| exit 1; \
 		FOUNDING_SEED=$${seed}000 FOUNDING_STORIES=100000 \
-			$(CARGO) test --release -p ovsdb-bootstrap --lib every_story -- --nocapture \
+			$(CARGO) test --release -p ic-bootstrap --lib every_story -- --nocapture \
 			|| exit 1; \
 		echo $$((seed + 100)) > $(SOAK_SEED); \
 	done

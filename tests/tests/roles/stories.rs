@@ -20,7 +20,8 @@ struct Command {
 }
 
 fn read_script() -> Result<Vec<Command>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/engine/testdata/roles.txt");
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/ovsdb-engine/testdata/roles.txt");
     let text = fs::read_to_string(path)?;
     let mut commands = Vec::new();
     let mut lines = text.lines();

@@ -29,7 +29,7 @@ use crate::{
 fn decisions_match_scripts() {
     let start = Instant::now();
     let mut node: Option<Bootstrap> = None;
-    ovsdb_scripts::check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
+    ovsdb_testkit::check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
         let words = line.0.split_whitespace().skip(1);
         if line.word(0) == "node" {
             let started = node.insert(start_node(words, start));

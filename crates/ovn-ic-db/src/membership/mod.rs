@@ -1,6 +1,6 @@
 //! The database file of a cluster's node.
 //!
-//! [`open`] opens the existing file without changing it. `ovsdb-bootstrap` decides which node creates the cluster. Then
+//! [`open`] opens the existing file without changing it. `ic-bootstrap` decides which node creates the cluster. Then
 //! [`create_cluster`] or [`join_cluster`] creates the file, and renames the earlier one to a backup.
 
 mod backup_name;

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant};
 
-use ovsdb_scripts::{Line, check_directory};
+use ovsdb_testkit::{Line, check_directory};
 use uuid::Uuid;
 
 use super::removal::RemovalNotice;

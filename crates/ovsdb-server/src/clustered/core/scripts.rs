@@ -13,7 +13,7 @@ use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::transport::ConnectionId;
-use ovsdb_scripts::{Line, check_directory};
+use ovsdb_testkit::{Line, check_directory};
 
 use super::super::protocol::ForwardRequest;
 use super::Core;

@@ -90,7 +90,7 @@ pub fn describe(program: &Path, failure: &Failure) -> String {
     let data = serde_json::to_string(&short).unwrap_or_default();
     format!(
         "seed {}: {}\n\n{short}\nLast lines of its trace:\n{end}\n\
-         To keep it as a test, save this in crates/simulation/tests/stories:\n{data}\n",
+         To keep it as a test, save this in tests/simulation/tests/stories:\n{data}\n",
         failure.seed,
         failure.outcome.faults.join("; "),
     )

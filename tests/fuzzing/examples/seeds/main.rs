@@ -72,7 +72,7 @@ fn commands(script: &str) -> Vec<(String, Vec<String>)> {
 }
 
 fn add_engine_scripts(seeds: &mut Seeds) -> Result<()> {
-    for script in texts("crates/engine/testdata")? {
+    for script in texts("crates/ovsdb-engine/testdata")? {
         let mut transactions = Vec::new();
         for (command, input) in commands(&script) {
             match command.split(' ').next().unwrap_or_default() {
@@ -96,7 +96,7 @@ fn add_engine_scripts(seeds: &mut Seeds) -> Result<()> {
 }
 
 fn add_conversations(seeds: &mut Seeds) -> Result<()> {
-    for conversation in texts("crates/server/tests/testdata")? {
+    for conversation in texts("crates/ovsdb-server/tests/testdata")? {
         let requests = conversation
             .lines()
             .filter_map(|line| line.get(1..)?.strip_prefix("> "));
@@ -290,7 +290,8 @@ fn main() -> Result<()> {
     messages::updates(&mut seeds)?;
     messages::upstream(&mut seeds)?;
     messages::passed_on(&mut seeds)?;
-    for line in fs::read_to_string(repository("crates/cluster/tests/wire/captured.jsonl"))?.lines()
+    for line in
+        fs::read_to_string(repository("crates/ovsdb-raft/tests/wire/captured.jsonl"))?.lines()
     {
         seeds.add("raft_messages", None, line);
     }

@@ -1,8 +1,8 @@
 //! Checks that the model of `ovsdb-server` replies like the real program.
 
-#[path = "../../ovsdb-raft/tests/member/member_file.rs"]
+#[path = "../../../crates/ovsdb-raft/tests/member/member_file.rs"]
 mod member_file;
-#[path = "../../ovsdb-raft/tests/member/peer.rs"]
+#[path = "../../../crates/ovsdb-raft/tests/member/peer.rs"]
 mod peer;
 
 use std::net::{SocketAddr, TcpListener};
