@@ -3,10 +3,9 @@
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
+use ic_node::settings::Environment;
 use ovsdb_daemon::program;
 use serde::Serialize;
-
-use crate::settings::Environment;
 
 /// Prints a text. Removes its colours unless the output is a terminal and `NO_COLOR` is not set
 /// (<https://no-color.org>).

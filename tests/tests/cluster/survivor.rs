@@ -1,4 +1,4 @@
-//! `cluster found-from` creates a new cluster from the file of the last node of an old one.
+//! `cluster recover` creates a new cluster from the file of the last node of an old one.
 
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -18,7 +18,7 @@ const WIPED: [usize; 2] = [1, 2];
 fn found_from(cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
     let folder = cluster.node(SURVIVOR).folder().join("etc");
     let output = Command::new(executable(Program::OvnIcDb)?)
-        .args(["cluster", "found-from", "--db-dir"])
+        .args(["cluster", "recover", "--db-dir"])
         .arg(folder)
         .args(arguments)
         .output()?;

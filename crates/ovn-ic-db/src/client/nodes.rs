@@ -2,12 +2,13 @@
 
 use std::net::IpAddr;
 
+use ic_node::settings;
+use ic_node::settings::Environment;
 use ovsdb_daemon::settings::{Given, Sources, addresses};
 use ovsdb_net::address::{Address, Host, Transport};
 
 use super::ServerAddresses;
 use super::remotes::RemotesError;
-use crate::settings::{self, Environment};
 use ic_schemas::IcDatabase;
 
 impl ServerAddresses {

@@ -5,14 +5,16 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ic_node::directories::Directories;
+use ic_node::settings;
+use ic_node::settings::KeyFlags;
+use ic_node::settings::{Environment, SettingError, Settings};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
 
-use crate::command_line::{KeyFlags, ServerFlags};
-use crate::directories::Directories;
-use crate::settings::{self, Environment, SettingError, Settings};
+use crate::command_line::ServerFlags;
 
 /// The addresses of each database's servers, at least one each.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -23,7 +23,8 @@ pub enum ClusterCommand {
     /// Create a new cluster from the files of one server, if the old cluster has lost its quorum permanently
     ///
     /// Stop the server first. The old files are renamed to FILE.old-cluster-DATE.
-    FoundFrom(FoundFromFlags),
+    #[command(alias = "found-from")]
+    Recover(RecoverFlags),
     /// If this server waits for a decision: replace the data of the other cluster by the data of this server
     ///
     /// The data of the other cluster is saved next to this server's file as FILE.backupVERSION-CKSUM.
@@ -90,9 +91,9 @@ pub struct DecisionFlags {
     pub timeout: u64,
 }
 
-/// The flags of `cluster found-from`.
+/// The flags of `cluster recover`.
 #[derive(Debug, Clone, Args)]
-pub struct FoundFromFlags {
+pub struct RecoverFlags {
     /// Database files of the server to recover from [default: both files in the database directory]
     #[arg(value_name = "FILE", conflicts_with_all = ["only", "db_dir"])]
     pub files: Vec<PathBuf>,

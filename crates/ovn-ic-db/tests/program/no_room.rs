@@ -69,7 +69,7 @@ fn found_from_changes_the_address_of_a_single_member() -> Result<()> {
     ensure!(commands.len() == 2, "{said}");
     for command in commands {
         ensure!(
-            command.contains("cluster found-from --local-address=tcp:127.0.0.2:"),
+            command.contains("cluster recover --local-address=tcp:127.0.0.2:"),
             "{said}"
         );
         let tested = format!("{} ", env!("CARGO_BIN_EXE_ovn-ic-db"));

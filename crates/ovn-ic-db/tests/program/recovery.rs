@@ -1,4 +1,4 @@
-//! Tests of `ovn-ic-db cluster found-from` on damaged files, compared with `ovsdb-tool cluster-to-standalone`.
+//! Tests of `ovn-ic-db cluster recover` on damaged files, compared with `ovsdb-tool cluster-to-standalone`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -83,7 +83,7 @@ impl Log {
 
 fn found_from(file: &Path) -> Result<(bool, String)> {
     let output = Command::new(OURS)
-        .args(["cluster", "found-from", "--yes"])
+        .args(["cluster", "recover", "--yes"])
         .arg(file)
         .output()?;
     let said = [output.stdout, output.stderr].concat();
@@ -266,6 +266,6 @@ fn check_names_the_entries_that_only_a_new_cluster_keeps() -> Result<()> {
     let output = Command::new(OURS).arg("check").arg(log.file()).output()?;
     let said = String::from_utf8(output.stdout)?;
     ensure!(said.contains("a repair drops the entries 7 to 9"), "{said}");
-    ensure!(said.contains("cluster found-from"), "{said}");
+    ensure!(said.contains("cluster recover"), "{said}");
     Ok(())
 }

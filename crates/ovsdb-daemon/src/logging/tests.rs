@@ -152,7 +152,7 @@ fn levels_apply_to_single_modules() -> io::Result<()> {
         }
         tracing::debug!(target: "jsonrpc", "shown");
         tracing::debug!(target: "ovsdb_server::session", "hidden");
-        tracing::info!(target: "ovsdb_logging", "shown, too");
+        tracing::info!(target: "ovsdb_daemon::logging", "shown, too");
         tracing::info!("and this");
         assert_eq!(specification::set(&north, "jsonrpc:file:info"), Ok(()));
         assert!(!tracing::enabled!(target: "jsonrpc", Level::DEBUG));

@@ -162,7 +162,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let first = Text::from(
         "If the other members are lost permanently, the copy of this one can become a new cluster: ",
     );
-    issue.evidence = first.code("ovn-ic-db cluster found-from").plain(".");
+    issue.evidence = first.code("ovn-ic-db cluster recover").plain(".");
     issue.commands = gone
         .iter()
         .map(|host| command(host, "docker start ovn-ic-db"))

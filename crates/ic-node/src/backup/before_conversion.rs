@@ -1,0 +1,163 @@
+//! Backups of a database before its schema is converted, named as `ovn-ctl` names them.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use ovsdb_engine::Version;
+use ovsdb_file::sync_parent_dir;
+
+use crate::backup::write::{OverwritePolicy, write};
+
+/// Maximum number of backups with the same schema version and checksum. When reached, the next backup fails.
+const MAX_COPIES: u32 = 1000;
+
+/// Copies `file` to `FILE.backupVERSION-CKSUM` in the same directory and returns the path of the copy, which is durable
+/// then. Of the schema's `cksum`, only the first word is part of the name.
+///
+/// An existing copy with the same contents is reused. One with other contents is never replaced, as it may be the only
+/// way to roll back. The new copy then gets the suffix `.1`, `.2`, ...
+pub fn copy_file(file: &Path, version: &str, cksum: &str) -> io::Result<PathBuf> {
+    let base = base_name(file, version, cksum);
+    for number in 0..MAX_COPIES {
+        let mut candidate = base.clone();
+        if number > 0 {
+            candidate.push(format!(".{number}"));
+        }
+        let candidate = PathBuf::from(candidate);
+        match fs::symlink_metadata(&candidate) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                copy_to(file, &candidate)?;
+                return Ok(candidate);
+            }
+            Err(error) => return Err(error),
+            Ok(found) if found.is_file() && has_same_contents(file, &candidate)? => {
+                // An earlier run may have exited before it synced the copy.
+                File::open(&candidate)?.sync_all()?;
+                sync_parent_dir(&candidate)?;
+                return Ok(candidate);
+            }
+            Ok(_) => {}
+        }
+    }
+    Err(io::Error::new(
+        io::ErrorKind::AlreadyExists,
+        format!("{MAX_COPIES} copies like {} exist", base.display()),
+    ))
+}
+
+/// Saves the data of a clustered database as a standalone database, with the names of [`copy_file`], and returns the
+/// path. `comment` is stored in the file.
+pub fn keep_contents(file: &Path, version: &Version, comment: &str) -> anyhow::Result<PathBuf> {
+    let schema = version.schema();
+    let base = base_name(file, &schema.version, &schema.cksum);
+    for number in 0..MAX_COPIES {
+        let mut candidate = base.clone();
+        if number > 0 {
+            candidate.push(format!(".{number}"));
+        }
+        let candidate = PathBuf::from(candidate);
+        if !candidate.try_exists()? {
+            write(&candidate, version, comment, OverwritePolicy::Keep)?;
+            return Ok(candidate);
+        }
+    }
+    bail!("{MAX_COPIES} copies like {} exist", base.display())
+}
+
+fn base_name(file: &Path, version: &str, cksum: &str) -> OsString {
+    // Both come from the database file, so other characters must not become part of a path.
+    let plain = |text: &str| -> String {
+        text.chars()
+            .filter(|c| c.is_ascii_alphanumeric() || *c == '.')
+            .collect()
+    };
+    let first_word = cksum.split_whitespace().next().unwrap_or("");
+    let mut name = file.as_os_str().to_owned();
+    name.push(format!(".backup{}-{}", plain(version), plain(first_word)));
+    name
+}
+
+/// Writes to a temporary file first, so that a crash does not leave an incomplete copy under the final name.
+fn copy_to(file: &Path, target: &Path) -> io::Result<()> {
+    let mut temporary = target.as_os_str().to_owned();
+    temporary.push(".tmp");
+    let temporary = PathBuf::from(temporary);
+    let written = fs::remove_file(&temporary)
+        .or_else(|error| match error.kind() {
+            io::ErrorKind::NotFound => Ok(()),
+            _ => Err(error),
+        })
+        .and_then(|()| fs::copy(file, &temporary))
+        .and_then(|_| File::open(&temporary)?.sync_all())
+        .and_then(|()| fs::rename(&temporary, target));
+    if written.is_err() {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&temporary);
+    }
+    written?;
+    sync_parent_dir(target)
+}
+
+fn has_same_contents(one: &Path, other: &Path) -> io::Result<bool> {
+    let (mut one, mut other) = (File::open(one)?, File::open(other)?);
+    if one.metadata()?.len() != other.metadata()?.len() {
+        return Ok(false);
+    }
+    let (mut left, mut right) = (vec![0; 1 << 16], vec![0; 1 << 16]);
+    loop {
+        let count = one.read(&mut left)?;
+        if count == 0 {
+            return Ok(true);
+        }
+        match other.read_exact(&mut right[..count]) {
+            Ok(()) if left[..count] == right[..count] => {}
+            Ok(()) => return Ok(false),
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_file_gets_a_second_backup() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let file = directory.path().join("ovn_ic_nb_db.db");
+        fs::write(&file, "first")?;
+        let first = copy_file(&file, "1.0.0", "45589876 3383")?;
+        assert_eq!(
+            first,
+            directory
+                .path()
+                .join("ovn_ic_nb_db.db.backup1.0.0-45589876")
+        );
+        assert_eq!(copy_file(&file, "1.0.0", "45589876 3383")?, first);
+        fs::write(&file, "other")?;
+        let second = copy_file(&file, "1.0.0", "45589876 3383")?;
+        assert!(second.to_string_lossy().ends_with("-45589876.1"));
+        assert_eq!(fs::read_to_string(first)?, "first");
+        assert_eq!(fs::read_to_string(second)?, "other");
+        assert_eq!(fs::read_dir(directory.path())?.count(), 3);
+        Ok(())
+    }
+
+    #[test]
+    fn special_characters_are_removed_from_name() {
+        let name = base_name(Path::new("/d/f.db"), "1/../../x", "../a b");
+        assert_eq!(name, "/d/f.db.backup1....x-..a");
+    }
+
+    #[test]
+    fn missing_file_leaves_no_backup() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        assert!(copy_file(&directory.path().join("none"), "1.0.0", "1 2").is_err());
+        assert_eq!(fs::read_dir(directory.path())?.count(), 0);
+        Ok(())
+    }
+}

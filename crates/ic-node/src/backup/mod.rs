@@ -1,0 +1,4 @@
+//! Backups: standalone files with the whole data of a database.
+
+pub mod before_conversion;
+pub mod write;

@@ -1,0 +1,143 @@
+//! Responses to HTTP requests.
+
+use std::convert::Infallible;
+use std::pin::Pin;
+
+use bytes::Bytes;
+use futures_util::Stream;
+use http_body_util::{Either, Full, StreamBody};
+use hyper::body::Frame;
+use hyper::header::{
+    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderName, HeaderValue,
+    REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::http::request::Parts;
+use hyper::{Method, Response, StatusCode};
+use ic_view::page;
+use prometheus::TEXT_FORMAT;
+
+use super::documents::ApiRequest;
+use super::{HttpState, metrics, readiness};
+use crate::view::InterconnectionHandle;
+
+const PLAIN: &str = "text/plain; charset=utf-8";
+const HTML: &str = "text/html; charset=utf-8";
+const JSON: &str = "application/json";
+const EVENTS: &str = "text/event-stream";
+
+type EventStream = Pin<Box<dyn Stream<Item = Result<Frame<Bytes>, Infallible>> + Send>>;
+/// The contents of a response: a text, or events that have no end.
+pub type Body = Either<Full<Bytes>, StreamBody<EventStream>>;
+
+/// Returns the response to a request.
+pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
+    if request.method != Method::GET && request.method != Method::HEAD {
+        let status = StatusCode::METHOD_NOT_ALLOWED;
+        let response = text_response(status, PLAIN, "only GET and HEAD are supported\n");
+        return with_header(response, ALLOW, "GET, HEAD");
+    }
+    let context = &state.context;
+    match request.uri.path() {
+        "/metrics" => match metrics::text(context) {
+            Ok(text) => text_response(StatusCode::OK, TEXT_FORMAT, text),
+            Err(error) => internal_error(&error.to_string()),
+        },
+        "/healthz" => probe_response(readiness::check_liveness(context)),
+        "/readyz" => probe_response(readiness::check_readiness(context)),
+        path => match &context.interconnection {
+            Some(handle) => respond_to_reader(request, path, state, handle).await,
+            None => not_found(),
+        },
+    }
+}
+
+/// Returns the response to a reader of the interconnection, which may be a browser.
+async fn respond_to_reader(
+    request: &Parts,
+    path: &str,
+    state: &HttpState,
+    handle: &InterconnectionHandle,
+) -> Response<Body> {
+    let api = ApiRequest::parse(path, request.uri.query().unwrap_or_default());
+    if api.is_none() && path != "/" && path != "/live" {
+        return not_found();
+    }
+    // A `Host` that is no text is not allowed either.
+    let host = request
+        .headers
+        .get(HOST)
+        .map(|host| host.to_str().unwrap_or_default());
+    if !state.hosts.allow(host) {
+        let text = "this host name is not allowed: use the IP address, or add the name to OVN_IC_DB_HTTP_NAMES\n";
+        return text_response(StatusCode::FORBIDDEN, PLAIN, text);
+    }
+    match api {
+        Some(Ok(api)) => match api.answer(handle).await {
+            Ok(Some(json)) => text_response(StatusCode::OK, JSON, json),
+            Ok(None) => text_response(StatusCode::NOT_FOUND, PLAIN, "no such zone\n"),
+            Err(error) => internal_error(&error),
+        },
+        Some(Err(error)) => text_response(StatusCode::BAD_REQUEST, PLAIN, format!("{error}\n")),
+        None if path == "/live" => {
+            let events: EventStream = Box::pin(state.updates.events());
+            let mut response = text_response(StatusCode::OK, EVENTS, "");
+            if request.method == Method::GET {
+                *response.body_mut() = Either::Right(StreamBody::new(events));
+            }
+            response
+        }
+        None => match state.page.get(state.updates.current(), handle).await {
+            Ok(html) => {
+                let response = text_response(StatusCode::OK, HTML, html);
+                let response = with_header(response, REFERRER_POLICY, "no-referrer");
+                with_header(response, CONTENT_SECURITY_POLICY, page::content_policy())
+            }
+            Err(error) => internal_error(&error),
+        },
+    }
+}
+
+/// Returns one line for each database. The status is 503 if one of them is not ready.
+fn probe_response(databases: Vec<readiness::Readiness>) -> Response<Body> {
+    let status = match databases.iter().all(|database| database.ready) {
+        true => StatusCode::OK,
+        false => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    let lines = databases.iter().map(|database| {
+        // The text may contain newlines from other servers, which are escaped.
+        let state = ovsdb_util::text::line(&database.state);
+        format!("{}: {state}\n", database.database)
+    });
+    text_response(status, PLAIN, lines.collect::<String>())
+}
+
+fn not_found() -> Response<Body> {
+    let text = "not found; available: /, /metrics, /healthz, /readyz, /api/v1/interconnection and /api/v1/events\n";
+    text_response(StatusCode::NOT_FOUND, PLAIN, text)
+}
+
+fn internal_error(error: &str) -> Response<Body> {
+    text_response(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        PLAIN,
+        format!("{error}\n"),
+    )
+}
+
+fn text_response(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<Body> {
+    let mut response = Response::new(Either::Left(Full::new(text.into())));
+    *response.status_mut() = status;
+    let response = with_header(response, CONTENT_TYPE, kind);
+    let response = with_header(response, X_CONTENT_TYPE_OPTIONS, "nosniff");
+    with_header(response, CACHE_CONTROL, "no-store")
+}
+
+fn with_header(
+    mut response: Response<Body>,
+    name: HeaderName,
+    value: &'static str,
+) -> Response<Body> {
+    let value = HeaderValue::from_static(value);
+    response.headers_mut().insert(name, value);
+    response
+}

@@ -1,0 +1,25 @@
+//! A node of the interconnection: what `ovn-ic-db run` does.
+//!
+//! [`run`] serves both databases, as [`settings`] and [`directories`] configure it. In a cluster, [`member`] is the life
+//! of each database's Raft member. [`view`] follows the databases and the other members, and [`http`] serves the page,
+//! the API, metrics and probes.
+
+pub mod backup;
+pub mod directories;
+pub mod hints;
+pub mod http;
+pub mod inspection;
+pub mod member;
+mod observed_server;
+mod open_files;
+mod pod_labels;
+pub mod repair;
+pub mod run;
+mod service_manager;
+pub mod settings;
+pub mod shell_word;
+mod standalone;
+mod start_screen;
+pub mod transit_switches;
+pub mod view;
+pub mod zombie_reaper;

@@ -1,0 +1,212 @@
+//! The database file that a node of a cluster finds at start.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use ic_bootstrap::LocalFileState;
+use ovsdb::Uuid;
+use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
+use ovsdb_server::service::client_host;
+use ovsdb_server::standalone::{DatabaseFile, OpenError};
+
+use crate::settings::ClusterSettings;
+use crate::shell_word::shell_word;
+use ic_schemas::IcDatabase;
+
+/// The file of one database. It is locked, and has not been changed.
+#[derive(Debug)]
+pub enum LocalFile {
+    /// There is no file.
+    Missing(Lock),
+    /// A standalone database.
+    Standalone(Box<DatabaseFile>),
+    /// The file of a clustered database, whose server is a member, has yet to join, or has left.
+    Clustered(Box<ClusterFile>),
+    /// A file that cannot be read.
+    Damaged(DamagedFile),
+}
+
+/// A file that cannot be read.
+#[derive(Debug)]
+pub struct DamagedFile {
+    /// The lock of the file.
+    pub lock: Lock,
+    /// The error, with the name of the file and the offset.
+    pub error: anyhow::Error,
+}
+
+/// Opens and locks the file of `database`. `cluster` is `None` on a node without cluster settings. Blocks.
+///
+/// # Errors
+/// If the file is in use, contains another database, or cannot be read. With cluster settings, also if it belongs to a
+/// member at another address.
+pub fn open(
+    database: IcDatabase,
+    path: &Path,
+    cluster: Option<&ClusterSettings>,
+) -> anyhow::Result<LocalFile> {
+    let fs: Arc<dyn FileSystem> = Arc::new(Disk);
+    let lock = Lock::acquire(path)?;
+    let exists = fs
+        .exists(lock.file())
+        .with_context(|| format!("{}: cannot be accessed", lock.file().display()))?;
+    if !exists {
+        return Ok(LocalFile::Missing(lock));
+    }
+    let read = match Reader::open(&*fs, lock.file(), None).map(|reader| reader.magic()) {
+        Err(error) => return check_damage(lock, error.into(), cluster),
+        // Both functions release the lock when they fail.
+        Ok(Magic::Json) => {
+            drop(lock);
+            DatabaseFile::open_on(fs, path).map(|file| LocalFile::Standalone(Box::new(file)))
+        }
+        Ok(Magic::Cluster) => ClusterFile::open(fs, lock)
+            .map(|file| LocalFile::Clustered(Box::new(file)))
+            .map_err(OpenError::from),
+    };
+    match read {
+        Ok(found) => {
+            found.check(database, cluster)?;
+            Ok(found)
+        }
+        Err(error) => check_damage(Lock::acquire(path)?, error, cluster),
+    }
+}
+
+/// Returns whether the first line of a file is that of a clustered database. The rest may be damaged. Blocks.
+pub fn is_clustered(path: &Path) -> bool {
+    Reader::open(&Disk, path, Some(Magic::Cluster)).is_ok()
+}
+
+/// Distinguishes a damaged file from errors of the system and from files that are in use.
+///
+/// # Errors
+/// Returns `error` if the file is not damaged, or if there are no other nodes from which the data could come.
+fn check_damage(
+    lock: Lock,
+    error: OpenError,
+    cluster: Option<&ClusterSettings>,
+) -> anyhow::Result<LocalFile> {
+    match error {
+        _ if cluster.is_some_and(|cluster| cluster.nodes.others().is_empty()) => Err(error.into()),
+        OpenError::Record { .. }
+        | OpenError::Log(
+            LogError::Damaged { .. } | LogError::Empty { .. } | LogError::NotOvsdb { .. },
+        ) => Ok(LocalFile::Damaged(DamagedFile {
+            lock,
+            error: error.into(),
+        })),
+        OpenError::Log(_) => Err(error.into()),
+    }
+}
+
+impl LocalFile {
+    /// Returns the state that decides whether the node may create or join a cluster.
+    pub fn state(&self) -> LocalFileState {
+        match self {
+            LocalFile::Missing(_) => LocalFileState::Missing,
+            LocalFile::Standalone(_) => LocalFileState::Standalone,
+            LocalFile::Damaged(_) => LocalFileState::Damaged,
+            LocalFile::Clustered(file) => match file.replayed().membership() {
+                FileMembership::Joining => LocalFileState::Joining,
+                FileMembership::Member | FileMembership::NotAMember => LocalFileState::Member,
+                FileMembership::Left => LocalFileState::Left,
+            },
+        }
+    }
+
+    /// Returns the server ID for joining or creating a cluster: that of the file if it has yet to join, or else a new
+    /// one.
+    ///
+    /// A former member never reuses its ID with an empty log, as it could vote twice in the same term.
+    pub fn candidate_id(&self) -> ServerId {
+        match self {
+            LocalFile::Clustered(file) if self.state() == LocalFileState::Joining => {
+                file.replayed().header.identity.server_id
+            }
+            _ => Uuid::new_v4(),
+        }
+    }
+
+    /// Returns the addresses of the members that the file of a joining server names. Empty for all other files.
+    pub fn remotes(&self) -> Vec<IpAddr> {
+        let LocalFile::Clustered(file) = self else {
+            return Vec::new();
+        };
+        let LogStart::Joining { remote_addresses } = &file.replayed().header.origin else {
+            return Vec::new();
+        };
+        let addresses = remote_addresses.iter();
+        let ip = |address: &String| Some(address.parse::<Address>().ok()?.ip_and_port()?.0);
+        addresses.filter_map(ip).collect()
+    }
+
+    /// Checks that the file belongs to `database` and to the address of this node.
+    fn check(&self, database: IcDatabase, cluster: Option<&ClusterSettings>) -> anyhow::Result<()> {
+        let (path, name) = match self {
+            LocalFile::Missing(_) | LocalFile::Damaged(_) => return Ok(()),
+            LocalFile::Standalone(file) => (file.path(), &*file.version().schema().name),
+            LocalFile::Clustered(file) => (file.path(), &*file.replayed().header.identity.name),
+        };
+        let path = path.display();
+        if name != database.database() {
+            bail!(
+                "{path}: holds the database {name}, not {}; replace it by the right file, or set another directory with --db-dir or OVN_DBDIR",
+                database.database()
+            );
+        }
+        if let (LocalFile::Clustered(file), Some(cluster)) = (self, cluster) {
+            let recorded = &file.replayed().header.identity.local_address;
+            let expected = match recorded.parse() {
+                Ok(Address::Network { transport, .. }) => {
+                    cluster.with_transport(transport).local_address(database)
+                }
+                _ => cluster.local_address(database),
+            };
+            // The file of a server that has left its cluster is renamed to a backup, whatever its address is.
+            if self.state() != LocalFileState::Left && !same_address(recorded, &expected) {
+                let hint = moved_file_hint(database, file, &expected);
+                bail!(
+                    "{path}: is the file of the member at {recorded}, but this node's address is {expected}; {hint}"
+                );
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the hint for a member's file whose address is not that of this host. Either the volume was moved to another
+/// host, or the host got another address.
+fn moved_file_hint(database: IcDatabase, file: &ClusterFile, address: &str) -> String {
+    let (path, replayed) = (shell_word(file.path()), file.replayed());
+    let command = format!("`ovn-ic-db cluster recover --local-address={address} {path}`");
+    let Identity {
+        server_id,
+        local_address: old,
+        ..
+    } = &replayed.header.identity;
+    match replayed.servers() {
+        None => {
+            format!(
+                "it has yet to join a cluster and contains no data: run `rm {path}` and start again"
+            )
+        }
+        Some(servers) if servers.keys().all(|server| server == server_id) => {
+            format!(
+                "it is the only member of its cluster: {command} creates a cluster from its data at the new address"
+            )
+        }
+        Some(_) => format!(
+            "if other members are running, rename it (`mv {path} {path}.old`) and start again, so that this node joins them as a \
+             new server; if no server has the old address any longer, first remove that member on one of them \
+             (`ovn-ic-db cluster remove --only={} {}`). If all others are lost permanently, \
+             {command} creates a new cluster from the data of this one",
+            database.short(),
+            client_host(old)
+        ),
+    }
+}

@@ -1,0 +1,333 @@
+//! Creates the file of a cluster's first member or of a joining server, in place of the file that the node has.
+
+use std::fmt;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, bail};
+use ic_bootstrap::LocalFileState;
+use ovsdb::{Schema, Uuid};
+use ovsdb_engine::Version;
+use ovsdb_engine::convert::convert;
+use ovsdb_file::{Disk, FileSystem, Lock};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
+use ovsdb_raft::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
+use ovsdb_server::standalone::DatabaseFile;
+
+use super::backup_name;
+use super::local_file::LocalFile;
+use crate::backup::before_conversion;
+use crate::settings::ClusterSettings;
+use ic_schemas::{IcDatabase, SchemaPolicy};
+
+/// The configuration of a new file.
+#[derive(Debug, Clone, Copy)]
+pub struct FileBuilder<'a> {
+    /// The database.
+    pub database: IcDatabase,
+    /// The cluster settings of this node.
+    pub cluster: &'a ClusterSettings,
+    /// The policy that selects the schema of a new cluster.
+    pub schemas: SchemaPolicy,
+    /// The current time, for the names of backups and for the records.
+    pub now: SystemTime,
+}
+
+/// Creates the file of a new cluster's first member. It contains the rows of an existing standalone database, of which
+/// a backup is made, or none. Blocks.
+///
+/// `server_id` is the ID with which the node has sent join requests. An `ovsdb-server` that received them ignores any
+/// other ID from its address.
+///
+/// # Errors
+/// If the file cannot be written. Also if the existing one is damaged or belongs to a cluster, as its data must not be
+/// replaced by an empty database.
+pub fn create_cluster(
+    builder: FileBuilder<'_>,
+    local_file: LocalFile,
+    server_id: ServerId,
+) -> anyhow::Result<ClusterFile> {
+    let database = builder.database;
+    let schema = Schema::from_text(builder.schemas.of_new_database(database).as_bytes())
+        .map(Arc::new)
+        .with_context(|| format!("the schema of {}", database.database()))?;
+    let (state, fs) = (local_file.state(), disk());
+    let file = match local_file {
+        LocalFile::Missing(lock) => {
+            let contents = builder.new_empty_cluster(schema, server_id)?;
+            ClusterFile::create(fs, lock, &contents)?
+        }
+        LocalFile::Standalone(file) => {
+            let (version, lock) = builder.convert_standalone(*file, schema)?;
+            let contents = builder.new_cluster_from(&version, server_id)?;
+            ClusterFile::replace(fs, lock, &contents)?
+        }
+        LocalFile::Clustered(file) if state == LocalFileState::Joining => {
+            let contents = builder.new_empty_cluster(schema, server_id)?;
+            ClusterFile::replace(fs, file.into_lock(), &contents)?
+        }
+        LocalFile::Clustered(file) => bail!(
+            "{}: belongs to a cluster; not creating another one in its place",
+            file.path().display()
+        ),
+        LocalFile::Damaged(damaged) => return Err(damaged.error),
+    };
+    let identity = &file.replayed().header.identity;
+    tracing::info!(
+        db = database.short(),
+        "{}: new cluster {}; this is its first member, server {} at {}",
+        file.path().display(),
+        identity.cluster_id.unwrap_or_default(),
+        identity.server_id,
+        identity.local_address
+    );
+    Ok(file)
+}
+
+/// Creates the file of a server that joins as `server_id` ([`LocalFile::candidate_id`]). An earlier file is renamed to
+/// a backup. Blocks.
+pub fn join_cluster(
+    builder: FileBuilder<'_>,
+    local_file: LocalFile,
+    server_id: ServerId,
+) -> anyhow::Result<ClusterFile> {
+    let state = local_file.state();
+    match local_file {
+        LocalFile::Missing(lock) => {
+            let file = ClusterFile::create(disk(), lock, &builder.new_joining_file(server_id)?)?;
+            builder.log_joining(&file);
+            Ok(file)
+        }
+        LocalFile::Standalone(file) => {
+            let rows = file.version().row_count();
+            let reason = BackupReason::Standalone { rows };
+            Ok(replace_with_joining(builder, file.into_lock(), reason, server_id)?.0)
+        }
+        LocalFile::Clustered(file) if state == LocalFileState::Joining => {
+            builder.log_joining(&file);
+            Ok(*file)
+        }
+        LocalFile::Clustered(file) if state == LocalFileState::Left => {
+            Ok(replace_with_joining(builder, file.into_lock(), BackupReason::Left, server_id)?.0)
+        }
+        LocalFile::Clustered(file) => {
+            bail!("{}: is a member already", file.path().display())
+        }
+        LocalFile::Damaged(damaged) => {
+            Ok(replace_with_joining(builder, damaged.lock, BackupReason::Damaged, server_id)?.0)
+        }
+    }
+}
+
+/// The reason why a file is renamed to a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupReason {
+    /// It is a standalone database, and the other nodes have a cluster.
+    Standalone {
+        /// The number of rows.
+        rows: usize,
+    },
+    /// It cannot be read.
+    Damaged,
+    /// The server has left its cluster, or was removed from it.
+    Left,
+    /// Its cluster is discarded for another one, as it has no data.
+    Discarded,
+    /// Its cluster is discarded for another one by decision of an administrator.
+    AdminDecision,
+}
+
+impl BackupReason {
+    /// Returns the word for the name of the backup.
+    fn word(self) -> &'static str {
+        match self {
+            BackupReason::Standalone { .. } => "standalone",
+            BackupReason::Damaged => "damaged",
+            BackupReason::Left => "left",
+            BackupReason::Discarded | BackupReason::AdminDecision => "gave-way",
+        }
+    }
+}
+
+impl fmt::Display for BackupReason {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BackupReason::Standalone { rows } => write!(
+                out,
+                "is a standalone database of {rows} rows, replaced by the data of the cluster"
+            ),
+            BackupReason::Damaged => out.write_str("is damaged"),
+            BackupReason::Left => {
+                out.write_str("belongs to a server that was removed from its cluster")
+            }
+            BackupReason::Discarded => {
+                out.write_str("discarded for another cluster: only generated transit switches")
+            }
+            BackupReason::AdminDecision => {
+                out.write_str("discarded for another cluster by cluster/join-other")
+            }
+        }
+    }
+}
+
+/// Renames a file to a backup and creates the file of a joining server in its place. Returns the new file and the path
+/// of the backup. Blocks.
+pub fn replace_with_joining(
+    builder: FileBuilder<'_>,
+    lock: Lock,
+    reason: BackupReason,
+    server_id: ServerId,
+) -> anyhow::Result<(ClusterFile, PathBuf)> {
+    let contents = builder.new_joining_file(server_id)?;
+    let path = lock.file();
+    let backup = backup_name::keep(path, reason.word(), builder.now)
+        .with_context(|| format!("{}: cannot be renamed to a backup", path.display()))?;
+    let (path, metadata) = (path.to_owned(), fs::metadata(path));
+    let replaced = ClusterFile::replace(disk(), lock, &contents);
+    let file = replaced.inspect_err(|_| {
+        // Otherwise, each failed start would leave another backup. It stays if the original file is gone.
+        if metadata.is_ok_and(|metadata| is_same_file(&path, &metadata)) {
+            let _ = fs::remove_file(&backup);
+        }
+    })?;
+    tracing::warn!(
+        db = builder.database.short(),
+        "{}: {reason}; renamed to {}",
+        path.display(),
+        backup.display()
+    );
+    builder.log_joining(&file);
+    Ok((file, backup))
+}
+
+fn is_same_file(path: &Path, earlier: &fs::Metadata) -> bool {
+    let now = fs::metadata(path);
+    now.is_ok_and(|now| (now.dev(), now.ino()) == (earlier.dev(), earlier.ino()))
+}
+
+fn disk() -> Arc<dyn FileSystem> {
+    Arc::new(Disk)
+}
+
+impl FileBuilder<'_> {
+    /// Returns the first file of an empty cluster, whose log starts at index 1.
+    ///
+    /// Clients of an earlier cluster know a higher index and take this server for a stale one. So they do not use a
+    /// node that has lost its disk and cannot reach the others.
+    fn new_empty_cluster(
+        &self,
+        schema: Arc<Schema>,
+        server_id: ServerId,
+    ) -> anyhow::Result<NewLogFile> {
+        let version = Version::empty(schema);
+        self.new_cluster(&version, server_id, "new database", Position::default())
+    }
+
+    /// Returns the first file of a cluster with the data of `version`.
+    ///
+    /// The data may be a backup of an earlier cluster. The log starts after the last index of that one, so that its
+    /// clients accept this server.
+    fn new_cluster_from(
+        &self,
+        version: &Version,
+        server_id: ServerId,
+    ) -> anyhow::Result<NewLogFile> {
+        let start = Position::by_clock(self.date());
+        self.new_cluster(
+            version,
+            server_id,
+            "converted from a standalone database",
+            start,
+        )
+    }
+
+    fn date(&self) -> u64 {
+        let date = self.now.duration_since(UNIX_EPOCH).unwrap_or_default();
+        u64::try_from(date.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    fn new_cluster(
+        &self,
+        version: &Version,
+        server_id: ServerId,
+        comment: &str,
+        start: Position,
+    ) -> anyhow::Result<NewLogFile> {
+        let timer = u64::try_from(self.cluster.election_timer.as_millis()).unwrap_or(u64::MAX);
+        let spec = NewClusterSpec {
+            server_id,
+            cluster_id: Uuid::new_v4(),
+            eid: Uuid::new_v4(),
+            local_address: self.cluster.local_address(self.database),
+            election_timer: (timer != DEFAULT_ELECTION_TIMER).then_some(timer),
+            date: self.date(),
+            comment: Some(comment.to_owned()),
+            start_after: start,
+        };
+        Ok(NewLogFile::new_cluster(spec, version)?)
+    }
+
+    /// Returns the file of a joining server. It has no cluster ID, as the server may still join any cluster.
+    fn new_joining_file(&self, server_id: ServerId) -> anyhow::Result<NewLogFile> {
+        let identity = Identity {
+            server_id,
+            cluster_id: None,
+            name: self.database.database().to_owned(),
+            local_address: self.cluster.local_address(self.database),
+        };
+        let remotes = self.cluster.other_addresses(self.database);
+        Ok(NewLogFile::joining(identity, remotes)?)
+    }
+
+    /// Returns the data of a standalone database and the lock of its file, after a backup of the file. Converts the
+    /// data to the newest schema if the policy says so and the conversion is possible.
+    fn convert_standalone(
+        &self,
+        file: DatabaseFile,
+        newest: Arc<Schema>,
+    ) -> anyhow::Result<(Version, Lock)> {
+        let db = self.database.short();
+        if let Some(dropped) = file.save_torn() {
+            tracing::warn!(db, "{dropped}");
+        }
+        let present = Arc::clone(file.version().schema());
+        let mut version = file.version().clone();
+        let (old, new) = (&present.version, newest.version.clone());
+        if self.schemas.converts(old, &new) {
+            match convert(&version, newest, &mut Uuid::new_v4) {
+                Ok(converted) => version = converted,
+                Err(error) => tracing::error!(
+                    db,
+                    "{}: cannot be converted from schema {old} to {new}; creating the cluster with schema {old}: {error}",
+                    file.path().display()
+                ),
+            }
+        }
+        let copy = before_conversion::copy_file(file.path(), old, &present.cksum)
+            .context("cannot create the backup")?;
+        tracing::info!(
+            db,
+            "{}: the standalone database becomes a cluster of {} rows, schema {}; the old file was saved as {}",
+            file.path().display(),
+            version.row_count(),
+            version.schema().version,
+            copy.display()
+        );
+        Ok((version, file.into_lock()))
+    }
+
+    fn log_joining(&self, file: &ClusterFile) {
+        let path = file.path();
+        tracing::info!(
+            db = self.database.short(),
+            "{}: joining as server {} at {}",
+            path.display(),
+            file.replayed().header.identity.server_id,
+            file.replayed().header.identity.local_address
+        );
+    }
+}

@@ -1,0 +1,458 @@
+//! Runs the Raft member of one database: opens its file, discovers a cluster if necessary, and starts the member.
+
+pub mod file;
+pub mod leadership_transfer;
+mod member_list;
+pub mod membership_query;
+pub mod other_clusters;
+pub mod own_contents;
+pub mod pending_decisions;
+mod schema_upgrader;
+mod unjoined;
+
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, bail};
+use ic_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use ic_schemas::{IcDatabase, SchemaPolicy};
+use ovsdb::Uuid;
+use ovsdb_daemon::control::server_commands::ServerContext;
+use ovsdb_net::address::Transport;
+use ovsdb_net::tls::{SharedTls, Tls};
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
+use ovsdb_raft::node::{self, JoinConnections};
+use ovsdb_raft::wire::transport;
+use ovsdb_server::clustered::ClusteredDatabase;
+use parking_lot::Mutex;
+use tracing::Instrument;
+
+use crate::directories::Directories;
+use crate::hints;
+use crate::inspection::inspect;
+use crate::member::file::{BackupReason, FileBuilder, LocalFile};
+use crate::member::other_clusters::{ConflictContext, MembershipReply};
+use crate::member::own_contents::cluster_data;
+use crate::member::pending_decisions::{Decisions, RenamedFile};
+use crate::member::schema_upgrader::SchemaUpgrader;
+use crate::member::unjoined::UnjoinedMember;
+use crate::repair;
+use crate::repair::DamagedMember;
+use crate::settings::{ClusterSettings, Settings};
+use crate::transit_switches::plan::DesiredSwitches;
+use crate::transit_switches::reconciler::SwitchReconciler;
+
+/// The configuration and state of the Raft member of one database.
+pub struct ClusterMember {
+    database: IcDatabase,
+    path: PathBuf,
+    /// The cluster settings, or `None` if only the database file makes this node a member.
+    cluster: Option<ClusterSettings>,
+    schemas: SchemaPolicy,
+    switches: DesiredSwitches,
+    switch_interval: Duration,
+    tls: Option<Arc<Tls>>,
+    /// The client port, which is the same on all nodes.
+    client_port: u16,
+    /// Whether TLS is configured, so that servers that only accept TLS can be queried.
+    client_tls: bool,
+    run_directory: PathBuf,
+    /// The replies of members of other clusters from before the current member was started.
+    replies: Mutex<Vec<MembershipReply>>,
+    /// The decisions that wait for an administrator.
+    decisions: Arc<Decisions>,
+    context: Arc<ServerContext>,
+}
+
+impl ClusterMember {
+    /// Creates the member of `database`. [`ClusterMember::start`] starts it.
+    pub fn new(
+        database: IcDatabase,
+        directories: &Directories,
+        settings: &Settings,
+        tls: Option<Arc<Tls>>,
+        decisions: Arc<Decisions>,
+        context: Arc<ServerContext>,
+    ) -> Self {
+        ClusterMember {
+            database,
+            path: directories.database(database),
+            cluster: settings.cluster.clone(),
+            schemas: settings.schemas,
+            switches: settings.transit_switches.clone(),
+            switch_interval: settings.leader_probe_interval,
+            client_port: settings.port(database),
+            client_tls: tls.is_some(),
+            run_directory: directories.run.clone(),
+            replies: Mutex::default(),
+            tls,
+            decisions,
+            context,
+        }
+    }
+
+    /// Starts with the file that this node has. Returns a future that discovers a cluster and runs the member. It ends
+    /// only with an error, when the database cannot be served any longer.
+    ///
+    /// # Errors
+    /// If the file or the settings do not allow a start.
+    pub async fn start(
+        mut self,
+        local_file: LocalFile,
+    ) -> anyhow::Result<impl Future<Output = anyhow::Error> + Send> {
+        let state = local_file.state();
+        self.adopt_transport(&local_file)?;
+        let phase = match local_file {
+            LocalFile::Damaged(damaged) if self.cluster.is_none() => return Err(damaged.error),
+            LocalFile::Clustered(file)
+                if self.cluster.is_none() || state == LocalFileState::Member =>
+            {
+                MemberPhase::Member(self.start_member(*file, None).await?)
+            }
+            local_file => {
+                let cluster = self.cluster.as_ref().context("no cluster is set")?;
+                let discovery = self.discover(cluster, &local_file)?;
+                MemberPhase::Discovery(Box::new(discovery), local_file)
+            }
+        };
+        Ok(async move {
+            let Err(error) = self.run(phase).await;
+            error.context(self.database.database())
+        })
+    }
+
+    /// Uses the transport that the addresses of an existing cluster name. The settings only apply to new clusters.
+    fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
+        let LocalFile::Clustered(file) = local_file else {
+            return Ok(());
+        };
+        let address = &file.replayed().header.identity.local_address;
+        let Ok(Address::Network { transport, .. }) = address.parse() else {
+            return Ok(());
+        };
+        match (transport, &self.tls) {
+            (Transport::Ssl, None) => bail!(
+                "{}: the members of its cluster use TLS ({address}); set ENABLE_SSL=true, with the keys in /var/run/tls or where --private-key, --certificate and --ca-cert say",
+                file.path().display()
+            ),
+            (Transport::Tcp, Some(_)) => tracing::warn!(
+                db = self.database.short(),
+                "{}: cluster traffic NOT encrypted ({address}); ENABLE_SSL is for clients",
+                file.path().display()
+            ),
+            _ => {}
+        }
+        self.cluster = self
+            .cluster
+            .take()
+            .map(|cluster| cluster.with_transport(transport));
+        Ok(())
+    }
+
+    /// Returns the limits, timeouts and keys for connections between members.
+    fn transport_config(&self) -> transport::TransportConfig {
+        transport::TransportConfig {
+            keys: self.tls.clone().map(SharedTls::from).unwrap_or_default(),
+            ..transport::TransportConfig::default()
+        }
+    }
+
+    fn discover(
+        &self,
+        cluster: &ClusterSettings,
+        local_file: &LocalFile,
+    ) -> anyhow::Result<Discovery> {
+        Ok(Discovery::start(DiscoveryConfig {
+            db: self.database.short().to_owned(),
+            nodes: cluster.nodes.clone(),
+            addresses: cluster.member_addresses(self.database),
+            server: local_file.candidate_id(),
+            file: local_file.state(),
+            remotes: local_file.remotes(),
+            announcement: ClusteredDatabase::announcement(),
+            transport: self.transport_config(),
+        })?)
+    }
+
+    /// Runs the member until an error occurs. If its file is renamed to a backup, a new member follows.
+    async fn run(&self, phase: MemberPhase) -> anyhow::Result<Infallible> {
+        let mut phase = phase;
+        loop {
+            let member = match phase {
+                MemberPhase::Member(member) => member,
+                MemberPhase::Discovery(discovery, local_file) => {
+                    self.find_cluster(*discovery, local_file).await?
+                }
+            };
+            let (reason, renamed) = self.run_member(&member).await?;
+            phase = self.start_over(&member, reason, renamed).await?;
+        }
+    }
+
+    fn conflict_context(&self) -> ConflictContext {
+        ConflictContext {
+            database: self.database,
+            path: self.path.clone(),
+            cluster: self.cluster.clone(),
+            switches: self.switches.clone(),
+            client_port: self.client_port,
+            tls: self.client_tls,
+            decisions: Arc::clone(&self.decisions),
+            run_directory: self.run_directory.clone(),
+            replies: self.replies.lock().clone(),
+        }
+    }
+
+    /// Runs the background tasks of a member until its file has to be renamed to a backup. Returns as
+    /// [`ConflictContext::watch`] does.
+    async fn run_member(
+        &self,
+        member: &Arc<ClusteredDatabase>,
+    ) -> anyhow::Result<(BackupReason, Option<RenamedFile>)> {
+        let conflicts = self.conflict_context();
+        loop {
+            let switches = self.maintain_switches(member);
+            let upgrader = SchemaUpgrader::new(self.database, &self.path, member, self.schemas);
+            tokio::select! {
+                () = switches => {}
+                result = upgrader.run() => result?,
+                outcome = conflicts.watch(member) => return Ok(outcome),
+            }
+        }
+    }
+
+    /// Waits until a leader adds this server, or this node creates the cluster.
+    async fn find_cluster(
+        &self,
+        discovery: Discovery,
+        local_file: LocalFile,
+    ) -> anyhow::Result<Arc<ClusteredDatabase>> {
+        let cluster = self.cluster.clone().context("no cluster is set")?;
+        let database = self.database;
+        let server = discovery.server();
+        let damaged = match &local_file {
+            LocalFile::Damaged(file) => {
+                Some(DamagedMember::new(file, self.conflict_context()).await?)
+            }
+            _ => None,
+        };
+        let damage = damaged.as_ref().map(DamagedMember::report);
+        let unjoined = Arc::new(UnjoinedMember::new(database, server, &cluster, damage));
+        unjoined.register(&self.context);
+        let builder = FileBuilderArgs {
+            database,
+            cluster,
+            schemas: self.schemas,
+        };
+        let may_continue = async {
+            match &damaged {
+                Some(damaged) => damaged.wait_for_turn().await,
+                None => std::future::pending().await,
+            }
+        };
+        let found = discovery
+            .run_until(|decision| unjoined.set_decision(decision), may_continue)
+            .await
+            .ok();
+        let offset = damaged.as_ref().and_then(DamagedMember::withdraw_request);
+        let (file, connections) = match found {
+            None => {
+                let cut = move || repair::cut_member_file(database, local_file, offset);
+                (self.create_file(cut).await?, None)
+            }
+            Some(DiscoveryResult::CreateCluster) => {
+                let create =
+                    move || file::create_cluster(builder.at_current_time(), local_file, server);
+                (self.create_file(create).await?, None)
+            }
+            Some(DiscoveryResult::Join(connections)) => {
+                let create =
+                    move || file::join_cluster(builder.at_current_time(), local_file, server);
+                (self.create_file(create).await?, Some(connections))
+            }
+        };
+        self.start_member(file, connections).await
+    }
+
+    /// Starts the member whose file is `file`. `connections` are those of a discovery, if there was one.
+    async fn start_member(
+        &self,
+        file: ClusterFile,
+        connections: Option<JoinConnections>,
+    ) -> anyhow::Result<Arc<ClusteredDatabase>> {
+        let identity = file.replayed().header.identity.clone();
+        let mut settings = self.node_settings(&identity.local_address)?;
+        self.replies.lock().clear();
+        if let Some(cluster) = identity.cluster_id
+            && file.replayed().membership() == FileMembership::Member
+        {
+            let conflicts = self.conflict_context();
+            let replies = conflicts.find_foreign_members(cluster).await;
+            let foreign = replies.iter().map(|(ip, _)| *ip).collect();
+            settings.wire.avoided = conflicts.members_at(&foreign);
+            *self.replies.lock() = replies;
+        }
+        let path = file.path().to_owned();
+        let start = self.context.add_member(file, settings, connections);
+        let span = ovsdb_daemon::logging::of_database(self.database);
+        let member = start.instrument(span).await;
+        let member = member.map_err(|error| hints::with_file_hint(error, &path))?;
+        let cluster = match identity.cluster_id {
+            Some(cluster) => format!("cluster {cluster}"),
+            None => "a cluster that it has yet to join".to_owned(),
+        };
+        tracing::info!(
+            db = self.database.short(),
+            "{}: {}, server {} at {} of {cluster}, on {}",
+            identity.name,
+            path.display(),
+            identity.server_id,
+            identity.local_address,
+            self.context.remotes.join(", ")
+        );
+        Ok(member)
+    }
+
+    fn node_settings(&self, local_address: &str) -> anyhow::Result<node::NodeConfig> {
+        let (ip, port) = match &self.cluster {
+            Some(cluster) => (cluster.nodes.own, cluster.raft_port(self.database)),
+            None => {
+                let address: Address = local_address.parse()?;
+                match address.ip_and_port() {
+                    Some(address) => address,
+                    None => bail!("{local_address}: a member's address must be an IP address"),
+                }
+            }
+        };
+        Ok(node::NodeConfig {
+            db: self.database.short().to_owned(),
+            listen: vec![SocketAddr::new(ip, port).into()],
+            wire: self.transport_config(),
+            log: ovsdb_file::Options::default(),
+            announcement: ClusteredDatabase::announcement(),
+        })
+    }
+
+    /// Maintains the transit switches while this member leads the northbound database. Never returns.
+    async fn maintain_switches(&self, member: &Arc<ClusteredDatabase>) {
+        if self.database == IcDatabase::Northbound {
+            let mut leadership = member.leadership();
+            // A member that leads has a database.
+            let is_leader = leadership
+                .wait_for(|leadership| leadership.leading.is_some())
+                .await
+                .is_ok();
+            if is_leader && let Some(database) = member.database() {
+                let database = Arc::clone(database);
+                let switches = self.switches.clone();
+                let reconciler = SwitchReconciler::new(database, switches, self.switch_interval);
+                reconciler.run_while_leader(member.leadership()).await;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Stops the member, renames its file to a backup, and starts the discovery of a cluster as a new server does.
+    async fn start_over(
+        &self,
+        member: &Arc<ClusteredDatabase>,
+        reason: BackupReason,
+        renamed: Option<RenamedFile>,
+    ) -> anyhow::Result<MemberPhase> {
+        let name = self.database.database();
+        // A second decision would discard the new file.
+        self.decisions.withdraw(self.database);
+        self.context.remove_member(name, member).await;
+        let (database, path, switches) = (self.database, self.path.clone(), self.switches.clone());
+        let cluster = self.cluster.clone().context("no cluster is set")?;
+        let cluster_settings = cluster.clone();
+        let schemas = self.schemas;
+        let replace = move || -> anyhow::Result<ClusterFile> {
+            let local_file = file::open(database, &path, Some(&cluster))?;
+            let LocalFile::Clustered(file) = local_file else {
+                bail!("{}: is no longer the file of a member", path.display());
+            };
+            // A client may have written data since the decision. Entries that are not known to be committed count, too.
+            if matches!(reason, BackupReason::Discarded)
+                && !has_only_generated_switches(&path, &switches)
+            {
+                return Ok(*file);
+            }
+            let builder = FileBuilderArgs {
+                database,
+                cluster,
+                schemas,
+            };
+            let lock = file.into_lock();
+            let (file, backup) = file::replace_with_joining(
+                builder.at_current_time(),
+                lock,
+                reason,
+                Uuid::new_v4(),
+            )?;
+            if let Some(renamed) = renamed {
+                // The command that waits for the path may have timed out.
+                let _ = renamed.send(backup);
+            }
+            Ok(file)
+        };
+        let local_file = LocalFile::Clustered(Box::new(self.create_file(replace).await?));
+        match local_file {
+            LocalFile::Clustered(file)
+                if file.replayed().membership() != FileMembership::Joining =>
+            {
+                Ok(MemberPhase::Member(self.start_member(*file, None).await?))
+            }
+            local_file => {
+                let discovery = self.discover(&cluster_settings, &local_file)?;
+                Ok(MemberPhase::Discovery(Box::new(discovery), local_file))
+            }
+        }
+    }
+
+    /// Runs `create` on a blocking thread. Adds a hint to an error of the disk.
+    async fn create_file(
+        &self,
+        create: impl FnOnce() -> anyhow::Result<ClusterFile> + Send + 'static,
+    ) -> anyhow::Result<ClusterFile> {
+        let created = tokio::task::spawn_blocking(create).await?;
+        created.map_err(|error| hints::with_file_hint(error, &self.path))
+    }
+}
+
+/// Returns whether the file contains no data but generated transit switches, in any entry of its log.
+fn has_only_generated_switches(path: &Path, switches: &DesiredSwitches) -> bool {
+    let inspected = inspect(path, &|_| {}).ok();
+    let version = inspected.and_then(|inspected| inspected.version);
+    version
+        .is_some_and(|version| cluster_data(&version, switches) == ClusterData::GeneratedSwitches)
+}
+
+/// The phase in which [`ClusterMember::run`] starts.
+enum MemberPhase {
+    /// The member runs.
+    Member(Arc<ClusteredDatabase>),
+    /// This node has no cluster yet. The file is the one that it has now.
+    Discovery(Box<Discovery>, LocalFile),
+}
+
+/// The owned arguments of a [`FileBuilder`], which can be sent to a blocking thread.
+struct FileBuilderArgs {
+    database: IcDatabase,
+    cluster: ClusterSettings,
+    schemas: SchemaPolicy,
+}
+
+impl FileBuilderArgs {
+    fn at_current_time(&self) -> FileBuilder<'_> {
+        FileBuilder {
+            database: self.database,
+            cluster: &self.cluster,
+            schemas: self.schemas,
+            now: SystemTime::now(),
+        }
+    }
+}

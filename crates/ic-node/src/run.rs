@@ -1,0 +1,407 @@
+//! `ovn-ic-db run`: serves both interconnection databases in one process.
+
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::Context;
+use ic_schemas::{IcDatabase, SchemaPolicy};
+use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
+use ovsdb_daemon::logging::Logging;
+use ovsdb_daemon::pid_file::PidFile;
+use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
+use ovsdb_daemon::tls_sources::TlsSources;
+use ovsdb_net::client::keys;
+use ovsdb_net::tls::{SharedTls, Tls};
+use ovsdb_server::admission::Admission;
+use ovsdb_server::listener::Listener;
+use ovsdb_server::remote::Remote;
+use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
+use ovsdb_server::standalone::DatabaseFile;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+
+use crate::directories::Directories;
+use crate::hints;
+use crate::http::{HttpContext, HttpServer};
+use crate::member::ClusterMember;
+use crate::member::file;
+use crate::member::file::LocalFile;
+use crate::member::leadership_transfer;
+use crate::member::pending_decisions;
+use crate::member::pending_decisions::Decisions;
+use crate::observed_server::ObservedServer;
+use crate::pod_labels::PodLabels;
+use crate::repair;
+use crate::settings::{self, ClusterSettings, ConsoleOutput, Environment, Settings};
+use crate::standalone;
+use crate::start_screen::StartScreen;
+use crate::transit_switches::reconciler::SwitchReconciler;
+use crate::view::{Interconnection, InterconnectionConfig};
+
+/// Reply to the control command `version`.
+const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
+
+/// Serves both databases until a signal or a control command stops the program. Clients beyond the capacity of the main
+/// runtime are served on `overflow_runtime`, if there is one.
+///
+/// # Errors
+/// If a database cannot be served.
+pub async fn run(
+    settings: Settings,
+    directories: Directories,
+    logging: Logging,
+    tls: Option<Arc<Tls>>,
+    overflow_runtime: Option<Handle>,
+) -> anyhow::Result<()> {
+    let signals = Signals::catch().context("cannot install signal handlers")?;
+    let stop = ShutdownSignal::default();
+    tokio::spawn(signals.serve(stop.clone(), logging.clone()));
+    tracing::info!("{VERSION} starts as process {}", std::process::id());
+    if let Some(tls) = &tls {
+        tracing::info!("TLS is on: {}", tls.current());
+        keys::share(tls);
+        tokio::spawn(Arc::clone(tls).watch());
+    }
+    let mut running = RunningServers::default();
+    let outcome = tokio::select! {
+        outcome = serve(&settings, &directories, &logging, &stop, &tls, overflow_runtime, &mut running) => outcome,
+        // Loading can be interrupted, as no transaction has been acknowledged yet.
+        () = stop.asked() => Ok(()),
+    };
+    // Also needed after an error, as the control sockets are closed by this signal.
+    stop.ask();
+    running.close().await;
+    if outcome.is_ok() {
+        tracing::info!("stopped");
+    }
+    outcome
+}
+
+/// The tasks that have to be closed before the program exits.
+#[derive(Default)]
+struct RunningServers {
+    servers: Vec<DatabaseServer>,
+    labels: Option<PodLabels>,
+    interconnection: Option<Interconnection>,
+}
+
+impl RunningServers {
+    /// Closes the databases, and resets the pod labels at the same time.
+    async fn close(self) {
+        // The end of all sessions must not look as if the zones had disconnected.
+        if let Some(interconnection) = self.interconnection {
+            interconnection.close().await;
+        }
+        let servers = async {
+            for server in self.servers {
+                server.close().await;
+            }
+        };
+        let labels = async {
+            if let Some(labels) = self.labels {
+                labels.reset().await;
+            }
+        };
+        tokio::join!(servers, labels);
+    }
+}
+
+/// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error.
+async fn serve(
+    settings: &Settings,
+    directories: &Directories,
+    logging: &Logging,
+    stop: &ShutdownSignal,
+    tls: &Option<Arc<Tls>>,
+    overflow_runtime: Option<Handle>,
+    running: &mut RunningServers,
+) -> anyhow::Result<()> {
+    let RunningServers {
+        servers,
+        labels,
+        interconnection,
+    } = running;
+    let default_options = DefaultOptions {
+        probe_interval: settings.probe_interval,
+        watch_hosts: true,
+    };
+    let decisions: [Arc<Decisions>; 2] = Default::default();
+    let memory = ovsdb_daemon::settings::client_memory(settings.client_memory);
+    let mut ports = [0; 2];
+    let databases = IcDatabase::BOTH.into_iter().zip(&decisions);
+    for ((database, decisions), port) in databases.zip(&mut ports) {
+        // Log lines about listeners and control sockets belong to this database.
+        let _span = ovsdb_daemon::logging::of_database(database).entered();
+        let resources = open_resources(database, settings, directories, tls)?;
+        *port = resources
+            .listeners
+            .iter()
+            .find_map(Listener::port)
+            .unwrap_or_default();
+        let options = ServingOptions {
+            version: VERSION.to_owned(),
+            default_options,
+            log: logging.database_log(Some(database)),
+            stop: stop.clone(),
+            memory: Arc::clone(&memory),
+        };
+        let server = DatabaseServer::open(resources, options, |context, commands| {
+            let key_files = settings.tls.as_ref().map(|tls| &tls.files);
+            pending_decisions::register(commands, decisions, key_files);
+            leadership_transfer::register(commands, database, &context.members);
+        })?;
+        // `ovn-ctl` also listens on the remotes that `set-connection` writes to the database.
+        let connections = connections_column(database);
+        let remote_options = default_options.of(&connections);
+        let remotes = &server.context().remote_reconciler;
+        remotes.set_named([(connections, remote_options)].into());
+        if let Some(overflow_runtime) = &overflow_runtime {
+            server
+                .context()
+                .service
+                .set_overflow_runtime(overflow_runtime.clone());
+        }
+        servers.push(server);
+    }
+    let databases = IcDatabase::BOTH.into_iter().zip(servers.iter());
+    let databases = databases.map(|(database, server)| (database, observed(server)));
+    let databases: Vec<_> = databases.collect();
+    let started = Interconnection::start(InterconnectionConfig {
+        program: VERSION,
+        databases: databases.clone(),
+        directory: directories.databases.clone(),
+        tls: tls.clone(),
+        client_ports: IcDatabase::BOTH.map(|database| settings.port(database)),
+        nodes: settings.cluster.as_ref().map(|cluster| {
+            let nodes = cluster.nodes.all.iter().map(ToString::to_string);
+            (cluster.nodes.own.to_string(), nodes.collect())
+        }),
+    });
+    let handle = started.handle();
+    *interconnection = Some(started);
+    let http_server = settings.http.map(open_http).transpose()?;
+    let http_origin = http_server.as_ref().map(HttpServer::origin);
+    // The HTTP server stops when this function returns.
+    let _http_task = http_server.map(|server| {
+        server.start(HttpContext {
+            databases,
+            tls: tls.clone(),
+            interconnection: Some(handle),
+            names: settings.http_names.clone(),
+        })
+    });
+    if let (Some(pod), [northbound, southbound]) = (&settings.pod, servers.as_slice()) {
+        let databases = [northbound, southbound].map(|server| &server.context().databases);
+        let databases = databases.map(Arc::clone);
+        *labels = PodLabels::start(pod, settings.leader_probe_interval, databases);
+    }
+    let (failed, mut failures) = mpsc::channel(1);
+    load(settings, directories, tls, servers, &decisions, &failed).await?;
+    crate::service_manager::report_ready();
+    if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
+        StartScreen::new(settings, directories, ports, http_origin).show();
+    }
+    // The program exits if one database fails. Otherwise, the node would appear healthy without it.
+    match failures.recv().await {
+        Some(error) => Err(error),
+        None => std::future::pending().await,
+    }
+}
+
+/// Creates the pid file and the sockets of a database. They exist before the database is loaded, which can take long.
+fn open_resources(
+    database: IcDatabase,
+    settings: &Settings,
+    directories: &Directories,
+    tls: &Option<Arc<Tls>>,
+) -> anyhow::Result<ServerResources> {
+    let pid_file = PidFile::create(&directories.pid(database))?;
+    let listen_unix = |path: PathBuf| {
+        Listener::open(&Remote::Unix(path.clone()))
+            .map_err(|error| hints::with_socket_hint(error, &path))
+    };
+    let control = listen_unix(directories.control(database))?;
+    let any = [IpAddr::V6(Ipv6Addr::UNSPECIFIED)];
+    let addresses = match settings.listen.as_slice() {
+        [] => &any,
+        addresses => addresses,
+    };
+    let port = settings.port(database);
+    let listeners = Listener::open_all(addresses, port);
+    let mut listeners = listeners.map_err(|error| hints::with_port_hint(error, database, port))?;
+    if let (Some(tls), Some(rules)) = (tls, &settings.tls) {
+        let admission = Arc::new(Admission::new(Arc::clone(tls).into(), rules.plaintext));
+        for listener in &mut listeners {
+            listener.set_admission(Arc::clone(&admission));
+        }
+    }
+    listeners.push(listen_unix(directories.socket(database))?);
+    let remotes = listeners.iter().flat_map(Listener::remotes);
+    Ok(ServerResources {
+        pid_file: Some(pid_file),
+        control: Some(control),
+        remotes: remotes.collect(),
+        listeners,
+        run_dir: directories.run.clone(),
+        keys: tls.clone().map(SharedTls::from).unwrap_or_default(),
+        tcp: match &settings.tls {
+            Some(rules) => TcpAdmission::Both(rules.plaintext),
+            None => TcpAdmission::Plain,
+        },
+        // The settings take precedence over the TLS configuration in the database.
+        tls: match tls {
+            Some(_) => TlsSources::default(),
+            None => TlsSources::of_database(database),
+        },
+        // A server may have to join a cluster before it has a database.
+        allow_missing_databases: true,
+    })
+}
+
+/// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
+async fn load(
+    settings: &Settings,
+    directories: &Directories,
+    tls: &Option<Arc<Tls>>,
+    servers: &mut [DatabaseServer],
+    decisions: &[Arc<Decisions>; 2],
+    failed: &mpsc::Sender<anyhow::Error>,
+) -> anyhow::Result<()> {
+    // Both files are checked before either is changed.
+    let cluster = settings.cluster.clone();
+    let [northbound, southbound] = IcDatabase::BOTH
+        .map(|database| open_file(database, directories.database(database), cluster.clone()));
+    let (northbound, southbound) = tokio::join!(northbound, southbound);
+    for (database, opened) in IcDatabase::BOTH.into_iter().zip([&northbound, &southbound]) {
+        let error = match opened {
+            Ok(LocalFile::Damaged(file)) if cluster.is_none() => Some(&file.error),
+            other => other.as_ref().err(),
+        };
+        repair::note_start(
+            directories,
+            database,
+            error.is_some_and(hints::is_repairable),
+        );
+    }
+    if let (Err(_), Err(error)) = (&northbound, &southbound) {
+        // The program exits with the first error, so the second one is logged here.
+        let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound);
+        span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
+    }
+    let found = [northbound?, southbound?];
+    let databases = IcDatabase::BOTH.into_iter().zip(decisions);
+    for (((database, decisions), local_file), server) in databases.zip(found).zip(servers) {
+        match local_file {
+            LocalFile::Missing(_) | LocalFile::Standalone(_) if settings.cluster.is_none() => {
+                // Releases the lock, which is acquired again below.
+                drop(local_file);
+                serve_standalone(settings, database, directories.database(database), server)
+                    .await?;
+            }
+            local_file => {
+                // Clients are accepted before the server has joined a cluster.
+                server.accept();
+                let context = Arc::clone(server.context());
+                let member = ClusterMember::new(
+                    database,
+                    directories,
+                    settings,
+                    tls.clone(),
+                    decisions.clone(),
+                    context,
+                );
+                let task = member.start(local_file).await?;
+                let failed = failed.clone();
+                server.spawn(async move {
+                    let error = task.await;
+                    // The receiver is gone if the other database has failed first.
+                    let _ = failed.send(error).await;
+                });
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn serve_standalone(
+    settings: &Settings,
+    database: IcDatabase,
+    path: PathBuf,
+    server: &mut DatabaseServer,
+) -> anyhow::Result<()> {
+    let file = prepare_standalone(database, path, settings.schemas).await?;
+    let path = file.path().to_owned();
+    let span = ovsdb_daemon::logging::of_database(database);
+    let opened = span.in_scope(|| server.add(file, settings.durability))?;
+    if database == IcDatabase::Northbound {
+        let mut reconciler = SwitchReconciler::new(
+            Arc::clone(&opened),
+            settings.transit_switches.clone(),
+            settings.leader_probe_interval,
+        );
+        reconciler.start().await;
+        server.spawn(reconciler.run());
+    }
+    let version = opened.committed().version.clone();
+    let (schema, rows) = (version.schema(), version.row_count());
+    tracing::info!(
+        db = database.short(),
+        "{}: {}, schema {}, {rows} rows, on {}",
+        schema.name,
+        path.display(),
+        schema.version,
+        server.addresses()
+    );
+    server.accept();
+    Ok(())
+}
+
+/// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
+fn connections_column(database: IcDatabase) -> String {
+    let table = match database {
+        IcDatabase::Northbound => "IC_NB_Global",
+        IcDatabase::Southbound => "IC_SB_Global",
+    };
+    format!("db:{},{table},connections", database.database())
+}
+
+async fn open_file(
+    database: IcDatabase,
+    path: PathBuf,
+    cluster: Option<ClusterSettings>,
+) -> anyhow::Result<LocalFile> {
+    let open = move || file::open(database, &path, cluster.as_ref());
+    tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
+        .await?
+}
+
+async fn prepare_standalone(
+    database: IcDatabase,
+    path: PathBuf,
+    schemas: SchemaPolicy,
+) -> anyhow::Result<DatabaseFile> {
+    let prepare = move || {
+        let found = standalone::open_existing(database, &path)?;
+        standalone::prepare(database, Path::new(&path), found, schemas)
+    };
+    tokio::task::spawn_blocking(move || {
+        ovsdb_daemon::logging::of_database(database).in_scope(prepare)
+    })
+    .await?
+}
+
+fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
+    let has_tls = settings::http_has_tls(&Environment::of_process())?;
+    HttpServer::open(address, has_tls).map_err(|error| hints::with_http_hint(error, address))
+}
+
+fn observed(server: &DatabaseServer) -> Arc<ObservedServer> {
+    let context = server.context();
+    Arc::new(ObservedServer {
+        service: Arc::clone(&context.service),
+        databases: Arc::clone(&context.databases),
+        members: Arc::clone(&context.members),
+        accepts: Arc::clone(&context.accepts),
+    })
+}

@@ -1,0 +1,85 @@
+//! The flags of `run`.
+
+use std::ffi::OsString;
+
+use clap::Args;
+
+/// The flags of `run`, unparsed: `Settings` parses them together with the environment variables, so that both give the
+/// same error messages.
+#[derive(Debug, Clone, Default, Args)]
+pub struct RunFlags {
+    /// Client port of the northbound database; 0 selects a free port [default: 6645]
+    #[arg(long, value_name = "PORT")]
+    pub nb_port: Option<String>,
+    /// Client port of the southbound database; 0 selects a free port [default: 6646]
+    #[arg(long, value_name = "PORT")]
+    pub sb_port: Option<String>,
+    /// Raft port of the northbound database [default: 6647]
+    #[arg(long, value_name = "PORT")]
+    pub nb_raft_port: Option<String>,
+    /// Raft port of the southbound database [default: 6648]
+    #[arg(long, value_name = "PORT")]
+    pub sb_raft_port: Option<String>,
+    /// Election timer of a cluster that this node creates [default: 1000]
+    #[arg(long, value_name = "MILLISECONDS")]
+    pub election_timer: Option<String>,
+    /// Addresses to listen on for clients [default: all addresses of this host]
+    #[arg(long, value_name = "ADDRESS,...")]
+    pub listen: Option<String>,
+    /// Sync writes to disk before replying: always, or only when asked for [default: always]
+    #[arg(long, value_name = "always|asked")]
+    pub durable: Option<String>,
+    /// The TLS files, which are used if `ENABLE_SSL` is `true`.
+    #[command(flatten)]
+    pub keys: KeyFlags,
+    /// Clients that connect without TLS although ENABLE_SSL=true: allow or refuse [default: allow]
+    #[arg(long, value_name = "allow|refuse")]
+    pub plaintext: Option<String>,
+    /// Use TLS between members of clusters that this node creates or joins [default: as ENABLE_SSL]
+    #[arg(long, value_name = "true|false")]
+    pub raft_tls: Option<String>,
+    /// Convert databases to the newest schema; false while a zone runs ovn-ic before 22.12 [default: true]
+    #[arg(long, value_name = "true|false")]
+    pub schema_upgrade: Option<String>,
+    /// Directory of the database files [default: /etc/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub db_dir: Option<OsString>,
+    /// Directory of sockets and pid files [default: /var/run/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub run_dir: Option<OsString>,
+    /// Directory of the log files [default: /var/log/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub log_dir: Option<OsString>,
+    /// Seconds without data from a client until it is probed; 0 disables probes [default: 60]
+    #[arg(long, value_name = "SECONDS")]
+    pub probe_interval: Option<String>,
+    /// Memory that all clients together may make the server hold, such as 512MiB [default: auto]
+    #[arg(long, value_name = "SIZE")]
+    pub client_memory: Option<String>,
+    /// HTTP address of /metrics, /healthz and /readyz [default: no HTTP server]
+    #[arg(long, value_name = "ADDRESS:PORT")]
+    pub http: Option<String>,
+    /// Log level: off, error, warn, info, debug or trace [default: info]
+    #[arg(long, value_name = "LEVEL")]
+    pub log_level: Option<String>,
+    /// Format of log lines: text or json [default: text]
+    #[arg(long, value_name = "FORMAT")]
+    pub log_format: Option<String>,
+    /// Print only warnings and errors; the log files stay complete
+    #[arg(long, short = 'q')]
+    pub quiet: bool,
+}
+
+/// The flags that name the TLS files.
+#[derive(Debug, Clone, Default, Args)]
+pub struct KeyFlags {
+    /// TLS: private key [default: /var/run/tls/key]
+    #[arg(long, short = 'p', value_name = "FILE")]
+    pub private_key: Option<OsString>,
+    /// TLS: certificate of the private key [default: /var/run/tls/cert]
+    #[arg(long, short = 'c', value_name = "FILE")]
+    pub certificate: Option<OsString>,
+    /// TLS: CA certificate that peers are verified against [default: /var/run/tls/cacert]
+    #[arg(long, short = 'C', value_name = "FILE")]
+    pub ca_cert: Option<OsString>,
+}

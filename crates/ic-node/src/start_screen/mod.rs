@@ -1,0 +1,194 @@
+//! The screen that `run` shows on a terminal: the addresses for the zones, and how to look at the server.
+
+mod host_address;
+
+use std::fmt;
+use std::io::{self, Write};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
+
+use ic_schemas::IcDatabase;
+
+use crate::directories::Directories;
+use crate::member::file;
+use crate::settings::Settings;
+use crate::shell_word::shell_word;
+
+/// The facts on the screen.
+#[derive(Debug)]
+pub struct StartScreen {
+    /// The addresses for the zones: of all nodes if they are known, otherwise of this one.
+    hosts: Vec<IpAddr>,
+    /// The client ports of the northbound and of the southbound database.
+    ports: [u16; 2],
+    is_clustered: bool,
+    has_tls: bool,
+    /// The URL of the status page, or `None` if HTTP is off.
+    page: Option<String>,
+    /// The directory of the sockets, or `None` if commands find it without a flag.
+    run_directory: Option<PathBuf>,
+    database_directory: PathBuf,
+    log_directory: PathBuf,
+}
+
+impl StartScreen {
+    /// Collects the facts. `ports` and `http` are those of the open sockets, as port 0 selects a free one.
+    pub fn new(
+        settings: &Settings,
+        directories: &Directories,
+        ports: [u16; 2],
+        http: Option<(&str, SocketAddr)>,
+    ) -> Self {
+        let listen = settings.listen.iter().copied();
+        let listen = listen.min_by_key(IpAddr::is_loopback);
+        let listen = listen.unwrap_or(Ipv6Addr::UNSPECIFIED.into());
+        // With a separate network for clients, the other nodes' addresses in it are not known.
+        let cluster = settings.cluster.as_ref().filter(|cluster| {
+            listen.is_unspecified() || settings.listen.contains(&cluster.nodes.own)
+        });
+        let file = directories.database(IcDatabase::Northbound);
+        StartScreen {
+            hosts: match cluster {
+                Some(cluster) => cluster.nodes.all.clone(),
+                None => vec![host_address::for_clients(listen)],
+            },
+            ports,
+            is_clustered: settings.cluster.is_some() || file::is_clustered(&file),
+            has_tls: settings.tls.is_some(),
+            page: http.map(|(scheme, mut address)| {
+                address.set_ip(host_address::for_clients(address.ip()));
+                format!("{scheme}://{address}")
+            }),
+            run_directory: settings
+                .directories
+                .run
+                .is_some()
+                .then(|| directories.run.clone()),
+            database_directory: directories.databases.clone(),
+            log_directory: directories.logs.clone(),
+        }
+    }
+
+    /// Prints the screen after the warnings so far. A thread does it, as a stopped terminal must not block the server.
+    pub fn show(&self) {
+        let text = self.to_string();
+        let printer = std::thread::Builder::new().spawn(move || {
+            ovsdb_daemon::logging::flush();
+            // The server also works if the terminal is gone.
+            let _ = io::stderr().write_all(ovsdb_util::text::lines(&text).as_bytes());
+        });
+        if let Err(error) = printer {
+            tracing::warn!("cannot print the start screen: {error}");
+        }
+    }
+
+    /// Returns the remotes of one database in the notation of `ovn-ic`.
+    fn remotes(&self, port: u16) -> String {
+        let method = if self.has_tls { "ssl" } else { "tcp" };
+        let remote = |host: &IpAddr| format!("{method}:{}", SocketAddr::new(*host, port));
+        self.hosts.iter().map(remote).collect::<Vec<_>>().join(",")
+    }
+
+    fn write_addresses(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [northbound, southbound] = self.ports;
+        let hosts: Vec<String> = self.hosts.iter().map(ToString::to_string).collect();
+        writeln!(
+            out,
+            "Give each zone these addresses. With Kube-OVN, in the ConfigMap ovn-ic-config:"
+        )?;
+        writeln!(out, "  ic-db-host: \"{}\"", hosts.join(","))?;
+        writeln!(out, "  ic-nb-port: \"{northbound}\"")?;
+        writeln!(out, "  ic-sb-port: \"{southbound}\"")?;
+        writeln!(out, "With OVN alone, as options of ovn-ic:")?;
+        writeln!(out, "  --ic-nb-db={}", self.remotes(northbound))?;
+        writeln!(out, "  --ic-sb-db={}", self.remotes(southbound))?;
+        if self.is_clustered && hosts.len() == 1 {
+            writeln!(
+                out,
+                "Add the addresses of the other nodes, separated by commas."
+            )?;
+        }
+        if self.hosts.iter().all(IpAddr::is_loopback) {
+            writeln!(
+                out,
+                "Only zones on this machine can reach a loopback address."
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for StartScreen {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let role = match self.is_clustered {
+            true => "runs as a node of a cluster. Zones are served once it has a leader",
+            false => "serves both databases as a standalone server",
+        };
+        writeln!(out, "ovn-ic-db {role}.\n")?;
+        self.write_addresses(out)?;
+        write!(out, "\nStatus     ovn-ic-db status")?;
+        if let Some(directory) = &self.run_directory {
+            write!(out, " --run-dir {}", shell_word(directory))?;
+        }
+        match &self.page {
+            Some(url) => writeln!(out, "\nPage       {url}")?,
+            None => writeln!(out, "\nPage       off; start with --http 127.0.0.1:6649")?,
+        }
+        writeln!(out, "Databases  {}", shell_word(&self.database_directory))?;
+        writeln!(out, "Logs       {}\n", shell_word(&self.log_directory))?;
+        writeln!(
+            out,
+            "Warnings appear here; --log-level info shows the whole log. Ctrl-C stops it."
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn standalone() -> StartScreen {
+        StartScreen {
+            hosts: vec![[192, 168, 65, 3].into()],
+            ports: [6645, 6646],
+            is_clustered: false,
+            has_tls: false,
+            page: None,
+            run_directory: None,
+            database_directory: "/etc/ovn".into(),
+            log_directory: "/var/log/ovn".into(),
+        }
+    }
+
+    #[test]
+    fn manual_shows_the_screen() {
+        let manual = include_str!("../../../../docs/install.md");
+        let screen = standalone().to_string();
+        assert!(manual.contains(&screen), "{screen}");
+    }
+
+    #[test]
+    fn cluster_of_three_fits_80_columns() {
+        let screen = StartScreen {
+            hosts: [3, 4, 5].map(|last| [192, 168, 65, last].into()).to_vec(),
+            is_clustered: true,
+            ..standalone()
+        };
+        let text = screen.to_string();
+        assert!(
+            text.contains("\"192.168.65.3,192.168.65.4,192.168.65.5\""),
+            "{text}"
+        );
+        assert!(text.lines().all(|line| line.len() <= 80), "{text}");
+    }
+
+    #[test]
+    fn remotes_follow_tls_and_address_family() {
+        let screen = StartScreen {
+            hosts: vec![Ipv6Addr::LOCALHOST.into(), [10, 0, 0, 1].into()],
+            has_tls: true,
+            ..standalone()
+        };
+        assert_eq!(screen.remotes(6645), "ssl:[::1]:6645,ssl:10.0.0.1:6645");
+    }
+}

@@ -1,0 +1,4 @@
+//! The transit switches that the settings ask for. [`plan`] decides the changes, and [`reconciler`] makes them.
+
+pub mod plan;
+pub mod reconciler;

@@ -1,0 +1,316 @@
+//! The command line: subcommands, flags and their help texts.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::{Args, Parser, Subcommand, ValueEnum};
+use ic_node::settings::{KeyFlags, RunFlags};
+use ic_schemas::IcDatabase;
+
+mod cluster;
+mod view;
+
+pub use cluster::{
+    ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
+    TransferLeaderFlags,
+};
+pub use view::{EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, ZoneCommand};
+
+/// An example in the help text of `run`.
+const RUN_EXAMPLE: &str = "\
+Example of a cluster: start the program on each of its three nodes, with the node's own address as LOCAL_IP. The first \
+node of NODE_IPS that starts creates the cluster, and the others join it.
+
+  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.3 ovn-ic-db run
+  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.4 ovn-ic-db run
+  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.5 ovn-ic-db run
+
+Without NODE_IPS and LOCAL_IP, the server is standalone.";
+
+/// The command line.
+#[derive(Debug, Parser)]
+#[command(
+    name = "ovn-ic-db",
+    version = env!("PROGRAM_VERSION"),
+    about,
+    args_conflicts_with_subcommands = true
+)]
+pub struct CommandLine {
+    /// The subcommand. `None` stands for `run`.
+    #[command(subcommand)]
+    pub command: Option<Command>,
+    /// The flags of `run`, which are also accepted without a subcommand.
+    #[command(flatten)]
+    pub run: RunFlags,
+}
+
+/// The subcommands.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Serve both interconnection databases (the default)
+    #[command(after_help = RUN_EXAMPLE)]
+    Run(Box<RunFlags>),
+    /// Show which zones are connected, what is wrong, and what to do
+    Status(StatusFlags),
+    /// Show or remove zones
+    #[command(subcommand)]
+    Zone(ZoneCommand),
+    /// Show what has happened recently
+    Events(EventsFlags),
+    /// Show all findings with the commands that help, and what was checked
+    ///
+    /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only.
+    Doctor(QueryFlags),
+    /// Back up the databases of running servers to files
+    Backup(BackupFlags),
+    /// Restore backups to running servers or to new files
+    Restore(RestoreFlags),
+    /// Compact the database files of this machine's server
+    Compact(CompactFlags),
+    /// Check OVSDB files of any kind: records, schema, every transaction
+    Check(CheckFlags),
+    /// Keep the part of a damaged database file before the damage, and save the whole file as FILE.damaged-DATE
+    ///
+    /// The file of a cluster's member is repaired by its server, as soon as no other node can have newer data.
+    Repair(RepairFlags),
+    /// Show and change the members of the cluster, or recover a cluster that has lost its quorum
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Create keys and certificates for testing TLS
+    Pki(PkiFlags),
+    /// Report in one line whether this machine's server serves both databases and knows their leaders
+    Health(HealthFlags),
+    /// Print the completions of a shell: source <(ovn-ic-db completions bash)
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Write the manual pages to a directory
+    Man {
+        /// Directory for the pages; created if missing
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
+    /// Serve any database with ovsdb-server's command line
+    #[command(disable_help_flag = true)]
+    OvsdbServer {
+        /// ovsdb-server's options and database files, and --durable=always|asked
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
+}
+
+/// The flags of `pki`.
+#[derive(Debug, Clone, Args)]
+pub struct PkiFlags {
+    /// Directory for the files; created if missing, existing files are not replaced
+    #[arg(value_name = "DIR")]
+    pub directory: std::path::PathBuf,
+    /// Validity of the certificates
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36500))]
+    pub days: u32,
+    /// Also create NAME.key and NAME.cert; can be repeated
+    #[arg(long, value_name = "NAME")]
+    pub name: Vec<String>,
+}
+
+/// The flags of `health`.
+#[derive(Debug, Clone, Args)]
+pub struct HealthFlags {
+    /// Check only that the server replies, with or without a leader: for liveness probes
+    #[arg(long)]
+    pub alive: bool,
+    /// Accept a server that waits for its cluster, but not one with an unusable file
+    #[arg(long)]
+    pub may_wait: bool,
+    /// Seconds to wait for the server's reply
+    #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
+    pub timeout: u64,
+    /// Directory of the server's sockets [default: /var/run/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub run_dir: Option<OsString>,
+}
+
+/// The format of a command's output.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum OutputFormat {
+    /// Tables, for people
+    Text,
+    /// JSON, for programs: see docs/status-json.md
+    Json,
+}
+
+/// The flags that select the servers of a command. Without any of them, the command connects to the Unix sockets of
+/// this machine's server.
+#[derive(Debug, Clone, Default, Args)]
+pub struct ServerFlags {
+    /// Hosts of both databases, on ports 6645 and 6646; with TLS if ENABLE_SSL=true
+    #[arg(long, value_name = "HOST,...", conflicts_with_all = ["nb", "sb"])]
+    pub host: Option<String>,
+    /// Servers of the northbound database: tcp:HOST:PORT, ssl:HOST:PORT, unix:FILE
+    #[arg(long, value_name = "REMOTE,...", requires = "sb")]
+    pub nb: Option<String>,
+    /// Servers of the southbound database
+    #[arg(long, value_name = "REMOTE,...", requires = "nb")]
+    pub sb: Option<String>,
+    /// Directory of the server's sockets on this machine [default: /var/run/ovn]
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb"])]
+    pub run_dir: Option<OsString>,
+    /// The TLS files, for `ssl:` remotes.
+    #[command(flatten)]
+    pub keys: KeyFlags,
+}
+
+/// The flags of `backup`.
+#[derive(Debug, Clone, Args)]
+pub struct BackupFlags {
+    /// The servers to back up.
+    #[command(flatten)]
+    pub servers: ServerFlags,
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Replace existing backups in the directory
+    #[arg(long)]
+    pub overwrite: bool,
+    /// If a cluster has lost its quorum, back up the server with the newest data
+    #[arg(long)]
+    pub without_leader: bool,
+    /// Seconds to wait for a leader, and then for its reply
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub timeout: u64,
+    /// Directory for the backups; created if missing
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
+}
+
+/// The flags of `restore`.
+#[derive(Debug, Clone, Args)]
+pub struct RestoreFlags {
+    /// The servers whose data is replaced.
+    #[command(flatten)]
+    pub servers: ServerFlags,
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Show the changes without making them
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Create new database files in this directory instead, for servers that are not running
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
+    pub to: Option<PathBuf>,
+    /// Seconds to wait for a leader, and then for each of its replies
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub timeout: u64,
+    /// Directory of the backups
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
+}
+
+/// The flags of `compact`.
+#[derive(Debug, Clone, Args)]
+pub struct CompactFlags {
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Directory of the control sockets [default: /var/run/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub run_dir: Option<OsString>,
+    /// Seconds to wait for each compaction
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86400))]
+    pub timeout: u64,
+}
+
+/// The flags of `check`.
+#[derive(Debug, Clone, Args)]
+pub struct CheckFlags {
+    /// The files, which may be in use by a running server
+    #[arg(value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+}
+
+/// The flags of `repair`.
+#[derive(Debug, Clone, Args)]
+pub struct RepairFlags {
+    /// The damaged files
+    #[arg(value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+}
+
+/// The value of `--only`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum DatabaseFilter {
+    /// `OVN_IC_Northbound`
+    Nb,
+    /// `OVN_IC_Southbound`
+    Sb,
+}
+
+impl DatabaseFilter {
+    /// Returns the selected database, or both if `only` is `None`.
+    pub fn databases(only: Option<DatabaseFilter>) -> Vec<IcDatabase> {
+        match only {
+            Some(DatabaseFilter::Nb) => vec![IcDatabase::Northbound],
+            Some(DatabaseFilter::Sb) => vec![IcDatabase::Southbound],
+            None => IcDatabase::BOTH.to_vec(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subcommand_defaults_to_run() {
+        let port = |line: &[&str]| {
+            let parsed = CommandLine::try_parse_from(line).expect("parsed");
+            match parsed.command {
+                None => parsed.run.nb_port,
+                Some(Command::Run(flags)) => flags.nb_port,
+                Some(Command::Status(flags)) => flags.query.servers.host,
+                Some(Command::Pki(flags)) => flags.name.first().cloned(),
+                Some(Command::Health(flags)) => Some(flags.timeout.to_string()),
+                Some(Command::OvsdbServer { arguments }) => Some(format!("{arguments:?}")),
+                Some(other) => Some(format!("{other:?}")),
+            }
+        };
+        assert_eq!(port(&["ovn-ic-db"]), None);
+        assert_eq!(port(&["ovn-ic-db", "--nb-port=1"]).as_deref(), Some("1"));
+        assert_eq!(
+            port(&["ovn-ic-db", "run", "--nb-port", "1"]).as_deref(),
+            Some("1")
+        );
+        assert_eq!(
+            port(&["ovn-ic-db", "status", "--host", "a,b"]).as_deref(),
+            Some("a,b")
+        );
+        assert_eq!(
+            port(&[
+                "ovn-ic-db",
+                "ovsdb-server",
+                "--no-chdir",
+                "-vconsole:off",
+                "a.db"
+            ])
+            .as_deref(),
+            Some(r#"["--no-chdir", "-vconsole:off", "a.db"]"#)
+        );
+    }
+
+    #[test]
+    fn conflicting_server_flags_are_rejected() {
+        let wrong = |line: &str| CommandLine::try_parse_from(line.split(' ')).expect_err(line);
+        for line in [
+            "ovn-ic-db status --host a --nb tcp:a:1 --sb tcp:a:2",
+            "ovn-ic-db status --nb tcp:a:1",
+            "ovn-ic-db status --host a --run-dir /x",
+            "ovn-ic-db status --timeout 0",
+            "ovn-ic-db health --timeout 0",
+            "ovn-ic-db health --host a",
+            "ovn-ic-db status --format yaml",
+        ] {
+            assert_eq!(wrong(line).exit_code(), 2, "{line}");
+        }
+    }
+}

@@ -1,0 +1,150 @@
+//! `ovn-ic-db backup`: saves the databases of running servers to standalone files.
+
+mod owner;
+mod write;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use ic_node::backup::write::OverwritePolicy;
+use ic_node::directories::Directories;
+use ovsdb_engine::Version;
+use ovsdb_net::address::Address;
+
+use crate::client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
+use crate::command_line::{BackupFlags, DatabaseFilter};
+use crate::progress::Progress;
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+pub use write::write_for_user;
+
+/// The data of one database, and the server that it was fetched from.
+struct DatabaseExport {
+    database: IcDatabase,
+    remote: Address,
+    /// Whether the server is standalone or has a leader.
+    is_current: bool,
+    version: Version,
+}
+
+/// Runs the command. Returns exit status 0 if all backups are on disk.
+pub fn main(flags: &BackupFlags) -> ExitCode {
+    let remotes = match ServerAddresses::from_flags(&flags.servers) {
+        Ok(remotes) => remotes,
+        Err(status) => return status,
+    };
+    match backup(flags, remotes) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
+    }
+}
+
+fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
+    let policy = match flags.overwrite {
+        true => OverwritePolicy::Replace,
+        false => OverwritePolicy::Keep,
+    };
+    let databases = DatabaseFilter::databases(flags.only);
+    create_directory(&flags.directory)?;
+    for database in &databases {
+        let path = backup_path(&flags.directory, *database);
+        let exists = path
+            .try_exists()
+            .with_context(|| format!("{}: cannot be accessed", path.display()))?;
+        if exists && policy == OverwritePolicy::Keep {
+            bail!(
+                "{}: exists already; --overwrite replaces it",
+                path.display()
+            );
+        }
+    }
+    let requirement = match flags.without_leader {
+        true => LeaderRequirement::Any,
+        false => LeaderRequirement::Leader,
+    };
+    let limit = Duration::from_secs(flags.timeout);
+    let exports = program::block_on(async move {
+        let mut exports = Vec::new();
+        for database in databases {
+            exports.push(export(database, &remotes, requirement, limit).await?);
+        }
+        anyhow::Ok(exports)
+    })??;
+    let mut written = WrittenFiles::default();
+    for export in exports {
+        let path = backup_path(&flags.directory, export.database);
+        let comment = format!("ovn-ic-db backup of {}", export.remote);
+        let size = write_for_user(&path, &export.version, &comment, policy);
+        let size = size.with_context(|| written.describe())?;
+        written.add(&path);
+        let stale = match export.is_current {
+            true => "",
+            false => ", which has no leader: the last writes may be missing",
+        };
+        program::print(&format!(
+            "{}: schema {}, {} rows, {size} bytes: {}, from {}{stale}\n",
+            export.database.database(),
+            export.version.schema().version,
+            export.version.row_count(),
+            path.display(),
+            export.remote
+        ));
+    }
+    Ok(())
+}
+
+/// Returns the path of a database's backup in `directory`.
+pub fn backup_path(directory: &Path, database: IcDatabase) -> PathBuf {
+    directory.join(Directories::database_name(database))
+}
+
+/// The files that a command has written so far, for the error message if the next one cannot be written.
+#[derive(Debug, Default)]
+pub struct WrittenFiles(Vec<String>);
+
+impl WrittenFiles {
+    /// Adds a file.
+    pub fn add(&mut self, path: &Path) {
+        self.0.push(path.display().to_string());
+    }
+
+    /// Returns which files were written, for an error message.
+    pub fn describe(&self) -> String {
+        match self.0.as_slice() {
+            [] => "nothing was written".to_owned(),
+            all => format!("{} was written, but not the other file", all.join(", ")),
+        }
+    }
+}
+
+/// Fetches a database from a server that meets the requirement.
+async fn export(
+    database: IcDatabase,
+    remotes: &ServerAddresses,
+    requirement: LeaderRequirement,
+    limit: Duration,
+) -> anyhow::Result<DatabaseExport> {
+    let name = database.database();
+    let mut leader = ServerConnection::find(remotes.of(database), name, requirement, limit).await?;
+    let progress = Progress::stream(name);
+    let shown = progress.clone();
+    let fetched = fetch(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
+    let fetched = tokio::time::timeout(limit, fetched).await;
+    progress.clear();
+    let fetched = fetched
+        .with_context(|| format!("{}: no answer within {} s", leader.remote, limit.as_secs()))??;
+    Ok(DatabaseExport {
+        database,
+        remote: leader.remote,
+        is_current: leader.access != LeaderAccess::None,
+        version: fetched.version,
+    })
+}
+
+/// Creates a directory for database files, and its parents. Existing ones are left as they are.
+pub fn create_directory(directory: &Path) -> anyhow::Result<()> {
+    owner::create_directory(directory)
+        .with_context(|| format!("{}: cannot create the directory", directory.display()))
+}

@@ -1,0 +1,39 @@
+//! Writes a standalone file for a person who waits for it.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use ic_node::backup::write::{OverwritePolicy, write};
+use ovsdb_daemon::program;
+use ovsdb_engine::Version;
+
+use super::owner::chown_to_directory_owner;
+use crate::lock_file;
+use crate::progress::Progress;
+
+/// Writes a file as [`write()`] does, and shows the progress on a terminal. Returns the file's size in bytes. A new
+/// file gets the owner of its directory; a replaced one keeps its owner. Blocks.
+///
+/// # Errors
+/// As [`write()`].
+pub fn write_for_user(
+    path: &Path,
+    version: &Version,
+    comment: &str,
+    policy: OverwritePolicy,
+) -> anyhow::Result<u64> {
+    let progress = Progress::wait(format!("writing {}", path.display()));
+    let is_new = !path.try_exists().unwrap_or(true);
+    let written = write(path, version, comment, policy);
+    progress.clear();
+    let size = written?;
+    let new_file = is_new.then(|| path.to_owned()).into_iter();
+    for created in new_file.chain([lock_file::lock_path(path)]) {
+        if let Err(error) = chown_to_directory_owner(&created) {
+            let name = created.display();
+            let message = format!("{name}: cannot be given to the owner of its directory: {error}");
+            program::fail(&message, ExitCode::SUCCESS);
+        }
+    }
+    Ok(size)
+}

@@ -1,0 +1,86 @@
+//! `ovn-ic-db check`: checks OVSDB files of any schema, without a server.
+
+mod report;
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use ic_node::inspection::{Problem, inspect, recover};
+use ovsdb_file::TornRecord;
+
+use crate::command_line::CheckFlags;
+use crate::lock_file;
+use crate::progress::Progress;
+use ovsdb_daemon::program;
+
+/// The exit status for a damaged file.
+const DAMAGED: u8 = 1;
+/// The exit status for a file that cannot be read.
+const UNREADABLE: u8 = 2;
+
+/// Runs the command. Returns exit status 0 if all files are valid, 1 if a file is damaged, and 2 if a file cannot be
+/// read.
+pub fn main(flags: &CheckFlags) -> ExitCode {
+    let worst = flags.files.iter().map(|file| check(file)).max();
+    ExitCode::from(worst.unwrap_or(0))
+}
+
+/// Checks a file and prints the result. Returns the exit status.
+fn check(path: &Path) -> u8 {
+    let size = std::fs::metadata(path).map_or(0, |file| file.len());
+    let progress = Progress::bytes(path.display().to_string(), size);
+    let inspected = inspect(path, &|bytes| progress.set_bytes(bytes));
+    progress.clear();
+    let name = path.display();
+    match inspected {
+        Ok(inspected) => {
+            let summary = report::summary(&inspected);
+            match &inspected.torn {
+                None => {
+                    program::print(&format!("{name}: ok: {summary}\n"));
+                    0
+                }
+                Some(torn) => report_torn(path, torn, &summary),
+            }
+        }
+        Err(Problem::Fault(fault)) => {
+            // Printed first, as `recover` reads the whole file again.
+            program::print(&format!("{name}: error: {fault}\n"));
+            if let Ok(recovered) = recover(path, &|_| {}) {
+                program::print(&report::recoverable(path, &recovered));
+            }
+            DAMAGED
+        }
+        Err(Problem::Unreadable(error)) => {
+            program::fail(&error.to_string(), ExitCode::SUCCESS);
+            UNREADABLE
+        }
+    }
+}
+
+/// Reports an incomplete last record. Returns the exit status. The record is only a warning if a server has locked the
+/// file, as the server may be writing it.
+fn report_torn(path: &Path, torn: &TornRecord, summary: &str) -> u8 {
+    let name = path.display();
+    match lock_file::holder(path) {
+        Ok(Some(holder)) => {
+            let writing = report::may_be_writing(&holder);
+            program::print(&format!(
+                "{name}: ok: {summary}\n{name}: warning: {torn}\n{writing}"
+            ));
+            0
+        }
+        not_locked => {
+            let hint = report::TORN_HINT;
+            program::print(&format!(
+                "{name}: error: {torn}\n  before that: {summary}\n{hint}"
+            ));
+            if let Err(error) = not_locked {
+                program::print(&format!(
+                    "  cannot check whether a server is writing the file: {error}\n"
+                ));
+            }
+            DAMAGED
+        }
+    }
+}

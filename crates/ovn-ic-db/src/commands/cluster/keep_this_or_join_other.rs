@@ -1,0 +1,267 @@
+//! `ovn-ic-db cluster keep-this` and `join-other`: a person decides which data to keep if two clusters have data.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use ic_node::backup::before_conversion;
+use ic_node::directories::Directories;
+use ic_node::inspection::inspect;
+use ic_node::member::pending_decisions::{JOIN_OTHER, OTHER_SERVERS};
+use ic_node::settings::KeyFlags;
+use ic_node::settings::{Environment, SettingError, Settings};
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client, quoted};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::client::ServerAddresses;
+use crate::client::view_query::record;
+use crate::command_line::{DatabaseFilter, DecisionFlags};
+use crate::commands::backup;
+use crate::commands::restore::{BackupFile, RestoreTarget, restore_one};
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+
+/// Pause before the server is queried again, as it may have been started just now.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The data to keep.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Decision {
+    /// The data of this server.
+    KeepThis,
+    /// The data of the other cluster.
+    JoinOther,
+}
+
+/// A database whose server waits for a decision.
+struct UndecidedDatabase {
+    database: IcDatabase,
+    /// The file with the data of this server.
+    file: PathBuf,
+    /// The client addresses of the other cluster's servers.
+    servers: Vec<Address>,
+    /// The TLS files of this server, as the shell may not have its variables.
+    keys: KeyFlags,
+}
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &DecisionFlags, decision: Decision) -> ExitCode {
+    let environment = Environment::of_process();
+    let run_dir = match Settings::run_folder(&flags.run_dir, &environment) {
+        Ok(run_dir) => run_dir,
+        Err(error) => {
+            return program::fail(
+                &error.to_string(),
+                ExitCode::from(SettingError::EXIT_STATUS),
+            );
+        }
+    };
+    let directory = Directories::look_for_run(run_dir, &environment);
+    program::warn_of(&environment);
+    let limit = Duration::from_secs(flags.timeout);
+    let databases = DatabaseFilter::databases(flags.only);
+    let outcome = program::block_on(async move {
+        for undecided in wait_for_undecided(&directory, &databases, limit).await? {
+            let report = match decision {
+                Decision::KeepThis => keep_this(&directory, &undecided, limit).await,
+                Decision::JoinOther => join_other(&directory, undecided.database, limit)
+                    .await
+                    .map(|saved| joined(undecided.database, &saved)),
+            };
+            let name = undecided.database.database();
+            program::print(&report.with_context(|| name.to_owned())?);
+            record_decision(&undecided, decision).await;
+        }
+        anyhow::Ok(())
+    });
+    match outcome {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(error)) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
+        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
+    }
+}
+
+/// Adds the decision to the events of the other cluster, which this server joins.
+async fn record_decision(undecided: &UndecidedDatabase, decision: Decision) {
+    let name = undecided.database.database();
+    let event = match decision {
+        Decision::KeepThis => format!("replaced the data of {name} by that of a joining server"),
+        Decision::JoinOther => format!("made a server with other data join, for {name}"),
+    };
+    let servers = undecided.servers.clone();
+    if let Ok(servers) =
+        ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
+    {
+        record(&servers, &event).await;
+    }
+}
+
+/// Returns the databases that wait for a decision. Waits until there is one, as a server that was started just now has
+/// not contacted the other cluster yet.
+async fn wait_for_undecided(
+    directory: &Path,
+    databases: &[IcDatabase],
+    limit: Duration,
+) -> anyhow::Result<Vec<UndecidedDatabase>> {
+    let deadline = Instant::now() + limit;
+    loop {
+        let (mut undecided, mut failure) = (Vec::new(), None);
+        for database in databases {
+            match run_control_command(directory, *database, OTHER_SERVERS, limit).await {
+                Ok(reply) => undecided.push(parse_reply(*database, &reply)?),
+                Err(error) => failure = Some(error),
+            }
+        }
+        match failure {
+            _ if !undecided.is_empty() => return Ok(undecided),
+            Some(error) if Instant::now() + RETRY_INTERVAL > deadline => return Err(error),
+            _ => sleep(RETRY_INTERVAL).await,
+        }
+    }
+}
+
+/// Parses the reply to [`OTHER_SERVERS`].
+fn parse_reply(database: IcDatabase, reply: &str) -> anyhow::Result<UndecidedDatabase> {
+    let mut lines = reply.lines();
+    let (Some(file), Some(servers)) = (lines.next(), lines.next()) else {
+        bail!("{}: incomplete reply of the server", database.database());
+    };
+    let servers = servers.split(',').map(str::parse);
+    Ok(UndecidedDatabase {
+        database,
+        file: file.into(),
+        servers: servers.collect::<Result<_, _>>()?,
+        keys: KeyFlags {
+            private_key: lines.next().map(Into::into),
+            certificate: lines.next().map(Into::into),
+            ca_cert: lines.next().map(Into::into),
+        },
+    })
+}
+
+/// Makes the server join the other cluster. Returns the path that its file was renamed to.
+async fn join_other(
+    directory: &Path,
+    database: IcDatabase,
+    limit: Duration,
+) -> anyhow::Result<PathBuf> {
+    let reply = run_control_command(directory, database, JOIN_OTHER, limit).await?;
+    // Replies on the control socket end with a newline.
+    Ok(reply.trim_end_matches('\n').into())
+}
+
+/// Makes the server join the other cluster, and restores the data of its old file to that cluster.
+async fn keep_this(
+    directory: &Path,
+    undecided: &UndecidedDatabase,
+    limit: Duration,
+) -> anyhow::Result<String> {
+    let UndecidedDatabase { database, file, .. } = undecided;
+    let remotes = ServerAddresses::from_addresses(
+        undecided.servers.clone(),
+        &undecided.keys,
+        &Environment::of_process(),
+    )?;
+    // Detects most errors before anything is changed.
+    let backup = read_file(*database, file).context("nothing was changed")?;
+    RestoreTarget::prepare(backup, &remotes, limit).await?;
+
+    // Clients may write to the file until the server joins the other cluster, so it is read again.
+    let renamed = join_other(directory, *database, limit).await?;
+    let backup = read_file(*database, &renamed)?;
+    let version = backup.version.clone();
+    match restore_to_other_cluster(backup, file, &remotes, limit).await {
+        Ok(report) => Ok(report + &joined(*database, &renamed)),
+        Err(error) => {
+            let comment = "not restored to the other cluster";
+            let backup = before_conversion::keep_contents(file, &version, comment)?;
+            Err(error.context(format!(
+                "the server joined the other cluster, but its data was not restored there. To restore it, copy {} to {} and run \"ovn-ic-db restore --only={} DIR\"",
+                backup.display(),
+                backup::backup_path(Path::new("DIR"), *database).display(),
+                database.short()
+            )))
+        }
+    }
+}
+
+/// Restores a backup to the other cluster. Saves the replaced data next to `file` first.
+async fn restore_to_other_cluster(
+    backup: BackupFile,
+    file: &Path,
+    remotes: &ServerAddresses,
+    limit: Duration,
+) -> anyhow::Result<String> {
+    let name = backup.database.database();
+    let mut target = RestoreTarget::prepare(backup, remotes, limit).await?;
+    let mut saved: Option<PathBuf> = None;
+    let changes = restore_one(&mut target, remotes, limit, |present| {
+        let comment = "saved before it was replaced";
+        let newest = before_conversion::keep_contents(file, present, comment)?;
+        // Only the file of the last attempt has all writes of the other cluster's clients.
+        if let Some(outdated) = saved.replace(newest) {
+            fs::remove_file(outdated)?;
+        }
+        Ok(())
+    });
+    let changes = changes.await?;
+    let saved = saved.map(|path| path.display().to_string());
+    let saved =
+        saved.map(|path| format!("{name}: the data of the other cluster was saved as {path}\n"));
+    Ok(changes + &saved.unwrap_or_default())
+}
+
+fn joined(database: IcDatabase, renamed: &Path) -> String {
+    format!(
+        "{}: joining the other cluster; the old file was renamed to {}\n",
+        database.database(),
+        renamed.display()
+    )
+}
+
+/// Reads the file of this machine's server as a backup.
+fn read_file(database: IcDatabase, path: &Path) -> anyhow::Result<BackupFile> {
+    let inspected = inspect(path, &|_| {});
+    let inspected = inspected.map_err(|problem| anyhow!("{}: {problem}", path.display()))?;
+    let version = inspected.version;
+    Ok(BackupFile {
+        database,
+        path: path.to_owned(),
+        version: version.with_context(|| format!("{}: contains no data", path.display()))?,
+    })
+}
+
+/// Runs a command about a database on the control socket of this machine's server. Returns the reply.
+async fn run_control_command(
+    directory: &Path,
+    database: IcDatabase,
+    command: &str,
+    limit: Duration,
+) -> anyhow::Result<String> {
+    let socket = directory.join(Directories::control_name(database));
+    let remote = Address::Unix(socket.to_string_lossy().into_owned());
+    let call = async {
+        let mut client = Client::connect(&remote).await?;
+        let params = format!("[{}]", quoted(database.database()));
+        client.call(command, &params).await
+    };
+    let reply = match timeout(limit, call).await {
+        Ok(Ok(reply)) => reply,
+        Ok(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {
+            bail!(
+                "{}: this server is not waiting for a decision",
+                database.database()
+            )
+        }
+        Ok(Err(error)) => bail!("{}: {error}", socket.display()),
+        Err(_) => bail!(
+            "{}: no answer within {} s",
+            socket.display(),
+            limit.as_secs()
+        ),
+    };
+    Ok(serde_json::from_slice(&reply)?)
+}

@@ -1,0 +1,249 @@
+//! The members of both databases in this machine's server: their status, and commands on their control sockets.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use ic_node::directories::Directories;
+use ic_node::settings::{Environment, SettingError, Settings};
+use ic_schemas::IcDatabase;
+use ic_view::view::{Member, View};
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_raft::status::{MemberStatus, ServerStatus};
+use ovsdb_server::report::{self, DatabaseReport};
+use ovsdb_server::service::client_host;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::client::ServerAddresses;
+use crate::client::view_query::{ViewQuery, record};
+use crate::command_line::{DatabaseFilter, LocalMemberFlags, ServerFlags};
+use ovsdb_daemon::program;
+
+/// Pause between two looks at a member's status.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The members of this machine's server.
+#[derive(Debug)]
+pub struct LocalMembers {
+    directory: PathBuf,
+    limit: Duration,
+    /// The servers that record and show what is changed: those of all nodes.
+    view: ViewQuery,
+}
+
+impl LocalMembers {
+    /// Returns the members at the sockets that the flags select. If a flag or a variable is invalid, prints the error and
+    /// returns the exit status.
+    pub fn from_flags(flags: &LocalMemberFlags) -> Result<LocalMembers, ExitCode> {
+        let environment = Environment::of_process();
+        let run_dir = Settings::run_folder(&flags.run_dir, &environment).map_err(|error| {
+            let status = ExitCode::from(SettingError::EXIT_STATUS);
+            program::fail(&error.to_string(), status)
+        })?;
+        let servers = ServerAddresses::of_cluster(&ServerFlags {
+            run_dir: flags.run_dir.clone(),
+            ..ServerFlags::default()
+        })?;
+        let limit = Duration::from_secs(flags.timeout);
+        Ok(LocalMembers {
+            directory: Directories::look_for_run(run_dir, &environment),
+            limit,
+            view: ViewQuery { servers, limit },
+        })
+    }
+
+    /// Adds an event about a change to those of all servers, and waits until their view contains the change.
+    pub async fn announce(&self, event: &str, contains_change: impl Fn(&View) -> bool) {
+        record(&self.view.servers, event).await;
+        self.view.wait(contains_change).await;
+    }
+
+    /// Returns the members in the view of the interconnection, or none if there is no view.
+    pub async fn reports(&self) -> Vec<Member> {
+        let reply = self.view.view(None).await;
+        reply.map(|reply| reply.view.members).unwrap_or_default()
+    }
+
+    /// Returns the status of the members of all selected databases.
+    ///
+    /// # Errors
+    /// If a server does not reply, or if a database is not clustered.
+    pub async fn all(
+        &self,
+        only: Option<DatabaseFilter>,
+    ) -> anyhow::Result<Vec<(IcDatabase, MemberStatus)>> {
+        let mut all = Vec::new();
+        for database in DatabaseFilter::databases(only) {
+            let status = self.status(database).await;
+            all.push((database, status.context(database.database())?));
+        }
+        Ok(all)
+    }
+
+    /// Returns the status of a database's member.
+    ///
+    /// # Errors
+    /// If the server does not reply, or if the database is not clustered.
+    pub async fn status(&self, database: IcDatabase) -> anyhow::Result<MemberStatus> {
+        let socket = Directories::socket_name(database);
+        let name = [database.database()];
+        let reply = match self.call(socket, report::METHOD, &name).await {
+            Err(CallError::UnknownMethod) => bail!(
+                "the server is not ovn-ic-db; use cluster/... on its control socket with ovn-appctl"
+            ),
+            Err(CallError::Io(_)) => bail!(
+                "no server here: no answer in {}; run this on a node of the cluster",
+                self.directory.display()
+            ),
+            reply => reply?,
+        };
+        let report: DatabaseReport = serde_json::from_slice(&reply)?;
+        report.member.context("standalone, not in a cluster")
+    }
+
+    /// Executes a command on a database's control socket.
+    ///
+    /// # Errors
+    /// If the server rejects it or does not reply.
+    pub async fn execute(
+        &self,
+        database: IcDatabase,
+        command: &str,
+        arguments: &[&str],
+    ) -> anyhow::Result<()> {
+        let socket = Directories::control_name(database);
+        let arguments = [&[database.database()], arguments].concat();
+        self.call(socket, command, &arguments).await?;
+        Ok(())
+    }
+
+    /// Waits until the status of a member meets a condition.
+    ///
+    /// # Errors
+    /// If it does not in time. `what` says what has not happened.
+    pub async fn wait(
+        &self,
+        database: IcDatabase,
+        what: &str,
+        mut is_met: impl FnMut(&MemberStatus) -> bool,
+    ) -> anyhow::Result<MemberStatus> {
+        let deadline = Instant::now() + self.limit;
+        loop {
+            match self.status(database).await {
+                Ok(status) if is_met(&status) => return Ok(status),
+                _ if Instant::now() + POLL_INTERVAL < deadline => sleep(POLL_INTERVAL).await,
+                Ok(_) => bail!(
+                    "{what} within {} s; see the server's log",
+                    self.limit.as_secs()
+                ),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn call(
+        &self,
+        socket: String,
+        method: &str,
+        arguments: &[&str],
+    ) -> Result<Vec<u8>, CallError> {
+        let path = self.directory.join(socket);
+        let remote = Address::Unix(path.to_string_lossy().into_owned());
+        let arguments: Vec<String> = arguments.iter().map(|text| quoted(text)).collect();
+        let params = format!("[{}]", arguments.join(","));
+        let call = async { Client::connect(&remote).await?.call(method, &params).await };
+        let reply = timeout(self.limit, call).await;
+        reply.unwrap_or_else(|_| {
+            let seconds = self.limit.as_secs();
+            Err(CallError::Rejected(format!("no answer within {seconds} s")))
+        })
+    }
+}
+
+/// Returns the member on a host.
+///
+/// # Errors
+/// If there is none. The text contains the hosts of all members.
+pub fn find_member<'a>(status: &'a MemberStatus, host: &str) -> anyhow::Result<&'a ServerStatus> {
+    let wanted = canonical(host);
+    let mut servers = status.servers.iter();
+    let found = servers.find(|server| canonical(&client_host(&server.address)) == wanted);
+    found.ok_or_else(|| {
+        let hosts: Vec<String> = status
+            .servers
+            .iter()
+            .map(|s| client_host(&s.address))
+            .collect();
+        anyhow!(
+            "{host} is not a member; the members are {}",
+            hosts.join(", ")
+        )
+    })
+}
+
+/// Returns an IP address in its usual spelling without brackets, and a name in lower case.
+pub fn canonical(host: &str) -> String {
+    let bare = host.trim_start_matches('[').trim_end_matches(']');
+    match bare.parse::<IpAddr>() {
+        Ok(ip) => ip.to_string(),
+        Err(_) => host.to_lowercase(),
+    }
+}
+
+/// Returns the host of the leader.
+pub fn leader_host(status: &MemberStatus) -> Option<String> {
+    let mut servers = status.servers.iter();
+    let leader = servers.find(|server| Some(server.id) == status.leader)?;
+    Some(client_host(&leader.address))
+}
+
+#[cfg(test)]
+pub mod tests {
+    use ovsdb::Uuid;
+    use ovsdb_raft::status::{Phase, Role};
+
+    use super::*;
+
+    /// Returns the status of the member on 10.0.0.1, in a cluster with 10.0.0.2 and fd00::3.
+    pub fn status(leader: Option<u128>) -> MemberStatus {
+        let id = |number| Uuid::from_u128(number);
+        let addresses = [
+            "tcp:10.0.0.1:6647",
+            "tcp:[10.0.0.2]:6647",
+            "tcp:[fd00::3]:6647",
+        ];
+        let servers = (1..).zip(addresses).map(|(number, address)| ServerStatus {
+            id: id(number),
+            address: address.to_owned(),
+            phase: Phase::Stable,
+            vote: None,
+            progress: None,
+            last_message: None,
+        });
+        let mut status = MemberStatus::joining("D", id(1), addresses[0].to_owned());
+        status.servers = servers.collect();
+        status.leader = leader.map(id);
+        if leader == Some(1) {
+            status.role = Role::Leader;
+        }
+        status
+    }
+
+    #[test]
+    fn members_are_found_by_host() {
+        let status = status(Some(2));
+        for (host, number) in [("10.0.0.2", 2), ("[fd00:0::3]", 3), ("FD00::3", 3)] {
+            let member = find_member(&status, host).expect(host);
+            assert_eq!(member.id, Uuid::from_u128(number));
+        }
+        let error = find_member(&status, "10.0.0.4").expect_err("none");
+        assert_eq!(
+            error.to_string(),
+            "10.0.0.4 is not a member; the members are 10.0.0.1, 10.0.0.2, fd00::3"
+        );
+        assert_eq!(leader_host(&status).as_deref(), Some("10.0.0.2"));
+    }
+}

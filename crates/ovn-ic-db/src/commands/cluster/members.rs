@@ -1,0 +1,28 @@
+//! `ovn-ic-db cluster members`.
+
+use std::process::ExitCode;
+
+use ic_view::terminal;
+use serde_json::json;
+
+use crate::client::view_query::ViewQuery;
+use crate::command_line::{OutputFormat, QueryFlags};
+use crate::screen_output::{print_json, print_screen};
+
+/// Shows the members. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
+pub fn main(flags: &QueryFlags) -> ExitCode {
+    let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
+        Ok(reply) => reply.view,
+        Err(status) => return status,
+    };
+    match flags.format {
+        OutputFormat::Text => print_screen(&terminal::members(&view)),
+        OutputFormat::Json => {
+            print_json(&json!({"databases": view.databases, "members": view.members}))
+        }
+    };
+    match view.is_served() {
+        true => ExitCode::SUCCESS,
+        false => ExitCode::FAILURE,
+    }
+}

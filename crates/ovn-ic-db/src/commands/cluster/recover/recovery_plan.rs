@@ -1,0 +1,131 @@
+//! Plans a new cluster from the file of one server of a lost cluster.
+
+use std::fmt::Write as _;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use anyhow::{Context, bail};
+use ic_node::inspection::{Recovered, TransactionFacts};
+use ovsdb::Uuid;
+use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
+use ovsdb_raft::file::{FileMembership, NewClusterSpec, NewLogFile, Position, Replayed};
+
+/// Number of log indexes between the end of the old log and the start of the new one. Clients remember the highest
+/// index that they have seen, and disconnect from a server below it as outdated. The lost servers may have had more
+/// entries than the surviving one.
+const INDEX_GAP: u64 = 1_000_000;
+
+/// The first file of a new cluster, not yet written.
+#[derive(Debug)]
+pub struct RecoveryPlan {
+    /// The file.
+    pub file: NewLogFile,
+    /// What is recovered and what is lost, for the person who has to confirm it.
+    pub description: String,
+}
+
+impl RecoveryPlan {
+    /// Plans a cluster with all entries of a file. Entries that are not known to be committed are included, as a lost
+    /// server may have committed and acknowledged them.
+    pub fn new(
+        recovered: &Recovered,
+        local_address: Option<&str>,
+        now: SystemTime,
+    ) -> anyhow::Result<RecoveryPlan> {
+        let file = &recovered.file;
+        let Some(version) = &file.version else {
+            bail!("contains no data: the server has not joined a cluster yet");
+        };
+        let date = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let date = u64::try_from(date.as_millis()).unwrap_or(u64::MAX);
+        let (start_after, timer, own_address, mut description) = match &file.member {
+            Some(member) => (
+                Position {
+                    term: member.term,
+                    index: member.entries.last().index.saturating_add(INDEX_GAP),
+                },
+                member.election_timer(),
+                Some(member.header.identity.local_address.as_str()),
+                describe_member(member, version.row_count(), &file.last),
+            ),
+            None => (
+                Position::by_clock(date),
+                DEFAULT_ELECTION_TIMER,
+                None,
+                format!(
+                    "standalone database of {} rows, the last transaction of {}",
+                    version.row_count(),
+                    file.last.date_text()
+                ),
+            ),
+        };
+        if let Some(damage) = &recovered.damage {
+            let _ = write!(
+                description,
+                "\n  DAMAGED: {}\n  lost by the damage: {}",
+                damage.fault, damage.lost
+            );
+        }
+        if let Some(torn) = &file.torn {
+            let _ = write!(description, "\n  incomplete last record, dropped: {torn}");
+        }
+        let local_address = local_address.or(own_address).context(
+            "a standalone file contains no Raft address: set it with --local-address=tcp:IP:PORT",
+        )?;
+        let spec = NewClusterSpec {
+            server_id: Uuid::new_v4(),
+            cluster_id: Uuid::new_v4(),
+            eid: Uuid::new_v4(),
+            local_address: local_address.to_owned(),
+            election_timer: (timer != DEFAULT_ELECTION_TIMER).then_some(timer),
+            date,
+            comment: Some("recovered from the file of one server".to_owned()),
+            start_after,
+        };
+        Ok(RecoveryPlan {
+            file: NewLogFile::new_cluster(spec, version)?,
+            description,
+        })
+    }
+}
+
+/// Describes what is recovered from a cluster member's file, and which servers are lost.
+fn describe_member(member: &Replayed, rows: usize, last_transaction: &TransactionFacts) -> String {
+    let identity = &member.header.identity;
+    let last = member.entries.last();
+    let mut text = format!(
+        "database of server {} at {}: {rows} rows up to index {} (term {}), the last transaction of {}",
+        identity.server_id,
+        identity.local_address,
+        last.index,
+        last.term,
+        last_transaction.date_text()
+    );
+    match member.membership() {
+        FileMembership::Left | FileMembership::NotAMember => text.push_str(
+            "\n  WARNING: this server was not a member at the end, so its data may be outdated",
+        ),
+        FileMembership::Joining | FileMembership::Member => {}
+    }
+    let uncommitted = last.index.saturating_sub(member.commit_index);
+    let _ = match uncommitted {
+        0 => write!(text, "\n  all entries are committed"),
+        _ => write!(
+            text,
+            "\n  included: {uncommitted} entries after index {} that may not be committed",
+            member.commit_index
+        ),
+    };
+    let cluster = identity.cluster_id.unwrap_or_default();
+    let _ = write!(
+        text,
+        "\n  lost: data that only other servers have, and the old cluster {cluster} with these servers:"
+    );
+    let servers = member.servers().into_iter().flatten();
+    for (server, address) in servers.filter(|(server, _)| **server != identity.server_id) {
+        let _ = write!(text, "\n    {server} at {address}");
+    }
+    text.push_str(
+        "\n  They cannot join the new cluster with their old files: stop them, and move their database files away before you start them again.",
+    );
+    text
+}

@@ -1,0 +1,132 @@
+//! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use ic_schemas::IcDatabase;
+use ovsdb_raft::status::{MemberState, MemberStatus};
+use serde_json::{Value, json};
+
+use super::local_members::{LocalMembers, canonical, find_member};
+use super::{print_step, quorum, run_change};
+use crate::command_line::RemoveMemberFlags;
+
+/// The control command that removes a member.
+const KICK: &str = "cluster/kick";
+
+/// The removal of the member from the cluster of one database.
+struct Removal {
+    database: IcDatabase,
+    /// The member's Raft address.
+    address: String,
+    /// The time after which it is certain that the other members answer. `None` if the quorum does not depend on it.
+    detection_time: Option<Duration>,
+}
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &RemoveMemberFlags) -> ExitCode {
+    run_change(&flags.local, async |local| remove(local, flags).await)
+}
+
+async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
+    let host = &flags.host;
+    let mut found = plan(local, flags).await?;
+    // Another member may have failed a moment ago. That only matters if the one to remove is part of the quorum.
+    let doubts = found.iter().filter_map(|removal| removal.detection_time);
+    if let Some(time) = doubts.max() {
+        tokio::time::sleep(time).await;
+        found = plan(local, flags).await?;
+    }
+    let names: Vec<_> = found
+        .iter()
+        .map(|removal| removal.database.database())
+        .collect();
+    for Removal {
+        database, address, ..
+    } in found
+    {
+        let name = database.database();
+        remove_from(local, database, &address).await.context(name)?;
+        print_step(
+            &flags.local,
+            &format!("{name}: {host} is not a member any more\n"),
+        );
+    }
+    print_step(
+        &flags.local,
+        &format!(
+            "If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again while there is a quorum.\n"
+        ),
+    );
+    let event = format!("removed member {host}");
+    let host = canonical(host);
+    local
+        .announce(&event, |view| {
+            view.members.iter().all(|member| member.host != host)
+        })
+        .await;
+    Ok(json!({"removed": host, "databases": names}))
+}
+
+/// Returns the removal from each cluster that has the member: it may have been removed from one of them before.
+///
+/// # Errors
+/// If it cannot be removed from one of the clusters, or is in none.
+async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Vec<Removal>> {
+    let reports = local.reports().await;
+    let (mut found, mut missing) = (Vec::new(), None);
+    for (database, status) in local.all(flags.local.only).await? {
+        let member = match find_member(&status, &flags.host) {
+            Ok(member) => member,
+            Err(error) => {
+                missing = Some(error);
+                continue;
+            }
+        };
+        check(&status).context(database.database())?;
+        if !flags.force {
+            quorum::check_without(&status, &reports, member.id).with_context(|| {
+                format!("{}: {} was not removed", database.database(), flags.host)
+            })?;
+        }
+        let may_be_needed = !flags.force && quorum::is_answering(&status, &reports, member);
+        found.push(Removal {
+            database,
+            address: member.address.clone(),
+            detection_time: may_be_needed.then(|| quorum::detection_time(&status)),
+        });
+    }
+    match missing {
+        Some(error) if found.is_empty() => Err(error),
+        _ => Ok(found),
+    }
+}
+
+/// Checks that the cluster can be changed.
+fn check(status: &MemberStatus) -> anyhow::Result<()> {
+    if status.leader.is_none() {
+        bail!(
+            "no quorum, so members cannot be removed; start the others, or if they are lost permanently, run ovn-ic-db cluster recover"
+        );
+    }
+    if status.servers.len() == 1 {
+        bail!("this is the only member, which cannot be removed");
+    }
+    Ok(())
+}
+
+async fn remove_from(
+    local: &LocalMembers,
+    database: IcDatabase,
+    address: &str,
+) -> anyhow::Result<()> {
+    local.execute(database, KICK, &[address]).await?;
+    let is_removed = |status: &MemberStatus| {
+        let mut servers = status.servers.iter();
+        status.state == MemberState::Left || !servers.any(|server| server.address == address)
+    };
+    let what = "the member was not removed";
+    local.wait(database, what, is_removed).await?;
+    Ok(())
+}

@@ -1,0 +1,144 @@
+//! `ovn-ic-db cluster transfer-leader`: makes another member the leader of both databases.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+use ic_node::member::leadership_transfer::TRANSFER_LEADERSHIP;
+use ic_schemas::IcDatabase;
+use ic_view::view::View;
+use ovsdb_raft::status::{MemberStatus, Role};
+use serde_json::{Value, json};
+
+use super::local_members::{LocalMembers, canonical, find_member, leader_host};
+use super::{print_step, run_change};
+use crate::command_line::TransferLeaderFlags;
+
+/// What to do about one database.
+#[derive(Debug, PartialEq, Eq)]
+enum Transfer {
+    /// Nothing: this host leads it already, and is not this machine unless it is wanted.
+    Done(String),
+    /// Transfer the leadership to the member with this address, or to the one with the newest data.
+    To(Option<String>),
+}
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &TransferLeaderFlags) -> ExitCode {
+    run_change(&flags.local, async |local| transfer(local, flags).await)
+}
+
+async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
+    let members = local.all(flags.local.only).await?;
+    let plans = members.iter().map(|(database, status)| {
+        let plan = plan(status, flags.host.as_deref()).context(database.database())?;
+        anyhow::Ok((*database, plan))
+    });
+    // Nothing is changed if one of the databases cannot be transferred.
+    let plans = plans.collect::<anyhow::Result<Vec<_>>>()?;
+    let mut leaders = Vec::new();
+    let mut result = json!({"leaders": {}});
+    for (database, plan) in plans {
+        let name = database.database();
+        let leader = match plan {
+            Transfer::Done(leader) => leader,
+            Transfer::To(address) => {
+                let leader = transfer_one(local, database, address.as_deref()).await;
+                let leader = leader.context(name)?;
+                if let Some(wanted) = flags.host.as_deref().map(canonical)
+                    && canonical(&leader) != wanted
+                {
+                    bail!("{name}: the leader is {leader}, not {wanted}");
+                }
+                leaders.push((name, leader.clone()));
+                leader
+            }
+        };
+        result["leaders"][name] = json!(leader);
+        print_step(&flags.local, &format!("{name}: the leader is {leader}\n"));
+    }
+    if !leaders.is_empty() {
+        let changes = leaders
+            .iter()
+            .map(|(name, leader)| format!("of {name} to {leader}"));
+        let changes: Vec<String> = changes.collect();
+        let event = format!("transferred the leadership {}", changes.join(" and "));
+        let has_changed = |view: &View| {
+            leaders.iter().all(|(name, leader)| {
+                let mut databases = view.databases.iter();
+                databases.any(|database| {
+                    database.name == *name && database.leader.as_deref() == Some(leader.as_str())
+                })
+            })
+        };
+        local.announce(&event, has_changed).await;
+    }
+    Ok(result)
+}
+
+/// Decides what to do about a database, from the status of this machine's member.
+fn plan(status: &MemberStatus, host: Option<&str>) -> anyhow::Result<Transfer> {
+    let Some(leader) = leader_host(status) else {
+        bail!("no quorum, so there is no leader");
+    };
+    let successor = host.map(|host| find_member(status, host)).transpose()?;
+    let leads = status.role == Role::Leader;
+    match successor {
+        Some(successor) if Some(successor.id) == status.leader => Ok(Transfer::Done(leader)),
+        None if !leads => Ok(Transfer::Done(leader)),
+        _ if status.servers.len() == 1 => bail!("this is the only member"),
+        successor => Ok(Transfer::To(successor.map(|s| s.address.clone()))),
+    }
+}
+
+/// Transfers the leadership. Returns the host of the new leader.
+async fn transfer_one(
+    local: &LocalMembers,
+    database: IcDatabase,
+    address: Option<&str>,
+) -> anyhow::Result<String> {
+    let before = local.status(database).await?;
+    let arguments: Vec<&str> = address.into_iter().collect();
+    let command = local.execute(database, TRANSFER_LEADERSHIP, &arguments);
+    command.await?;
+    let has_new_leader =
+        |status: &MemberStatus| leader_host(status).is_some() && status.leader != before.leader;
+    let what = match leader_host(&before).filter(|_| before.role != Role::Leader) {
+        // An `ovsdb-server` or an older version ignores the request of a follower.
+        Some(leader) => {
+            format!("the leader {leader} was asked, but no other member became the leader")
+        }
+        None => "no other member became the leader".to_owned(),
+    };
+    let status = local.wait(database, &what, has_new_leader).await?;
+    Ok(leader_host(&status).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::local_members::tests::status;
+    use super::*;
+
+    #[test]
+    fn follower_transfers_only_to_a_named_member() {
+        let plan = |leader, host| {
+            let plan = plan(&status(leader), host);
+            plan.map_err(|error| error.to_string())
+        };
+        let done = |host: &str| Ok(Transfer::Done(host.to_owned()));
+        let to = |address: Option<&str>| Ok(Transfer::To(address.map(str::to_owned)));
+        let error = |text: &str| Err(text.to_owned());
+        assert_eq!(plan(Some(1), None), to(None));
+        assert_eq!(
+            plan(Some(1), Some("10.0.0.2")),
+            to(Some("tcp:[10.0.0.2]:6647"))
+        );
+        assert_eq!(plan(Some(1), Some("10.0.0.1")), done("10.0.0.1"));
+        assert_eq!(plan(Some(2), None), done("10.0.0.2"));
+        assert_eq!(plan(Some(2), Some("10.0.0.2")), done("10.0.0.2"));
+        assert_eq!(
+            plan(Some(2), Some("fd00::3")),
+            to(Some("tcp:[fd00::3]:6647"))
+        );
+        assert_eq!(plan(None, None), error("no quorum, so there is no leader"));
+    }
+}

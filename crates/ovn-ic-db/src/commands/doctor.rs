@@ -1,0 +1,38 @@
+//! `ovn-ic-db doctor`: shows all findings with the commands that help, and what was checked.
+
+use std::process::ExitCode;
+
+use ic_view::terminal;
+use ic_view::view::{Finding, Severity};
+use serde_json::json;
+
+use crate::client::view_query::ViewQuery;
+use crate::command_line::{OutputFormat, QueryFlags};
+use crate::screen_output::{print_json, print_screen};
+
+/// Exit status if there are warnings, but no critical findings. 2 stands for invalid flags.
+const WARNINGS_ONLY: u8 = 3;
+
+/// Runs the command. Returns the exit status for the worst finding.
+pub fn main(flags: &QueryFlags) -> ExitCode {
+    let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
+        Ok(reply) => reply.view,
+        Err(status) => return status,
+    };
+    match flags.format {
+        OutputFormat::Text => print_screen(&terminal::doctor(&view)),
+        OutputFormat::Json => {
+            print_json(&json!({"findings": view.findings, "checks": view.checks}))
+        }
+    };
+    exit_status(&view.findings)
+}
+
+fn exit_status(findings: &[Finding]) -> ExitCode {
+    // Critical findings are the smallest.
+    match findings.iter().map(|finding| finding.severity).min() {
+        None => ExitCode::SUCCESS,
+        Some(Severity::Critical) => ExitCode::FAILURE,
+        Some(Severity::Warning) => ExitCode::from(WARNINGS_ONLY),
+    }
+}

@@ -1,0 +1,85 @@
+//! Fetches events that have not been fetched yet, from one server while it replies, and then from the next one.
+
+use std::time::Duration;
+
+use ic_node::view::EVENTS;
+use ic_view::view::{Event, Timestamp};
+use ovsdb_net::client::{CallError, Client};
+use serde_json::json;
+use tokio::time::timeout;
+
+use crate::client::view_query::{NoReply, ViewQuery};
+
+/// The events of the best server.
+pub struct EventFeed {
+    query: ViewQuery,
+    /// The age of the oldest events to return at first. `None` for all.
+    since: Option<Duration>,
+    client: Option<Client>,
+    /// The number of the last event that was returned. It is the time at which the server noticed the event, so that
+    /// another server can go on from it.
+    last_number: u64,
+}
+
+impl EventFeed {
+    /// Creates the feed. `since` is the age of the oldest events to return.
+    pub fn new(query: ViewQuery, since: Option<Duration>) -> EventFeed {
+        EventFeed {
+            query,
+            since,
+            client: None,
+            last_number: 0,
+        }
+    }
+
+    /// Returns the events since the last call, oldest first.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn next(&mut self) -> Result<Vec<Event>, NoReply> {
+        if let Some(mut client) = self.client.take()
+            && let Ok(events) = self.fetch(&mut client).await
+        {
+            self.client = Some(client);
+            return Ok(events);
+        }
+        let reply = self.query.view(None).await?;
+        let no_events = |why: String| NoReply::Rows(format!("events: {why}"));
+        let Some(server) = reply.server else {
+            let why = "only ovn-ic-db servers have them, from this version on";
+            return Err(no_events(why.to_owned()));
+        };
+        let failure = |error: CallError| no_events(error.to_string());
+        let connecting = timeout(self.query.limit, Client::connect(&server)).await;
+        let connecting = connecting.map_err(|_| late(self.query.limit));
+        let mut client = connecting
+            .and_then(|client| client.map_err(CallError::from))
+            .map_err(failure)?;
+        let mut events = self.fetch(&mut client).await.map_err(failure)?;
+        self.client = Some(client);
+        // The limit applies to what happened before the command.
+        if let Some(since) = self.since.take() {
+            let since = Timestamp::try_from(since.as_millis()).unwrap_or(Timestamp::MAX);
+            let oldest = reply.view.time.saturating_sub(since);
+            events.retain(|event| event.time >= oldest);
+        }
+        Ok(events)
+    }
+
+    async fn fetch(&mut self, client: &mut Client) -> Result<Vec<Event>, CallError> {
+        let params = json!([{"after": self.last_number}]).to_string();
+        let reply = timeout(self.query.limit, client.call(EVENTS, &params)).await;
+        let reply = reply.map_err(|_| late(self.query.limit))??;
+        let mut events: Vec<Event> = serde_json::from_slice(&reply)
+            .map_err(|error| CallError::Protocol(error.to_string()))?;
+        // The end of a connection is reported late, with the time at which it happened.
+        events.sort_by_key(|event| event.time);
+        let last = events.iter().map(|event| event.number).max();
+        self.last_number = self.last_number.max(last.unwrap_or(0));
+        Ok(events)
+    }
+}
+
+fn late(limit: Duration) -> CallError {
+    CallError::Rejected(format!("no answer within {} s", limit.as_secs()))
+}

@@ -1,0 +1,106 @@
+//! `ovn-ic-db events`: shows what has happened recently.
+
+mod feed;
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ic_view::terminal::{self, EventLog};
+use ic_view::view::Event;
+use ovsdb_daemon::program;
+use tokio::time::sleep;
+
+use crate::client::view_query::ViewQuery;
+use crate::command_line::{EventsFlags, OutputFormat};
+use crate::screen_output::{has_colours, plain, print_json, print_screen};
+use crate::stop_signals::StopSignals;
+use feed::EventFeed;
+
+/// Pause between two queries for new events.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs the command. Returns exit status 0 if the events were shown.
+pub fn main(flags: &EventsFlags) -> ExitCode {
+    let query = match ViewQuery::from_flags(&flags.query) {
+        Ok(query) => query,
+        Err(status) => return status,
+    };
+    match program::block_on(show(query, flags)) {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(status)) => status,
+        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
+    }
+}
+
+async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
+    let fail = |error: std::io::Error| program::fail(&error.to_string(), ExitCode::FAILURE);
+    let mut feed = EventFeed::new(query, flags.since);
+    let events = feed.next().await.map_err(|failure| failure.print())?;
+    if !flags.follow {
+        match flags.query.format {
+            OutputFormat::Text => print_screen(&terminal::events(&events)),
+            OutputFormat::Json => print_json(&events),
+        };
+        return Ok(());
+    }
+    let mut signals = StopSignals::catch().map_err(fail)?;
+    let mut printer = EventPrinter::default();
+    printer.print(&events, flags.query.format)?;
+    let mut is_connected = true;
+    loop {
+        let next = async {
+            sleep(INTERVAL).await;
+            feed.next().await
+        };
+        tokio::select! {
+            () = signals.received() => return Ok(()),
+            events = next => match events {
+                Ok(events) => {
+                    is_connected = true;
+                    printer.print(&events, flags.query.format)?;
+                }
+                // All servers may be restarting, so the command goes on. Each outage is reported once.
+                Err(failure) => {
+                    if is_connected {
+                        failure.print();
+                    }
+                    is_connected = false;
+                }
+            }
+        }
+    }
+}
+
+/// Prints events as they arrive.
+#[derive(Default)]
+struct EventPrinter(EventLog);
+
+impl EventPrinter {
+    /// Prints events: as lines, or each as a JSON text on a line of its own.
+    fn print(&mut self, events: &[Event], format: OutputFormat) -> Result<(), ExitCode> {
+        let text = match format {
+            OutputFormat::Text => {
+                let lines = self.0.lines(events);
+                match has_colours() {
+                    true => lines,
+                    false => plain(&lines),
+                }
+            }
+            OutputFormat::Json => {
+                let lines = events.iter().map(serde_json::to_string);
+                let lines: Vec<String> = lines
+                    .collect::<Result<_, _>>()
+                    .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
+                let lines = lines
+                    .into_iter()
+                    .map(|line| ovsdb_util::text::json(line) + "\n");
+                lines.collect()
+            }
+        };
+        // Without a reader, the command ends.
+        let mut out = std::io::stdout();
+        let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
+        written.map_err(|error| program::printed(Err(error)))
+    }
+}

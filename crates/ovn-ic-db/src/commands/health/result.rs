@@ -1,0 +1,162 @@
+//! Judges the health of a server by the status of its two databases.
+
+use crate::client::server_status::{ServerLine, Summary};
+
+/// The condition for a server to be healthy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HealthRequirement {
+    /// Both databases are served, and clustered ones have a leader.
+    Serves,
+    /// As `Serves`, but the server may wait for its cluster. A server that has left its cluster is unhealthy, as it
+    /// joins again after a restart.
+    ServesOrWaits,
+    /// The server replies. A restart would not help a server that waits for its cluster or whose disk is full.
+    Alive,
+}
+
+/// The result of a health check.
+#[derive(Debug, PartialEq, Eq)]
+pub struct HealthResult {
+    /// Whether the server meets the requirement.
+    pub healthy: bool,
+    /// The result with its reasons, without a newline.
+    pub line: String,
+}
+
+impl HealthResult {
+    /// Checks the databases of one server.
+    pub fn of(databases: Vec<Summary>, requirement: HealthRequirement) -> HealthResult {
+        let results = databases.iter().map(|database| {
+            let server = database.servers.first();
+            let healthy = server.is_some_and(|server| match requirement {
+                HealthRequirement::Serves => database.served && server.healthy,
+                HealthRequirement::ServesOrWaits => has_replied(server) && server.usable,
+                HealthRequirement::Alive => has_replied(server),
+            });
+            let text = format!("{}: {}", database.database, describe(database));
+            (healthy, text)
+        });
+        let results: Vec<(bool, String)> = results.collect();
+        let healthy = results.iter().all(|(healthy, _)| *healthy);
+        let texts: Vec<String> = results.into_iter().map(|(_, text)| text).collect();
+        let result = match healthy {
+            true => "healthy",
+            false => "unhealthy",
+        };
+        // Texts from servers may contain newlines, but probes expect one line.
+        let line = format!("{result}: {}", texts.join("; ")).replace(['\n', '\r'], " ");
+        HealthResult { healthy, line }
+    }
+}
+
+/// Whether the server replied. The role of a server without a reply is not known.
+fn has_replied(server: &ServerLine) -> bool {
+    !server.role.is_empty()
+}
+
+/// Returns the status of a database in a few words.
+fn describe(database: &Summary) -> String {
+    let Some(server) = database.servers.first() else {
+        return "no server".to_owned();
+    };
+    let (role, state) = (server.role.as_str(), &server.state);
+    if !has_replied(server) {
+        return format!("no reply: {state}");
+    }
+    if let (false, Some(decision)) = (server.healthy, &server.decision) {
+        return decision.clone();
+    }
+    match (database.served, server.healthy, role) {
+        (true, true, "standalone") => "serving".to_owned(),
+        (true, true, "leader") => "serving (leader)".to_owned(),
+        (true, true, _) => "serving (follower)".to_owned(),
+        (true, false, _) => state.clone(),
+        (false, _, "standalone") => "loading".to_owned(),
+        (false, _, _) => format!("no leader ({state})"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn database(name: &str, served: bool, role: &str, state: &str) -> Summary {
+        let server = ServerLine {
+            role: role.to_owned(),
+            state: state.to_owned(),
+            healthy: served,
+            usable: true,
+            ..ServerLine::default()
+        };
+        Summary {
+            database: name.to_owned(),
+            served,
+            servers: vec![server],
+            ..Summary::default()
+        }
+    }
+
+    fn check(first: Summary, second: Summary, requirement: HealthRequirement) -> (bool, String) {
+        let result = HealthResult::of(vec![first, second], requirement);
+        (result.healthy, result.line)
+    }
+
+    #[test]
+    fn server_is_healthy_only_if_both_databases_are() {
+        let standalone = || database("N", true, "standalone", "serves");
+        let leader = database("S", true, "leader", "x");
+        let result = check(standalone(), leader, HealthRequirement::Serves);
+        let line = "healthy: N: serving; S: serving (leader)";
+        assert_eq!(result, (true, line.to_owned()));
+        let result = check(
+            standalone(),
+            database("S", false, "", "Connection\nrefused"),
+            HealthRequirement::Serves,
+        );
+        let line = "unhealthy: N: serving; S: no reply: Connection refused";
+        assert_eq!(result, (false, line.to_owned()));
+        for requirement in [HealthRequirement::ServesOrWaits, HealthRequirement::Alive] {
+            let unreachable = database("S", false, "", "gone");
+            assert!(!check(unreachable, standalone(), requirement).0);
+        }
+        let loading = check(
+            database("S", false, "standalone", "serves"),
+            standalone(),
+            HealthRequirement::Serves,
+        );
+        assert_eq!(loading.1, "unhealthy: S: loading; N: serving");
+        let mut full_disk = database("S", true, "standalone", "cannot write its file");
+        full_disk.servers[0].healthy = false;
+        full_disk.servers[0].usable = false;
+        let with = |requirement| check(standalone(), full_disk.clone(), requirement);
+        assert!(!with(HealthRequirement::ServesOrWaits).0);
+        assert!(with(HealthRequirement::Alive).0);
+        let line = "unhealthy: N: serving; S: cannot write its file";
+        assert_eq!(with(HealthRequirement::Serves), (false, line.to_owned()));
+    }
+
+    #[test]
+    fn line_contains_the_needed_decision() {
+        let mut waiting = database("N", false, "candidate", "disconnected");
+        waiting.servers[0].decision = Some("DECISION NEEDED: `a` or `b`".to_owned());
+        let follower = database("S", true, "follower", "x");
+        let (healthy, line) = check(waiting, follower, HealthRequirement::Serves);
+        assert!(!healthy);
+        let expected = "unhealthy: N: DECISION NEEDED: `a` or `b`; S: serving (follower)";
+        assert_eq!(line, expected);
+    }
+
+    #[test]
+    fn server_without_a_leader_is_alive_but_unhealthy() {
+        let waiting = || database("N", false, "follower", "disconnected");
+        let follower = || database("S", true, "follower", "x");
+        let (healthy, line) = check(waiting(), follower(), HealthRequirement::Serves);
+        assert!(!healthy);
+        assert_eq!(
+            line,
+            "unhealthy: N: no leader (disconnected); S: serving (follower)"
+        );
+        assert!(check(waiting(), follower(), HealthRequirement::ServesOrWaits).0);
+        assert!(check(waiting(), follower(), HealthRequirement::Alive).0);
+    }
+}

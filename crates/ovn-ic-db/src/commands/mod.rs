@@ -1,0 +1,44 @@
+//! One module for each command, named as it is typed. `ovsdb-server` is the crate `ovsdb-compat`.
+
+mod backup;
+mod check;
+mod cluster;
+mod compact;
+mod completions;
+mod doctor;
+mod events;
+mod health;
+mod man;
+mod pki;
+mod repair;
+mod restore;
+mod run;
+mod status;
+mod zone;
+
+use std::process::ExitCode;
+
+use crate::command_line::{Command, CommandLine};
+
+/// Runs the command, and returns its exit status.
+pub fn dispatch(line: CommandLine) -> ExitCode {
+    match line.command {
+        None => run::main(&line.run),
+        Some(Command::Run(flags)) => run::main(&flags),
+        Some(Command::Status(flags)) => status::main(&flags),
+        Some(Command::Zone(command)) => zone::main(&command),
+        Some(Command::Events(flags)) => events::main(&flags),
+        Some(Command::Doctor(flags)) => doctor::main(&flags),
+        Some(Command::Backup(flags)) => backup::main(&flags),
+        Some(Command::Restore(flags)) => restore::main(&flags),
+        Some(Command::Compact(flags)) => compact::main(&flags),
+        Some(Command::Repair(flags)) => repair::main(&flags),
+        Some(Command::Check(flags)) => check::main(&flags),
+        Some(Command::Cluster(command)) => cluster::main(&command),
+        Some(Command::Pki(flags)) => pki::main(&flags),
+        Some(Command::Health(flags)) => health::main(&flags),
+        Some(Command::Completions { shell }) => completions::main(shell),
+        Some(Command::Man { directory }) => man::main(&directory),
+        Some(Command::OvsdbServer { arguments }) => ovsdb_compat::main(arguments),
+    }
+}

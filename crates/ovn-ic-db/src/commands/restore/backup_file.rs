@@ -1,0 +1,90 @@
+//! Reads and checks backups.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::bail;
+use ic_node::inspection::inspect;
+use ovsdb_engine::Version;
+
+use crate::commands::backup::backup_path;
+use crate::progress::Progress;
+use ic_schemas::IcDatabase;
+
+/// A complete and valid backup of one database.
+#[derive(Debug)]
+pub struct BackupFile {
+    /// The database.
+    pub database: IcDatabase,
+    /// The backup's path.
+    pub path: PathBuf,
+    /// The backup's schema and rows.
+    pub version: Version,
+}
+
+/// Reads the backups in a directory. Blocks.
+///
+/// # Errors
+/// If a backup is missing, damaged, truncated, or of another database.
+pub fn read_all(directory: &Path, databases: &[IcDatabase]) -> anyhow::Result<Vec<BackupFile>> {
+    databases
+        .iter()
+        .map(|database| read_one(directory, *database))
+        .collect()
+}
+
+/// Returns a hint for the error message if the directory contains a backup of the other database only, or else an empty
+/// text.
+fn hint(directory: &Path, missing: IcDatabase) -> String {
+    let is_there =
+        |database: &IcDatabase| *database != missing && backup_path(directory, *database).is_file();
+    match IcDatabase::BOTH.into_iter().find(is_there) {
+        Some(other) => format!("; --only {} restores the other database", other.short()),
+        None => String::new(),
+    }
+}
+
+fn read_one(directory: &Path, database: IcDatabase) -> anyhow::Result<BackupFile> {
+    let path = backup_path(directory, database);
+    let name = path.display();
+    let size = match std::fs::metadata(&path) {
+        Ok(file) => file.len(),
+        Err(error) => {
+            let hint = hint(directory, database);
+            bail!("{name}: cannot be accessed: {error}; nothing was changed{hint}")
+        }
+    };
+    let progress = Progress::bytes(name.to_string(), size);
+    let inspected = inspect(&path, &|bytes| progress.set_bytes(bytes));
+    progress.clear();
+    let inspected = match inspected {
+        Ok(inspected) => inspected,
+        Err(problem) => bail!("{name}: {problem}; nothing was changed"),
+    };
+    if let Some(torn) = inspected.torn {
+        bail!("{name}: truncated or damaged: {torn}; nothing was changed");
+    }
+    if inspected.member.is_some() {
+        bail!(
+            "{name}: is the file of a cluster member, not a backup; convert it by \"ovsdb-tool cluster-to-standalone\"; nothing was changed"
+        );
+    }
+    // A backup has a record for its rows even if there are none.
+    if inspected.records < 2 {
+        bail!("{name}: truncated after the schema; nothing was changed");
+    }
+    let Some(version) = inspected.version else {
+        bail!("{name}: contains no data; nothing was changed");
+    };
+    let found = &version.schema().name;
+    if **found != *database.database() {
+        bail!(
+            "{name}: contains the database {found}, not {}; nothing was changed",
+            database.database()
+        );
+    }
+    Ok(BackupFile {
+        database,
+        path,
+        version,
+    })
+}

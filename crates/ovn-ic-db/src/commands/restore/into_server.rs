@@ -1,0 +1,173 @@
+//! Restores a backup to a running server, in one transaction.
+
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use ovsdb_engine::Version;
+use ovsdb_net::client::CallError;
+use serde_json::Value;
+
+use super::backup_file::BackupFile;
+use super::convert::convert_losslessly;
+use super::difference::Difference;
+use super::transaction::params;
+use super::tunnel_keys::{self, KeyChange};
+use super::{live_values, size};
+use crate::client::{
+    Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
+    fetch_for_update, read_results,
+};
+use crate::commands::status::units;
+use crate::progress::Progress;
+
+/// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
+/// transaction, or if the connection is lost.
+const MAX_ATTEMPTS: usize = 20;
+/// The hint for a transaction without a reply. It was applied completely or not at all.
+const OUTCOME_UNKNOWN: &str = "outcome unknown: run --dry-run to see whether it was applied";
+/// Pause between two attempts.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A backup, and the server whose data it replaces.
+pub struct RestoreTarget {
+    backup: BackupFile,
+    leader: ServerConnection,
+    present: Fetched,
+    difference: Difference,
+    key_changes: Vec<KeyChange>,
+    /// The parameters of `transact`, and the number of `wait` operations at their beginning.
+    transaction: (String, usize),
+}
+
+impl RestoreTarget {
+    /// Finds the leader, fetches its data, and prepares the transaction. Changes nothing.
+    ///
+    /// # Errors
+    /// If no leader replies, if the backup does not fit the server's schema, or if the transaction is too long for the
+    /// server.
+    pub async fn prepare(
+        backup: BackupFile,
+        remotes: &ServerAddresses,
+        limit: Duration,
+    ) -> anyhow::Result<RestoreTarget> {
+        let name = backup.database.database();
+        let remotes = remotes.of(backup.database);
+        let mut leader =
+            ServerConnection::find(remotes, name, LeaderRequirement::Leader, limit).await?;
+        let progress = Progress::stream(name);
+        let shown = progress.clone();
+        let present = fetch_for_update(&mut leader, move |bytes| shown.set_bytes(bytes as u64));
+        let present = tokio::time::timeout(limit, present).await;
+        progress.clear();
+        let present = present.with_context(|| {
+            format!("{}: no answer within {} s", leader.remote, limit.as_secs())
+        })??;
+        // The transaction fails if a live value changes meanwhile, and all of this is done again.
+        let (wanted, key_changes) = convert_losslessly(&backup.version, present.version.schema())
+            .and_then(|wanted| live_values::keep(&present.version, wanted))
+            .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+        let difference = Difference::between(&present.version, &wanted);
+        let transaction = params(&present, &difference);
+        if !difference.is_empty() {
+            let fits = size::check(&mut leader, &transaction.0, limit).await;
+            fits.with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+        }
+        Ok(RestoreTarget {
+            backup,
+            leader,
+            present,
+            difference,
+            key_changes,
+            transaction,
+        })
+    }
+
+    /// Returns the database's name.
+    pub fn database_name(&self) -> &'static str {
+        self.backup.database.database()
+    }
+
+    /// Returns a text with the changes. `done` says whether they have been made.
+    pub fn describe(&self, done: bool) -> String {
+        let rows = self.difference.describe(&self.present.version, done);
+        rows + &tunnel_keys::describe(&self.key_changes, done)
+    }
+
+    /// Sends the transaction and waits for its results.
+    async fn send(&mut self, limit: Duration) -> Result<TransactionOutcome, CallError> {
+        let (params, waits) = &self.transaction;
+        let size = units::bytes(u64::try_from(params.len()).unwrap_or(u64::MAX));
+        let progress = Progress::wait(format!("{}: sending {size}", self.database_name()));
+        let call = self.leader.client.call("transact", params);
+        let reply = tokio::time::timeout(limit, call).await;
+        progress.clear();
+        let late = |_| CallError::Protocol(format!("no answer within {} s", limit.as_secs()));
+        let reply = reply.map_err(late)??;
+        let results: Vec<Value> = serde_json::from_slice(&reply)
+            .map_err(|error| CallError::Protocol(error.to_string()))?;
+        Ok(read_results(&results, *waits))
+    }
+
+    /// Fetches the server's data again and prepares a new transaction.
+    async fn refresh(&mut self, remotes: &ServerAddresses, limit: Duration) -> anyhow::Result<()> {
+        let backup = BackupFile {
+            database: self.backup.database,
+            path: self.backup.path.clone(),
+            version: self.backup.version.clone(),
+        };
+        *self = RestoreTarget::prepare(backup, remotes, limit).await?;
+        Ok(())
+    }
+}
+
+/// Restores one database. Returns a text with the changes. Calls `before` before each attempt, with the data that the
+/// attempt replaces.
+///
+/// # Errors
+/// If the server rejects the transaction, or if other clients write to the database during every attempt. Nothing was
+/// changed then, unless the error says that the outcome is unknown.
+pub async fn restore_one(
+    target: &mut RestoreTarget,
+    remotes: &ServerAddresses,
+    limit: Duration,
+    mut before: impl FnMut(&Version) -> anyhow::Result<()>,
+) -> anyhow::Result<String> {
+    // The changes of the last transaction whose connection was lost before the reply.
+    let mut unconfirmed: Option<String> = None;
+    let mut lost_connections = 0;
+    for attempt in 0.. {
+        if target.difference.is_empty() {
+            return Ok(unconfirmed.unwrap_or_else(|| target.describe(true)));
+        }
+        if attempt == MAX_ATTEMPTS {
+            break;
+        }
+        before(&target.present.version)?;
+        let changes = target.describe(true);
+        match target.send(limit).await {
+            Ok(TransactionOutcome::Done) => return Ok(changes),
+            Ok(TransactionOutcome::Changed) => {}
+            Ok(TransactionOutcome::Rejected(why)) => {
+                bail!("not restored: {}: {why}", target.leader.remote)
+            }
+            Err(CallError::Io(_) | CallError::Closed) => {
+                lost_connections += 1;
+                unconfirmed = Some(changes);
+            }
+            Err(error) => bail!("{OUTCOME_UNKNOWN}: {}: {error}", target.leader.remote),
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        let refreshed = target.refresh(remotes, limit).await;
+        refreshed.context(match unconfirmed {
+            Some(_) => format!("connection lost before the reply: {OUTCOME_UNKNOWN}"),
+            None => "not restored".to_owned(),
+        })?;
+    }
+    match lost_connections {
+        0 => bail!("not restored: concurrent writes on every attempt"),
+        lost => bail!(
+            "{}: connection lost before the reply in {lost} of {MAX_ATTEMPTS} attempts: {OUTCOME_UNKNOWN}",
+            target.leader.remote
+        ),
+    }
+}

@@ -1,0 +1,114 @@
+//! `ovn-ic-db restore`: restores backups to running servers or to new files.
+
+mod backup_file;
+mod convert;
+mod difference;
+mod into_server;
+mod live_values;
+mod size;
+mod transaction;
+mod tunnel_keys;
+
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail};
+use ic_node::backup::write::OverwritePolicy;
+
+use crate::client::ServerAddresses;
+use crate::client::view_query::record;
+use crate::command_line::{DatabaseFilter, RestoreFlags};
+use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
+pub use backup_file::BackupFile;
+pub use into_server::{RestoreTarget, restore_one};
+use ovsdb_daemon::program;
+
+/// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
+pub fn main(flags: &RestoreFlags) -> ExitCode {
+    let remotes = match ServerAddresses::from_flags(&flags.servers) {
+        Ok(remotes) => remotes,
+        Err(status) => return status,
+    };
+    match restore(flags, remotes) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
+    }
+}
+
+fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
+    // All backups are checked before the first database is changed.
+    let backups = backup_file::read_all(&flags.directory, &DatabaseFilter::databases(flags.only))?;
+    if let Some(to) = &flags.to {
+        return restore_to_files(&backups, to, flags.dry_run);
+    }
+    let limit = Duration::from_secs(flags.timeout);
+    let dry_run = flags.dry_run;
+    program::block_on(async move {
+        let mut targets = Vec::new();
+        for backup in backups {
+            targets.push(RestoreTarget::prepare(backup, &remotes, limit).await?);
+        }
+        let mut restored: Vec<&str> = Vec::new();
+        for target in &mut targets {
+            let changes = match dry_run {
+                true => target.describe(false),
+                false => restore_one(target, &remotes, limit, |_| Ok(()))
+                    .await
+                    .with_context(|| {
+                        let others = match restored.as_slice() {
+                            [] => "no other database was changed".to_owned(),
+                            names => format!("{} was restored", names.join(", ")),
+                        };
+                        format!("{} ({others})", target.database_name())
+                    })?,
+            };
+            program::print(&changes);
+            restored.push(target.database_name());
+        }
+        if !dry_run {
+            let event = format!("restored {} from backups", restored.join(" and "));
+            record(&remotes, &event).await;
+        }
+        anyhow::Ok(())
+    })?
+}
+
+/// Writes new database files in the directory `to`.
+fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> anyhow::Result<()> {
+    for backup in backups {
+        let path = backup_path(to, backup.database);
+        let exists = path.try_exists();
+        if exists.with_context(|| format!("{}: cannot be accessed", path.display()))? {
+            bail!("{}: exists already; nothing was changed", path.display());
+        }
+    }
+    if !dry_run {
+        create_directory(to)?;
+    }
+    let mut written = WrittenFiles::default();
+    for backup in backups {
+        let path = backup_path(to, backup.database);
+        if !dry_run {
+            let comment = format!("ovn-ic-db restore of {}", backup.path.display());
+            let size = write_for_user(&path, &backup.version, &comment, OverwritePolicy::Keep);
+            size.with_context(|| written.describe())?;
+            written.add(&path);
+        }
+        program::print(&format!(
+            "{}: schema {}, {} rows{} {}\n",
+            backup.database.database(),
+            backup.version.schema().version,
+            backup.version.row_count(),
+            if dry_run { " would be written to" } else { ":" },
+            path.display()
+        ));
+        if live_values::has_tunnel_keys(&backup.version) {
+            program::print(&format!(
+                "  The tunnel keys are those of the backup. If zones use others by now, start the server, and {}.\n",
+                tunnel_keys::RECOMPUTE
+            ));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! `ovn-ic-db zone`: lists, shows and removes zones.
+
+mod lookup;
+mod remove;
+mod transaction;
+
+use std::process::ExitCode;
+
+use ic_view::terminal;
+use serde_json::json;
+
+use crate::client::view_query::{ViewQuery, ViewReply};
+use crate::command_line::{OutputFormat, QueryFlags, ShowZoneFlags, ZoneCommand};
+use crate::screen_output::{print_json, print_screen};
+use lookup::find_zone;
+use ovsdb_daemon::program;
+
+/// Runs the command. Returns its exit status.
+pub fn main(command: &ZoneCommand) -> ExitCode {
+    let outcome = match command {
+        ZoneCommand::List(flags) => list(flags),
+        ZoneCommand::Show(flags) => show(flags),
+        ZoneCommand::Remove(flags) => remove::main(flags),
+    };
+    outcome.unwrap_or_else(|status| status)
+}
+
+fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+    let ViewReply { view, .. } = ViewQuery::from_flags(flags)?.run(None)?;
+    Ok(match flags.format {
+        OutputFormat::Text => print_screen(&terminal::zone_list(&view)),
+        OutputFormat::Json => print_json(&view.zones),
+    })
+}
+
+fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
+    let name = &flags.name;
+    let ViewReply { view, .. } = ViewQuery::from_flags(&flags.query)?.run(Some(name))?;
+    let zone = find_zone(&view, name).map_err(|error| program::fail(&error, ExitCode::FAILURE))?;
+    Ok(match flags.query.format {
+        OutputFormat::Text => print_screen(&terminal::zone_show(&view, name)),
+        OutputFormat::Json => {
+            let findings = view
+                .findings
+                .iter()
+                .filter(|finding| finding.is_about(name));
+            print_json(&json!({"zone": zone, "findings": findings.collect::<Vec<_>>()}))
+        }
+    })
+}
