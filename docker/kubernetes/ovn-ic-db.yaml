@@ -1,6 +1,6 @@
 # Three nodes of ovn-ic-db on the hosts' network, in place of Kube-OVN's ovn-ic-server.
 # Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
-# kube-ovn/role=master, and let them have the image. docs/container.md says more.
+# kube-ovn/role=master, and let them have the image. docs/user/container.md says more.
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -1,4 +1,4 @@
-# Alerts for Prometheus; docs/metrics.md has the metrics, docker/prometheus/alerts-test.yaml what fires when.
+# Alerts for Prometheus; docs/user/metrics.md has the metrics, docker/prometheus/alerts-test.yaml what fires when.
 # The scrape job is called ovn-ic-db. Thresholds of memory and backlog are for usual interconnections: adapt them.
 # That of memory is below the limit of docker/kubernetes/ovn-ic-db.yaml.
 groups:

@@ -97,7 +97,7 @@ fn check_page(browser: &Browser, http: SocketAddr, zone: &Zone) -> Result<()> {
     );
     let console = browser.console()?;
     ensure!(console.is_empty(), "{console:#?}");
-    // For the manual: PICTURE=docs/interconnection.png
+    // For the manual: PICTURE=docs/user/interconnection.png
     if let Some(file) = std::env::var_os("PICTURE") {
         browser.take_picture(Path::new(&file), 1100, 950)?;
     }

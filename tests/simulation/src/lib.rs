@@ -2,7 +2,7 @@
 //!
 //! A [`Story`](story::Story) lists the steps that happen to a cluster. A [`Mixture`](mixtures::Mixture) generates it
 //! from a seed. The members run the real code, from the file to the database that clients write to. Each run of a story
-//! has the same trace. `docs/simulation.md` describes the use.
+//! has the same trace. `docs/dev/simulation.md` describes the use.
 
 mod actions;
 mod bootstrap;

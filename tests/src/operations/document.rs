@@ -30,12 +30,12 @@ pub struct Section {
     pub steps: Vec<Step>,
 }
 
-/// The sections of docs/operations.md in which something is typed.
+/// The sections of docs/user/operations.md in which something is typed.
 ///
 /// # Errors
 /// If it cannot be read, or a block is not as its first lines say.
 pub fn read() -> Result<Vec<Section>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/user/operations.md");
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     parse(&text)
 }

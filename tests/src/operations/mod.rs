@@ -1,4 +1,4 @@
-//! docs/operations.md as what it is: a transcript that can be typed again.
+//! docs/user/operations.md as what it is: a transcript that can be typed again.
 //!
 //! `document` reads it, and [`Site`] is the machines that it speaks of, on which a test follows one
 //! section after the other. Nothing of a procedure is in a test but what comes before it and what is

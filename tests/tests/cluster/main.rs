@@ -1,4 +1,4 @@
-//! Clusters of real processes with faults, while clients write and monitor. `docs/faults.md` describes them.
+//! Clusters of real processes with faults, while clients write and monitor. `docs/user/faults.md` describes them.
 
 mod bad_input;
 mod clock;

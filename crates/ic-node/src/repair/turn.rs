@@ -77,7 +77,7 @@ pub fn decide(own: IpAddr, last: (Term, Index), others: &[(IpAddr, NodeFile)]) -
 
 impl fmt::Display for Turn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LAST_RESORT: &str = "see \"A majority is lost\" in docs/operations.md";
+        const LAST_RESORT: &str = "see \"A majority is lost\" in docs/user/operations.md";
         match self {
             Turn::Continue => out.write_str("continuing with the readable part"),
             Turn::WaitForNodes(nodes) => write!(

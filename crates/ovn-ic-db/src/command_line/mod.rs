@@ -136,7 +136,7 @@ pub struct HealthFlags {
 pub enum OutputFormat {
     /// Tables, for people
     Text,
-    /// JSON, for programs: see docs/status-json.md
+    /// JSON, for programs: see docs/user/status-json.md
     Json,
 }
 

@@ -202,7 +202,7 @@ zones{connection=\"unknown\"} 1
 
     #[test]
     fn documentation_explains_all_findings() {
-        let document = include_str!("../../../../../docs/status.md");
+        let document = include_str!("../../../../../docs/user/status.md");
         for kind in FindingKind::ALL {
             let name = format!("`{}`", name(kind));
             assert!(document.contains(&name), "{name}");
