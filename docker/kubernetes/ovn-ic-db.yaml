@@ -130,7 +130,7 @@ spec:
               drop: ["ALL"]
               add: ["NET_BIND_SERVICE", "SYS_NICE"]
           env:
-            # The hosts' addresses, the same list on each; the first one founds the cluster.
+            # The hosts' addresses, the same list on each; the first one creates the cluster.
             - name: NODE_IPS
               value: "192.168.65.3,192.168.65.4,192.168.65.5"
             - name: TS_NUM
@@ -178,7 +178,7 @@ spec:
               memory: 1Gi
           readinessProbe:
             exec:
-              # An upgrade goes on when this node serves both databases and knows their leaders.
+              # An upgrade continues when this node serves both databases and knows their leaders.
               command: ["ovn-ic-db", "health"]
             periodSeconds: 15
             timeoutSeconds: 6

@@ -197,7 +197,7 @@ tests:
           - { labels: '{alertname="OvnIcDbMemory"}', value: 1 }
           - { labels: '{alertname="OvnIcDbFileDescriptors"}', value: 1 }
 
-  - name: certificates end, and are refused
+  - name: certificates expire, and are refused
     interval: 1m
     input_series:
       - { series: 'ovn_ic_db_certificate_expiry_timestamp_seconds{instance="a"}', values: "864000x20" }

@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} entries of {{ $labels.database }} behind"
-          description: "Its clients see old contents. Its disk, its processor or its network is too slow."
+          description: "Its clients see old contents. Its disk, its CPU or its network is too slow."
 
       - alert: OvnIcDbPeerLags
         expr: ovn_ic_db_raft_peer_lag_entries > 1000
@@ -206,8 +206,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The certificate of {{ $labels.instance }}, or of an authority there, ends in {{ $value | humanizeDuration }}"
-          description: "After that neither clients nor members take it. The log says which. New files are taken into use without a new start."
+          summary: "The certificate of {{ $labels.instance }}, or of a CA there, expires in {{ $value | humanizeDuration }}"
+          description: "After that neither clients nor members take it. The log says which. New files are taken into use without a restart."
 
       - alert: OvnIcDbCertificateRefused
         expr: >-

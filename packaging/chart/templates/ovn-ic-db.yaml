@@ -177,7 +177,7 @@ spec:
             {{- toYaml .Values.resources | nindent 12 }}
           readinessProbe:
             exec:
-              # An upgrade goes on when this node serves both databases and knows their leaders.
+              # An upgrade continues when this node serves both databases and knows their leaders.
               command: ["ovn-ic-db", "health"]
             periodSeconds: 15
             timeoutSeconds: 6

@@ -32,7 +32,7 @@ pub fn many() -> View {
         members: vec![
             member(3, "follower", 37),
             crate::view::Member {
-                note: "certificate ends in 12 days".to_owned(),
+                note: "certificate expires in 12 days".to_owned(),
                 ..member(4, "leader", 40)
             },
             member(5, "follower", 39),
@@ -172,7 +172,7 @@ fn findings() -> Vec<Finding> {
             "certificate-192.168.65.4",
             "16T14:07:32",
             [
-                "The certificate of member [192.168.65.4] ends in 12 days",
+                "The certificate of member [192.168.65.4] expires in 12 days",
                 "Put a new `key` and `cert` in place; nothing has to be restarted.",
                 "",
                 "After 30 December 2026, 08:00 UTC, clients and members refuse it.",

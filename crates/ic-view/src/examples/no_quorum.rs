@@ -40,7 +40,7 @@ pub fn no_quorum() -> View {
         [
             "2 of 3 members do not answer",
             "Start ovn-ic-db on [192.168.65.4] or [192.168.65.5]; one of them is enough.",
-            "Zones keep the routes that they have, and traffic goes on. New subnets, gateways and zones are not \
+            "Zones keep the routes that they have, and traffic continues. New subnets, gateways and zones are not \
              exchanged until there is a quorum.",
             "Both refuse connections. If both are lost permanently, this one's copy can become a new cluster.",
         ],

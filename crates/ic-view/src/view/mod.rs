@@ -67,7 +67,7 @@ pub struct Verdict {
 pub enum Severity {
     /// Something does not work now.
     Critical,
-    /// All works, and less is left to fail.
+    /// Everything works, but with less margin.
     Warning,
 }
 

@@ -220,7 +220,7 @@ fn ca_bundles_are_read_completely() -> Result<()> {
             .find(|line| line.contains("TLS is on"))
             .context("a line")?;
         ensure!(
-            line.contains("; 2 authorities, \"") && line.matches(" until ").count() == 3,
+            line.contains("; 2 CAs, \"") && line.matches(" until ").count() == 3,
             "{line}"
         );
         // Certificates of both CAs are accepted.

@@ -140,7 +140,7 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
         ),
         (
             [&key, &certificate, &missing],
-            "the authority's certificate cannot be read",
+            "the CA certificate cannot be read",
         ),
         (
             [&other.join("key"), &certificate, &authorities],

@@ -80,7 +80,7 @@ fn restart(arguments: &[OsString], worker: ProcessRole, saved: &File) -> anyhow:
         match start(arguments, worker, Some(saved))? {
             StartResult::Ready(child) => return Ok(child),
             StartResult::Exited(status) => {
-                tracing::error!("the process that was started again ended: {status}");
+                tracing::error!("the process that was started again exited: {status}");
                 std::thread::sleep(MIN_RESTART_INTERVAL.saturating_sub(started.elapsed()));
             }
         }

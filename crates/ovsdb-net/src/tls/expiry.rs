@@ -54,7 +54,7 @@ impl KeySet {
                 "CA certificate \"{}\", valid until {}",
                 authority.subject, authority.end
             );
-            let advice = "add its successor to the file of authorities on every node and zone, and have it issue new certificates";
+            let advice = "add its successor to the CA file on every node and zone, and have it issue new certificates";
             let effect = "certificates that it has issued are rejected";
             expiry_warning(&name, effect, advice, authority, now)
         });

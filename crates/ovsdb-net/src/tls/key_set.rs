@@ -59,7 +59,7 @@ impl fmt::Display for PemFileRole {
         f.write_str(match self {
             PemFileRole::Key => "the private key",
             PemFileRole::Certificate => "the certificate",
-            PemFileRole::Authorities => "the authority's certificate",
+            PemFileRole::Authorities => "the CA certificate",
         })
     }
 }
@@ -280,9 +280,9 @@ impl fmt::Display for KeySet {
         let authorities = self.trust.authorities();
         write!(f, "{}; ", self.describe_certificate())?;
         match authorities.len() {
-            0 => write!(f, "no authority yet")?,
-            1 => write!(f, "1 authority")?,
-            count => write!(f, "{count} authorities")?,
+            0 => write!(f, "no CA yet")?,
+            1 => write!(f, "1 CA")?,
+            count => write!(f, "{count} CAs")?,
         }
         for authority in authorities.iter().take(MAX_LISTED_AUTHORITIES) {
             write!(f, ", \"{}\" until {}", authority.subject, authority.end)?;
@@ -392,7 +392,7 @@ fn certificates(path: &Path, role: PemFileRole) -> Result<Vec<Certificate>, Load
         .iter()
         .any(|section| section.label.ends_with("CERTIFICATE REQUEST"))
     {
-        "it contains a certificate signing request; have an authority sign it"
+        "it contains a certificate signing request; have a CA sign it"
     } else {
         NO_CERTIFICATE
     };

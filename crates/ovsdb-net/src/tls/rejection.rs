@@ -32,9 +32,7 @@ pub enum CertificateRejection {
         begin: String,
     },
     /// No trusted authority has issued the certificate.
-    #[error(
-        "the certificate \"{subject}\" is of an authority that is not trusted here: \"{issuer}\""
-    )]
+    #[error("the certificate \"{subject}\" is of a CA that is not trusted here: \"{issuer}\"")]
     UntrustedAuthority {
         /// The subject of the certificate.
         subject: String,
@@ -43,7 +41,7 @@ pub enum CertificateRejection {
     },
     /// The certificate names a trusted authority, but that has not signed it.
     #[error(
-        "the certificate \"{subject}\" has a wrong signature: its authority \"{issuer}\" has the name of one that is trusted here, but another key"
+        "the certificate \"{subject}\" has a wrong signature: its CA \"{issuer}\" has the name of one that is trusted here, but another key"
     )]
     BadSignature {
         /// The subject of the certificate.

@@ -119,7 +119,7 @@ impl Tls {
             // Without the old authorities, this program would trust the next server that presents
             // one.
             Ok(new) if new.is_awaiting_authority() => Err(format!(
-                "{} was removed; its authorities stay in use",
+                "{} was removed; its CAs stay in use",
                 self.files.authorities.display()
             )),
             Ok(new) => {

@@ -161,7 +161,7 @@ fn chain_with_intermediate_authorities_is_valid() {
     let third = below(authority("third", None), &second);
     let deep = below(params("deep"), &third);
     let all = third.pem.clone() + &intermediates;
-    assert_rejected(client(&top.pem, &all, &deep.pem), "too many authorities");
+    assert_rejected(client(&top.pem, &all, &deep.pem), "too many CAs");
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn key_usage_and_constraints_are_checked() {
     assert_rejected(client(&foreign.pem, "", &own.pem), "wrong signature");
     // `own` is not an authority.
     let child = below(params("child"), &own);
-    assert_rejected(client(&top.pem, &own.pem, &child.pem), "not an authority");
+    assert_rejected(client(&top.pem, &own.pem, &child.pem), "not a CA");
     let mut signs_nothing = authority("signs nothing", None);
     signs_nothing.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     let signs_nothing = root(signs_nothing);
@@ -303,7 +303,7 @@ fn certificates_of_x509_version_1_are_accepted() {
     // A certificate of version 1 is only an authority if it is self-signed.
     let between = sign("between", "top", "between");
     let far = sign("own", "between", "far");
-    assert_rejected(client(&top, &between, &far), "not an authority");
+    assert_rejected(client(&top, &between, &far), "not a CA");
 }
 
 #[test]
@@ -321,7 +321,7 @@ fn certificates_of_ovs_pki_are_accepted() {
     assert_eq!(client(&of_switches, "", &read("a-cert.pem")), Ok(()));
     assert_rejected(
         client(&of_switches, "", &read("b-cert.pem")),
-        "of an authority that is not trusted here",
+        "of a CA that is not trusted here",
     );
 }
 

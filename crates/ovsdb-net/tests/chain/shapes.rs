@@ -101,10 +101,10 @@ fn rules_of_a_root_apply_above_a_trusted_intermediate() {
     let unverifiable = unverifiable.options(PSS_LONG_SALT).by(&valid);
     let faulty = [
         (root(&[CA]).expired(), "\"CN=root\" expired"),
-        (root(&[NO_CA_BELOW]), "too many authorities"),
+        (root(&[NO_CA_BELOW]), "too many CAs"),
         (root(&[CA, ONLY_WEB]), "name constraints"),
         (root(&[CA, "extendedKeyUsage=codeSigning"]), "clientAuth"),
-        (root(&[PEER]), "not an authority"),
+        (root(&[PEER]), "not a CA"),
     ];
     let faulty = faulty.map(|(root, words)| (root.self_signed(), words));
     for extensions in [PEER, VERSION_1] {

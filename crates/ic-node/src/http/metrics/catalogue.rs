@@ -49,9 +49,9 @@ catalogue! {
     BUILD_INFO: Gauge "ovn_ic_db_build_info" ["version"]
         "Always 1, with the program's version.";
     CERTIFICATE_EXPIRY: Gauge "ovn_ic_db_certificate_expiry_timestamp_seconds" []
-        "When the certificate in use ends, in seconds since 1970; only with TLS.";
+        "When the certificate in use expires, in seconds since 1970; only with TLS.";
     AUTHORITY_EXPIRY: Gauge "ovn_ic_db_authority_expiry_timestamp_seconds" []
-        "When the first CA certificate in use ends, in seconds since 1970; only with TLS.";
+        "When the first CA certificate in use expires, in seconds since 1970; only with TLS.";
     READY: Gauge "ovn_ic_db_ready" ["database"]
         "1 if the database is served and, in a cluster, a leader is known; see /readyz.";
     SCHEMA_INFO: Gauge "ovn_ic_db_schema_info" ["database", "version"]
@@ -150,7 +150,7 @@ catalogue! {
     RAFT_PEER_SILENCE: Gauge "ovn_ic_db_raft_peer_silence_seconds" ["database", "peer", "address"]
         "How long ago another member was heard.";
     RAFT_ROUND_TRIP: Histogram "ovn_ic_db_raft_append_round_trip_seconds" ["database", "peer", "address"]
-        "As leader: from sending entries or a sign of life to another member to its answer, its disk included.";
+        "As leader: from sending entries or a heartbeat to another member to its answer, its disk included.";
     RAFT_ELECTIONS: Counter "ovn_ic_db_raft_elections_total" ["database", "reason"]
         "Elections that this member has stood for; one that is cut off stands again and again.";
     RAFT_ELECTIONS_WON: Counter "ovn_ic_db_raft_elections_won_total" ["database"]
@@ -167,7 +167,7 @@ catalogue! {
         "TLS handshakes with other servers that have failed, whichever side has called.";
 
     PROCESS_CPU: Counter "process_cpu_seconds_total" []
-        "Processor time of the process.";
+        "CPU time of the process.";
     PROCESS_OPEN_FDS: Gauge "process_open_fds" []
         "Open file descriptors.";
     PROCESS_MAX_FDS: Gauge "process_max_fds" []

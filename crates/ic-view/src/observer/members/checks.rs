@@ -68,7 +68,7 @@ pub fn checks(members: &Members, now: Timestamp, findings: &[Finding]) -> Vec<Te
     }
     let mut ends = reports.iter().filter_map(|report| report.certificate_end);
     if ends.all(|end| end > now.saturating_add(CERTIFICATE_WARNING)) {
-        add("No certificate ends within 30 days.".to_owned());
+        add("No certificate expires within 30 days.".to_owned());
     }
     if !has(FindingKind::TunnelKeyTwice) && !has(FindingKind::TunnelAddressTwice) {
         add("No tunnel key and no tunnel address is used twice.".to_owned());

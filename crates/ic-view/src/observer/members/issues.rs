@@ -156,7 +156,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
     issue.effect = Text::from(
-        "Zones keep the routes that they have, and traffic goes on. New subnets, gateways and zones are not exchanged \
+        "Zones keep the routes that they have, and traffic continues. New subnets, gateways and zones are not exchanged \
          until there is a quorum.",
     );
     let first = Text::from(
@@ -241,7 +241,7 @@ fn disk(
         issue.effect = match is_clustered {
             true => what_is_left(databases),
             false => {
-                Text::from("Traffic goes on. New subnets, gateways and zones are not exchanged.")
+                Text::from("Traffic continues. New subnets, gateways and zones are not exchanged.")
             }
         };
     }
@@ -272,8 +272,7 @@ fn behind(members: &Members, member: &Member) -> Option<Issue> {
     }
     let what = Text::from("Member ").address(host);
     let what = what.plain(format!(" is {} entries behind", format::count(lag)));
-    let remedy =
-        Text::from("See whether its disk, its processor or the network to it is too slow.");
+    let remedy = Text::from("See whether its disk, its CPU or the network to it is too slow.");
     let kind = FindingKind::MemberBehind;
     let mut issue = issue(kind, Severity::Warning, "behind", host, what, remedy);
     issue.effect = Text::from("What it shows may be old.");
@@ -297,9 +296,9 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let (severity, what) = match end.checked_sub(now) {
         Some(left) => (
             Severity::Warning,
-            what.plain(format!(" ends in {}", format::age(left, 0))),
+            what.plain(format!(" expires in {}", format::age(left, 0))),
         ),
-        None => (Severity::Critical, what.plain(" has ended")),
+        None => (Severity::Critical, what.plain(" has expired")),
     };
     let remedy = Text::from("Put a new ")
         .code("key")

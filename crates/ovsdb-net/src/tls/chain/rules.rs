@@ -111,13 +111,13 @@ fn check_may_issue(
         Some(constraints) => constraints.is_authority,
         None => is_last && issuer.is_self_issued() && (issuer.is_version_1 || usage.is_some()),
     };
-    let what = "it is not an authority (basicConstraints)";
+    let what = "it is not a CA (basicConstraints)";
     require(is_authority, issuer, what)?;
     let signs_certificates = usage.is_none_or(|(_, signs_certificates)| signs_certificates);
     let what = "its keyUsage has no keyCertSign";
     require(signs_certificates, issuer, what)?;
     let path_length = constraints.and_then(|constraints| constraints.path_length);
-    let what = "there are too many authorities below it";
+    let what = "there are too many CAs below it";
     require(path_length.is_none_or(|max| below <= max), issuer, what)
 }
 
