@@ -2,7 +2,7 @@
 //!
 //! A [`database::Database`] executes transactions one by one on its newest version. It proposes their changes
 //! to a [`commit_log::CommitLog`], which makes them durable. Readers use the committed version. This crate does
-//! not depend on OVN-IC or on the format of the log.
+//! not depend on OVN-IC.
 
 mod accept;
 pub mod admission;

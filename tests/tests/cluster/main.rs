@@ -1,4 +1,5 @@
-//! Clusters of real processes with faults, while clients write and monitor. `docs/user/faults.md` describes them.
+//! Clusters of real processes with faults, while clients write and monitor.
+//! `docs/dev/cluster-tests.md` describes them.
 
 mod bad_input;
 mod clock;
