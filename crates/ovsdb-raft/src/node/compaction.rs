@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::raft_instance::{MAX_RETAINED_ENTRIES, RaftInstance};
-use super::{Inner, Node};
+use super::{Node, RunningMember};
 use crate::database_snapshot::now;
 use crate::file::StoreError;
 use crate::file::create::write_data;
@@ -48,7 +48,7 @@ fn random() -> u64 {
     Uuid::new_v4().as_u64_pair().1
 }
 
-impl Inner {
+impl RunningMember {
     /// Starts a compaction if one is due.
     pub(super) fn compact_if_due(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
         let status = instance.store.status();
@@ -63,10 +63,10 @@ impl Inner {
             random(),
         );
         if due {
-            let (inner, instance) = (self.clone(), instance.clone());
+            let (member, instance) = (self.clone(), instance.clone());
             tokio::spawn(async move {
-                if let Err(error) = inner.compact(&instance).await {
-                    tracing::warn!(db = inner.db(), "compaction failed: {error}");
+                if let Err(error) = member.compact(&instance).await {
+                    tracing::warn!(db = member.db(), "compaction failed: {error}");
                 }
             });
         }
@@ -141,17 +141,17 @@ async fn compact(instance: &RaftInstance) -> Result<u64, String> {
 impl Node {
     /// Returns the time since the last compaction, or `None` if there was none since the start.
     pub fn last_compaction(&self) -> Option<Duration> {
-        self.inner.compaction.last.lock().map(|at| at.elapsed())
+        self.member.compaction.last.lock().map(|at| at.elapsed())
     }
 
     /// Returns the sizes and the state of the file, or `None` while it is not in use.
     pub fn file_status(&self) -> Option<ovsdb_file::Status> {
-        Some(self.inner.instance()?.store.status())
+        Some(self.member.instance()?.store.status())
     }
 
     /// Returns the path of the file.
     pub fn path(&self) -> &std::path::Path {
-        &self.inner.path
+        &self.member.path
     }
 
     /// Compacts the log, and waits until the new file is in use.
@@ -159,9 +159,9 @@ impl Node {
     /// # Errors
     /// If the server has not joined its cluster yet, another compaction is in progress, or writing fails.
     pub async fn compact(&self) -> Result<(), String> {
-        let Some(instance) = self.inner.instance() else {
+        let Some(instance) = self.member.instance() else {
             return Err("the server has not joined its cluster yet".to_owned());
         };
-        self.inner.compact(&instance).await
+        self.member.compact(&instance).await
     }
 }

@@ -79,28 +79,28 @@ impl RoundTrips {
 impl Node {
     /// Returns the member's counters.
     pub fn counters(&self) -> &Counters {
-        &self.inner.counters
+        &self.member.counters
     }
 
     /// Returns the round-trip times of this server's append requests by member, measured while it was the leader.
     pub fn round_trips(&self) -> Vec<(ServerId, Arc<Histogram>)> {
-        self.inner.counters.round_trips.all()
+        self.member.counters.round_trips.all()
     }
 
     /// Returns the number of failed TLS handshakes with other servers.
     pub fn failed_handshakes(&self) -> u64 {
-        self.inner.wire.peers.failed_handshakes()
+        self.member.wire.peers.failed_handshakes()
     }
 
     /// Returns the number of entries that the leader has committed and this member's log lacks. 0 on a leader.
     pub fn behind_leader(&self) -> u64 {
-        let Some(instance) = self.inner.instance() else {
+        let Some(instance) = self.member.instance() else {
             return 0;
         };
         if instance.is_leader() {
             return 0;
         }
-        let committed = self.inner.counters.leader_commit.load(Ordering::Relaxed);
+        let committed = self.member.counters.leader_commit.load(Ordering::Relaxed);
         committed.saturating_sub(instance.store.ends().1.index)
     }
 }

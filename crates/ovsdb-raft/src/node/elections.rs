@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::core::elections::{TimerAction, VoteDecision};
 use super::network::bare;
 use super::raft_instance::RaftInstance;
-use super::{Inner, chance};
+use super::{RunningMember, chance};
 use crate::entry::ServerId;
 use crate::raft::{LogId, TypeConfig, Vote};
 use crate::wire::Body;
@@ -35,7 +35,7 @@ impl RaftInstance {
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Carries out what the core has found to be due.
     pub(super) async fn on_timer(&self, instance: &RaftInstance, action: TimerAction) {
         match action {

@@ -12,7 +12,7 @@ use super::foreign_members::ForeignMember;
 use super::health_issues::without_port;
 use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
-use super::{Events, Inner, OpenedStore, chance};
+use super::{Events, OpenedStore, RunningMember, chance};
 use crate::file::ClusterFile;
 use crate::raft::error_text;
 use crate::wire::Body;
@@ -37,66 +37,66 @@ pub(super) enum ExitReason {
 }
 
 /// Runs the member until the server stops.
-pub(super) async fn run(inner: Arc<Inner>, opened: OpenedStore, mut events: Events) {
+pub(super) async fn run(member: Arc<RunningMember>, opened: OpenedStore, mut events: Events) {
     let mut next = Some(opened);
     loop {
         let Some(opened) = next.take() else {
-            next = reopen(&inner, &mut events).await;
+            next = reopen(&member, &mut events).await;
             if next.is_none() {
                 return;
             }
-            inner.report.lock().failure = None;
+            member.report.lock().failure = None;
             continue;
         };
-        match run_instance(&inner, opened, &mut events).await {
+        match run_instance(&member, opened, &mut events).await {
             ExitReason::Stopped => return,
             ExitReason::Left => {
-                tracing::info!(db = inner.db(), "finished leaving cluster");
-                inner.core.lock().removal.has_left = true;
-                inner.left.cancel();
-                inner.stop.cancelled().await;
+                tracing::info!(db = member.db(), "finished leaving cluster");
+                member.core.lock().removal.has_left = true;
+                member.left.cancel();
+                member.stop.cancelled().await;
                 return;
             }
             ExitReason::Failed(why) => {
-                inner.log_file_failure(&why);
-                inner.counters.file_failures.increment();
-                inner.report.lock().failure = Some(why);
-                inner.report_disconnected();
+                member.log_file_failure(&why);
+                member.counters.file_failures.increment();
+                member.report.lock().failure = Some(why);
+                member.report_disconnected();
             }
         }
     }
 }
 
 /// Tries to open the file until that succeeds. Returns `None` if the server stops before.
-async fn reopen(inner: &Arc<Inner>, events: &mut Events) -> Option<OpenedStore> {
+async fn reopen(member: &Arc<RunningMember>, events: &mut Events) -> Option<OpenedStore> {
     loop {
         let pause = tokio::time::sleep(RETRY);
         tokio::pin!(pause);
         loop {
             tokio::select! {
-                () = inner.stop.cancelled() => return None,
+                () = member.stop.cancelled() => return None,
                 () = &mut pause => break,
                 // Events are still handled, so that no peer has to wait for this member.
-                event = events.recv() => inner.on_event_without_log(event?),
+                event = events.recv() => member.on_event_without_log(event?),
             }
         }
-        let (fs, path) = (inner.fs.clone(), inner.path.clone());
-        let span = inner.span();
+        let (fs, path) = (member.fs.clone(), member.path.clone());
+        let span = member.span();
         let opening = spawn_blocking_work(move || {
             let _span = span.entered();
             let lock = fs.lock(&path)?;
             ClusterFile::open(fs, lock)
         });
         let reopened = match opening.await {
-            Ok(Ok(file)) => inner.open(file).await.map_err(|error| error.to_string()),
+            Ok(Ok(file)) => member.open(file).await.map_err(|error| error.to_string()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(error) => Err(error.to_string()),
         };
         match reopened {
             Ok(opened) => return Some(opened),
             Err(why) => {
-                inner.counters.file_failures.increment();
-                inner.report.lock().failure = Some(why);
+                member.counters.file_failures.increment();
+                member.report.lock().failure = Some(why);
             }
         }
     }
@@ -104,7 +104,11 @@ async fn reopen(inner: &Arc<Inner>, events: &mut Events) -> Option<OpenedStore> 
 
 /// Runs openraft on an open file until the file fails or the server stops or leaves. A joining server first waits for
 /// its first snapshot.
-async fn run_instance(inner: &Arc<Inner>, opened: OpenedStore, events: &mut Events) -> ExitReason {
+async fn run_instance(
+    member: &Arc<RunningMember>,
+    opened: OpenedStore,
+    events: &mut Events,
+) -> ExitReason {
     let OpenedStore {
         store,
         file_snapshot,
@@ -113,7 +117,7 @@ async fn run_instance(inner: &Arc<Inner>, opened: OpenedStore, events: &mut Even
         return ExitReason::Left;
     }
     if store.snapshot().is_none()
-        && let Err(reason) = inner.join(&store, events).await
+        && let Err(reason) = member.join(&store, events).await
     {
         return reason;
     }
@@ -124,39 +128,39 @@ async fn run_instance(inner: &Arc<Inner>, opened: OpenedStore, events: &mut Even
         store.clone(),
         &snapshot,
         file_snapshot,
-        inner.replica.clone(),
-        inner.wire.clone(),
+        member.replica.clone(),
+        member.wire.clone(),
     );
     let instance = match started.await {
         Ok(instance) => Arc::new(instance),
         Err(why) => return ExitReason::Failed(why),
     };
     if let Some(cluster) = store.identity().cluster_id {
-        inner.wire.peers.set_cluster(cluster);
+        member.wire.peers.set_cluster(cluster);
     }
-    inner.core.lock().removal.was_member = false;
-    *inner.instance.write() = Some(instance.clone());
-    inner.on_settings_changed(&instance);
-    let reason = handle_events(inner, &instance, events).await;
-    // The instance remains in `inner` meanwhile, so that its status can be read.
+    member.core.lock().removal.was_member = false;
+    *member.instance.write() = Some(instance.clone());
+    member.on_settings_changed(&instance);
+    let reason = handle_events(member, &instance, events).await;
+    // The instance remains in `member` meanwhile, so that its status can be read.
     if let Err(error) = instance.raft.shutdown().await {
-        tracing::error!(db = inner.db(), "stopping Raft failed: {error}");
+        tracing::error!(db = member.db(), "stopping Raft failed: {error}");
     }
     let closing = instance.store.clone();
     match spawn_blocking_work(move || closing.close()).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::error!(db = inner.db(), "{error}"),
-        Err(error) => tracing::error!(db = inner.db(), "closing the log failed: {error}"),
+        Ok(Err(error)) => tracing::error!(db = member.db(), "{error}"),
+        Err(error) => tracing::error!(db = member.db(), "closing the log failed: {error}"),
     }
     if matches!(reason, ExitReason::Failed(_)) {
-        *inner.instance.write() = None;
+        *member.instance.write() = None;
     }
     reason
 }
 
 /// Handles events and timers until the instance ends. Returns the reason.
 async fn handle_events(
-    inner: &Arc<Inner>,
+    member: &Arc<RunningMember>,
     instance: &Arc<RaftInstance>,
     events: &mut Events,
 ) -> ExitReason {
@@ -168,53 +172,53 @@ async fn handle_events(
     loop {
         let is_leader = instance.is_leader();
         let (deadline, is_catching_up) = {
-            let core = inner.core.lock();
+            let core = member.core.lock();
             (core.deadline(is_leader), core.leadership.is_catching_up())
         };
         tokio::select! {
-            () = inner.stop.cancelled() => return ExitReason::Stopped,
+            () = member.stop.cancelled() => return ExitReason::Stopped,
             event = events.recv() => match event {
-                Some(event) => on_event(inner, instance, event).await,
+                Some(event) => on_event(member, instance, event).await,
                 None => return ExitReason::Stopped,
             },
-            () = instance.shared.settings_changed.notified() => inner.on_settings_changed(instance),
+            () = instance.shared.settings_changed.notified() => member.on_settings_changed(instance),
             changed = server_metrics.changed() => {
                 if changed.is_err() {
                     return ExitReason::Failed(failure(instance));
                 }
                 server_metrics.borrow_and_update();
-                inner.core.lock().next_heartbeat = Instant::now();
-                inner.update_leadership(instance);
+                member.core.lock().next_heartbeat = Instant::now();
+                member.update_leadership(instance);
             }
-            () = inner.wake.notified() => inner.update_leadership(instance),
+            () = member.wake.notified() => member.update_leadership(instance),
             Ok(()) = metrics.changed(), if is_catching_up => {
                 metrics.borrow_and_update();
-                inner.update_leadership(instance);
+                member.update_leadership(instance);
             }
             () = tokio::time::sleep_until(deadline.into()) => {
-                inner.note_progress(instance);
-                let action = inner.decide(instance, |core, raft, now| core.on_deadline(raft, now, chance()));
-                inner.on_timer(instance, action).await;
+                member.note_progress(instance);
+                let action = member.decide(instance, |core, raft, now| core.on_deadline(raft, now, chance()));
+                member.on_timer(instance, action).await;
             }
             _ = ticks.tick() => {
                 if let Err(error) = &instance.raft.metrics().borrow_watched().running_state {
                     return ExitReason::Failed(error_text(error));
                 }
-                if inner.decide(instance, MemberCore::check_removal) {
-                    return inner.note_left(instance).await;
+                if member.decide(instance, MemberCore::check_removal) {
+                    return member.note_left(instance).await;
                 }
                 // Errors need no handling here: a failed log also rejects the next entry, and a full one is retried at
                 // the next tick.
                 let _ = instance.store.write_commit();
-                inner.note_progress(instance);
-                inner.update_leadership(instance);
-                inner.transfer_if_requested(instance);
-                inner.compact_if_due(instance);
+                member.note_progress(instance);
+                member.update_leadership(instance);
+                member.transfer_if_requested(instance);
+                member.compact_if_due(instance);
                 if last_requests.elapsed() >= RETRY {
                     last_requests = Instant::now();
-                    inner.repeat_requests(instance);
-                    inner.clear_rejections();
-                    inner.log_file_recovery();
+                    member.repeat_requests(instance);
+                    member.clear_rejections();
+                    member.log_file_recovery();
                 }
             }
         }
@@ -230,7 +234,11 @@ fn failure(instance: &RaftInstance) -> String {
 }
 
 /// Handles a connection event while openraft runs.
-async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: ConnectionEvent) {
+async fn on_event(
+    member: &Arc<RunningMember>,
+    instance: &Arc<RaftInstance>,
+    event: ConnectionEvent,
+) {
     match event {
         ConnectionEvent::Received {
             link,
@@ -238,8 +246,8 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
             held,
         } => {
             let from = message.head.from;
-            inner.core.lock().last_seen.heard(from, Instant::now());
-            inner.on_message(instance, link, message, held);
+            member.core.lock().last_seen.heard(from, Instant::now());
+            member.on_message(instance, link, message, held);
         }
         ConnectionEvent::Connected {
             link,
@@ -250,12 +258,12 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
             if let Some(server) = server {
                 let _ = instance.raft.trigger().reset_backoff([server]).await;
             }
-            if dialled && inner.is_joining(instance) {
-                inner.request_join_on(link);
+            if dialled && member.is_joining(instance) {
+                member.request_join_on(link);
             }
         }
         event => {
-            inner.on_link_event(&event);
+            member.on_link_event(&event);
             if let ConnectionEvent::Disconnected {
                 server: Some(server),
                 why: CloseReason::ByPeer | CloseReason::Failed(_),
@@ -263,9 +271,9 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
                 ..
             } = event
                 // A process that has restarted may have sent messages already.
-                && !inner.wire.peers.is_connected(server)
+                && !member.wire.peers.is_connected(server)
             {
-                inner.decide(instance, |core, raft, now| {
+                member.decide(instance, |core, raft, now| {
                     core.on_process_ended(raft, server, now, chance())
                 });
             }
@@ -273,7 +281,7 @@ async fn on_event(inner: &Arc<Inner>, instance: &Arc<RaftInstance>, event: Conne
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Handles an event while the file cannot be used. Messages that need no log are processed, because a client may be
     /// waiting for a reply. The connection to the sender of a snapshot is closed, or the sender would wait for minutes.
     /// All other messages are dropped, and their senders repeat them.
@@ -405,11 +413,11 @@ impl Inner {
         if self.is_joining(instance) {
             self.request_join();
         } else if self.core.lock().removal.is_leaving {
-            let (inner, instance) = (self.clone(), instance.clone());
-            tokio::spawn(async move { inner.ask_again_to_leave(&instance).await });
+            let (member, instance) = (self.clone(), instance.clone());
+            tokio::spawn(async move { member.ask_again_to_leave(&instance).await });
         } else {
-            let (inner, instance) = (self.clone(), instance.clone());
-            tokio::spawn(async move { inner.remove_predecessor(&instance).await });
+            let (member, instance) = (self.clone(), instance.clone());
+            tokio::spawn(async move { member.remove_predecessor(&instance).await });
         }
     }
 

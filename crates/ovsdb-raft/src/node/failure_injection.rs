@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::raft_instance::RaftInstance;
 use super::rpc::RpcClient;
-use super::{Inner, Node, chance};
+use super::{Node, RunningMember, chance};
 use crate::failure_test::{self, FailureTest};
 
 /// Maximum time to wait for the send queues to become empty before a crash. The process then exits anyway.
@@ -47,12 +47,12 @@ impl RpcClient {
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Transfers the leadership if that failure is set.
     pub(super) fn transfer_if_requested(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
         if instance.is_leader() && self.wire.failing.take(FailureTest::TransferLeadership) {
-            let (inner, instance) = (self.clone(), instance.clone());
-            tokio::spawn(async move { inner.transfer_and_stay(&instance, None).await });
+            let (member, instance) = (self.clone(), instance.clone());
+            tokio::spawn(async move { member.transfer_and_stay(&instance, None).await });
         }
     }
 }
@@ -60,37 +60,37 @@ impl Inner {
 impl Node {
     /// Sets or clears the failure. Must be called in a runtime.
     pub fn fail(&self, test: Option<FailureTest>) {
-        let inner = &self.inner;
-        let wire = &inner.wire;
+        let member = &self.member;
+        let wire = &member.wire;
         wire.failing.set(test);
         wire.peers
             .set_halted(test == Some(FailureTest::StopRaftRpc));
         let delayed = test == Some(FailureTest::DelayElection);
-        inner
+        member
             .core
             .lock()
             .timer
             .set_delayed(delayed, Instant::now(), chance());
-        let Some(instance) = inner.instance() else {
+        let Some(instance) = member.instance() else {
             return;
         };
-        inner.transfer_if_requested(&instance);
+        member.transfer_if_requested(&instance);
         if wire.failing.take(FailureTest::ForceElection) && !instance.is_leader() {
-            let inner = inner.clone();
-            let action = inner.decide(&instance, |core, raft, now| {
+            let member = member.clone();
+            let action = member.decide(&instance, |core, raft, now| {
                 core.campaign(raft, now, chance())
             });
-            tokio::spawn(async move { inner.on_timer(&instance, action).await });
+            tokio::spawn(async move { member.on_timer(&instance, action).await });
         }
     }
 
     /// Exits the process if this failure is set. Must be called before the message is sent.
     pub fn crash_before(&self, test: FailureTest) {
-        self.inner.wire.failing.crash_if(test);
+        self.member.wire.failing.crash_if(test);
     }
 
     /// Exits the process after all queued messages were sent, if this failure is set.
     pub fn crash_after(&self, test: FailureTest) {
-        self.inner.wire.crash_after_sending_if(test);
+        self.member.wire.crash_after_sending_if(test);
     }
 }

@@ -5,12 +5,12 @@
 
 use std::time::{Duration, Instant};
 
-use super::Inner;
+use super::RunningMember;
 
 /// Time without a failure after which the file counts as usable again.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
 
-impl Inner {
+impl RunningMember {
     /// Logs that the file has failed, unless it has not recovered from the last failure yet.
     pub(super) fn log_file_failure(&self, why: &str) {
         let previous = self.report.lock().last_failure.replace(Instant::now());

@@ -11,7 +11,7 @@ use super::raft_instance::RaftInstance;
 use super::removed_offline::is_no_member;
 use super::rpc::NO_QUORUM_COMMENT;
 use super::transfer_request::is_transfer_request;
-use super::{Inner, chance};
+use super::{RunningMember, chance};
 use crate::entry::{Entry, Index, ServerId, Term};
 use crate::failure_test::FailureTest;
 use crate::raft::{LogId, RaftEntry, TypeConfig, Vote, to_raft};
@@ -27,7 +27,7 @@ const LARGE_APPEND_BYTES: usize = 4 << 20;
 /// message reaches it, the connection is closed.
 const TERM_AND_INDEX_LIMIT: u64 = 1 << 62;
 
-impl Inner {
+impl RunningMember {
     /// Handles a message from another server while openraft runs.
     pub(super) fn on_message(
         self: &Arc<Self>,
@@ -55,7 +55,7 @@ impl Inner {
                 format!("ignoring {method} from unknown server {from}")
             });
         }
-        let (inner, raft_instance) = (self.clone(), instance.clone());
+        let (member, raft_instance) = (self.clone(), instance.clone());
         match message.body {
             Body::AppendRequest(_) => self.queue_append(instance, message, memory),
             Body::AppendReply(ref reply) => {
@@ -75,13 +75,13 @@ impl Inner {
                 self.wire.replies.deliver(from, body);
             }
             Body::VoteRequest(request) => {
-                self.spawn_limited(inner.on_vote_request(raft_instance, from, request));
+                self.spawn_limited(member.on_vote_request(raft_instance, from, request));
             }
             Body::InstallSnapshotRequest(request) => {
                 self.queue_snapshot(instance, link, from, request, memory);
             }
             Body::BecomeLeader(request) => {
-                self.spawn_limited(inner.on_become_leader(raft_instance, from, request.term));
+                self.spawn_limited(member.on_become_leader(raft_instance, from, request.term));
             }
             Body::AddServerRequest(request) => {
                 self.on_add_server_request(instance, link, from, request.address);
@@ -92,7 +92,7 @@ impl Inner {
                 }
             }
             Body::RemoveServerRequest(request) => {
-                self.spawn_limited(inner.on_remove_server_request(
+                self.spawn_limited(member.on_remove_server_request(
                     raft_instance,
                     from,
                     request.server_id,
@@ -112,7 +112,7 @@ impl Inner {
                 self.on_removal_notice(instance, link, from, &message.data);
             }
             Body::Extension(message) if is_transfer_request(&message) => {
-                self.spawn_limited(inner.on_transfer_request(raft_instance, from, message));
+                self.spawn_limited(member.on_transfer_request(raft_instance, from, message));
             }
             Body::Extension(_) | Body::ExecuteCommandRequest(_) => {
                 self.inbox.received(from, message.body, memory)
@@ -187,9 +187,9 @@ impl Inner {
         memory: MessageMemory,
     ) {
         // All non-members share one queue, because the number of their IDs is not limited.
-        let member = Some(message.head.from).filter(|from| self.wire.peers.is_member(*from));
+        let key = Some(message.head.from).filter(|from| self.wire.peers.is_member(*from));
         let mut queues = instance.appends.lock();
-        let queue = queues.entry(member).or_insert_with(|| {
+        let queue = queues.entry(key).or_insert_with(|| {
             let (sender, receiver) = mpsc::channel(MAX_QUEUED_APPENDS);
             let task = handle_appends(self.clone(), Arc::downgrade(instance), receiver);
             tokio::spawn(task);
@@ -292,7 +292,7 @@ impl Inner {
 
 /// Handles the queued append requests of a peer in order, until the Raft instance is dropped.
 async fn handle_appends(
-    inner: Arc<Inner>,
+    member: Arc<RunningMember>,
     instance: std::sync::Weak<RaftInstance>,
     mut receiver: mpsc::Receiver<(Message, MessageMemory)>,
 ) {
@@ -301,7 +301,7 @@ async fn handle_appends(
             return;
         };
         if let Body::AppendRequest(request) = message.body {
-            inner.append(&instance, &message.head, request).await;
+            member.append(&instance, &message.head, request).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::event_loop::{ExitReason, RETRY};
 use super::snapshots::split_request;
-use super::{Events, Inner};
+use super::{Events, RunningMember};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::{ServerId, Servers};
 use crate::failure_test::FailureTest;
@@ -28,7 +28,7 @@ use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 /// Maximum number of known addresses of members. Further ones are ignored.
 const MAX_REMOTE_ADDRESSES: usize = 64;
 
-impl Inner {
+impl RunningMember {
     /// Requests to join until the first snapshot is received and written to the file.
     pub(super) async fn join(
         self: &Arc<Self>,

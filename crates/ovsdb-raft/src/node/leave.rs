@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 
 use super::event_loop::ExitReason;
 use super::raft_instance::RaftInstance;
-use super::{Inner, Node, ReconfigureError};
+use super::{Node, ReconfigureError, RunningMember};
 use crate::entry::ServerId;
 use crate::file::record::LEFT;
 use crate::wire::Body;
@@ -16,19 +16,19 @@ use crate::wire::message::{RemoveServerReply, RemoveServerRequest};
 impl Node {
     /// Starts to leave the cluster (`cluster/leave`). Does not wait until this server is removed.
     pub async fn leave(&self) -> Result<(), ReconfigureError> {
-        let Some(instance) = self.inner.instance() else {
+        let Some(instance) = self.member.instance() else {
             return Err(ReconfigureError::Failed("not yet a member".to_owned()));
         };
         if instance.members().len() <= 1 {
             return Err(ReconfigureError::OnlyMember);
         }
-        self.inner.core.lock().removal.is_leaving = true;
-        self.inner.ask_to_leave(&instance).await;
+        self.member.core.lock().removal.is_leaving = true;
+        self.member.ask_to_leave(&instance).await;
         Ok(())
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Handles the leader's reply about the removal of a member.
     pub(super) fn on_remove_server_reply(
         &self,

@@ -14,7 +14,7 @@ use super::core::membership::{
 };
 use super::pending_requests::ReplyKey;
 use super::raft_instance::RaftInstance;
-use super::{Inner, Node};
+use super::{Node, RunningMember};
 use crate::entry::{ServerId, Servers};
 use crate::failure_test::FailureTest;
 use crate::raft::membership_of;
@@ -46,7 +46,7 @@ pub(super) struct JoiningServer {
     pub(super) caught_up: bool,
 }
 
-impl Inner {
+impl RunningMember {
     /// Handles the request of a server to become a member.
     pub(super) fn on_add_server_request(
         self: &Arc<Self>,
@@ -353,14 +353,14 @@ fn addresses(members: &Servers) -> Vec<String> {
 impl Node {
     /// Removes another member. Fails if this server is not the leader.
     pub async fn kick(&self, server: ServerId) -> Result<(), ReconfigureError> {
-        let Some(instance) = self.inner.instance() else {
+        let Some(instance) = self.member.instance() else {
             return Err(ReconfigureError::NotLeader);
         };
         if !instance.members().contains_key(&server) {
             return Err(ReconfigureError::NoSuchServer);
         }
-        self.inner.remove_server(&instance, server).await?;
-        self.inner
+        self.member.remove_server(&instance, server).await?;
+        self.member
             .notify_removed_server(server, true, "server removed");
         Ok(())
     }
@@ -368,14 +368,14 @@ impl Node {
     /// Asks the leader to remove another member. Returns whether the request was sent, which requires that another
     /// server is the leader.
     pub fn ask_to_remove(&self, server: ServerId) -> bool {
-        let inner = &self.inner;
-        let leader = inner.instance().and_then(|instance| {
-            inner.decide(&instance, |core, raft, now| {
+        let member = &self.member;
+        let leader = member.instance().and_then(|instance| {
+            member.decide(&instance, |core, raft, now| {
                 raft.leader
                     .filter(|_| !raft.is_leader && core.has_leader(raft, now))
             })
         });
         let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: server });
-        leader.is_some_and(|leader| inner.wire.peers.send(leader, &request, None).is_ok())
+        leader.is_some_and(|leader| member.wire.peers.send(leader, &request, None).is_ok())
     }
 }

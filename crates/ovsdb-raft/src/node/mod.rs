@@ -91,20 +91,20 @@ impl Events {
 
 /// A member of a cluster, or a server that is joining one.
 pub struct Node {
-    inner: Arc<Inner>,
+    member: Arc<RunningMember>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl std::fmt::Debug for Node {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Node")
-            .field("identity", &self.inner.identity)
+            .field("identity", &self.member.identity)
             .finish_non_exhaustive()
     }
 }
 
-/// State that the node shares with its tasks.
-struct Inner {
+/// The Raft member behind a [`Node`], shared with its tasks. It outlives each [`RaftInstance`].
+struct RunningMember {
     config: NodeConfig,
     fs: Arc<dyn FileSystem>,
     path: PathBuf,
@@ -146,24 +146,24 @@ struct Inner {
 impl Node {
     /// Returns the server's identity, as it was in the file at the start.
     pub fn identity(&self) -> &Identity {
-        &self.inner.identity
+        &self.member.identity
     }
 
     /// Returns the ID of the cluster, or `None` if the server is joining and does not know it yet.
     pub fn cluster_id(&self) -> Option<Uuid> {
-        let instance = self.inner.instance();
+        let instance = self.member.instance();
         let known = instance.and_then(|instance| instance.store.identity().cluster_id);
-        known.or(self.inner.identity.cluster_id)
+        known.or(self.member.identity.cluster_id)
     }
 
     /// Proposes a new election timer for all members, in milliseconds. Only a leader can do this.
     pub async fn change_election_timer(&self, milliseconds: u64) {
-        if let Some(instance) = self.inner.instance() {
+        if let Some(instance) = self.member.instance() {
             let term = instance.store.term();
-            let db = self.inner.config.db.clone();
+            let db = self.member.config.db.clone();
             let refused =
                 move || tracing::warn!(db, "change of election timer failed: rejected by the log");
-            let _guard = self.inner.proposing.read().await;
+            let _guard = self.member.proposing.read().await;
             instance
                 .propose(term, ProposalCommand::ElectionTimer(milliseconds), refused)
                 .await;
@@ -182,9 +182,9 @@ impl Node {
         data: Bytes,
         refused: impl FnOnce() + Send + 'static,
     ) {
-        let _guard = self.inner.proposing.read().await;
-        let is_transferring = self.inner.core.lock().leadership.is_transferring;
-        match self.inner.instance() {
+        let _guard = self.member.proposing.read().await;
+        let is_transferring = self.member.core.lock().leadership.is_transferring;
+        match self.member.instance() {
             Some(instance) if !is_transferring => {
                 instance
                     .propose(term, ProposalCommand::Data { eid, data }, refused)
@@ -198,104 +198,104 @@ impl Node {
     /// configured limit.
     pub fn set_backlog(&self, messages: usize, bytes: usize) {
         let bytes = match bytes {
-            0 => self.inner.config.wire.max_queued_bytes,
+            0 => self.member.config.wire.max_queued_bytes,
             bytes => bytes,
         };
-        self.inner.wire.peers.set_backlog(messages, bytes);
+        self.member.wire.peers.set_backlog(messages, bytes);
     }
 
     /// Sends a message to another member, without waiting.
     pub fn send(&self, to: ServerId, body: &Body) -> Result<(), SendError> {
-        self.inner.wire.peers.send(to, body, None)
+        self.member.wire.peers.send(to, body, None)
     }
 
     /// Returns the connection that [`send`](Self::send) uses for a member, or `None` if it is not connected. Messages
     /// on different connections can overtake each other.
     pub fn link_to(&self, server: ServerId) -> Option<ConnectionId> {
-        self.inner.wire.peers.link_to(server)
+        self.member.wire.peers.link_to(server)
     }
 
     /// Sends a message on a connection, without waiting.
     pub fn send_on(&self, link: ConnectionId, body: &Body) -> Result<(), SendError> {
-        self.inner.wire.peers.send_on(link, body, None)
+        self.member.wire.peers.send_on(link, body, None)
     }
 
     /// Handles the report of a term's leader that all entries up to an index are committed.
     pub fn note_committed(&self, leader: ServerId, term: Term, index: Index) {
-        self.inner.on_committed(leader, term, index);
+        self.member.on_committed(leader, term, index);
     }
 
     /// Returns whether a server is a member, as far as this server knows.
     pub fn is_member(&self, server: ServerId) -> bool {
-        self.inner.wire.peers.is_member(server)
+        self.member.wire.peers.is_member(server)
     }
 
     /// Returns whether the rate limit permits another log line that other servers can cause.
     pub fn may_log(&self) -> bool {
-        self.inner.wire.peers.may_log()
+        self.member.wire.peers.may_log()
     }
 
     /// Returns the last announcement of a member, even if it is disconnected, or `None` if it is an `ovsdb-server`.
     pub fn announcement(&self, server: ServerId) -> Option<Announcement> {
-        self.inner.wire.peers.last_announcement(server)
+        self.member.wire.peers.last_announcement(server)
     }
 
     /// Sets the announcement of this member.
     pub fn announce(&self, announcement: Announcement) {
-        self.inner.wire.peers.set_announcement(announcement);
+        self.member.wire.peers.set_announcement(announcement);
     }
 
     /// Reports an issue to administrators. It replaces the previous one with the same subject.
     pub fn report_issue(&self, subject: &str, text: String) {
-        self.inner.report_issue(subject, text);
+        self.member.report_issue(subject, text);
     }
 
     /// Sets the decision that an administrator must make, or `None` if there is none.
     pub fn set_decision(&self, decision: Option<String>) {
-        self.inner.report.lock().decision = decision;
+        self.member.report.lock().decision = decision;
     }
 
     /// Removes the issue with this subject, because it is resolved.
     pub fn clear_issue(&self, subject: &str) {
-        self.inner.report.lock().troubles.remove(subject);
+        self.member.report.lock().troubles.remove(subject);
     }
 
     /// Returns the members and their addresses as of the last log entry, applied or not. Empty if the server has not
     /// joined yet or its file cannot be used.
     pub fn members(&self) -> Servers {
-        let instance = self.inner.instance();
+        let instance = self.member.instance();
         instance.map_or_else(Servers::new, |instance| instance.members())
     }
 
     /// Returns whether another member is connected.
     pub fn is_connected(&self, server: ServerId) -> bool {
-        self.inner.wire.peers.is_connected(server)
+        self.member.wire.peers.is_connected(server)
     }
 
     /// Returns the last progress of long messages from and to a server.
     pub fn progress(&self, server: ServerId) -> Progress {
-        self.inner.wire.peers.progress(server)
+        self.member.wire.peers.progress(server)
     }
 
     /// Returns the members of other clusters that were rejected. For each address, only the last one is included.
     pub fn foreign_members(&self) -> Vec<ForeignMember> {
-        self.inner.report.lock().foreign_members.all()
+        self.member.report.lock().foreign_members.all()
     }
 
     /// Sets the addresses of members of other clusters. This member neither connects to them nor announces itself
     /// there.
     pub fn avoid(&self, addresses: BTreeSet<Address>) {
-        self.inner.wire.peers.set_avoided(addresses);
-        if let Some(instance) = self.inner.instance() {
-            self.inner.dial_members(&instance);
+        self.member.wire.peers.set_avoided(addresses);
+        if let Some(instance) = self.member.instance() {
+            self.member.dial_members(&instance);
         }
     }
 
     /// Sets additional addresses to connect to, even if no known member has them. This member announces itself there.
     pub fn dial_also(&self, addresses: Vec<String>) {
-        *self.inner.additional_addresses.lock() = addresses;
-        if let Some(instance) = self.inner.instance() {
-            self.inner.dial_members(&instance);
+        *self.member.additional_addresses.lock() = addresses;
+        if let Some(instance) = self.member.instance() {
+            self.member.dial_members(&instance);
         }
     }
 
@@ -304,24 +304,24 @@ impl Node {
     pub async fn left(&self) -> bool {
         tokio::select! {
             biased;
-            () = self.inner.left.cancelled() => true,
-            () = self.inner.stop.cancelled() => false,
+            () = self.member.left.cancelled() => true,
+            () = self.member.stop.cancelled() => false,
         }
     }
 
     /// Returns the index of the last applied entry, or 0 if there is none.
     pub fn applied(&self) -> u64 {
-        let instance = self.inner.instance();
+        let instance = self.member.instance();
         instance.map_or(0, |instance| instance.shared.last().index)
     }
 
     /// Returns the ID of the last transaction in the log, applied or not. `None` if there is none.
     pub fn last_eid(&self) -> Option<Uuid> {
-        self.inner.instance()?.last_eid()
+        self.member.instance()?.last_eid()
     }
 }
 
-impl Inner {
+impl RunningMember {
     fn instance(&self) -> Option<Arc<RaftInstance>> {
         self.instance.read().clone()
     }

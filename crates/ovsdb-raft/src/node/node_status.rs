@@ -13,7 +13,7 @@ use super::core::last_seen::LastSeen;
 use super::foreign_members::ForeignMembers;
 use super::health_issues::HealthIssues;
 use super::raft_instance::RaftInstance;
-use super::{Inner, Node};
+use super::{Node, RunningMember};
 use crate::entry::{Index, ServerId, Servers, Term};
 use crate::replica::Leadership;
 use crate::status::Phase;
@@ -127,7 +127,7 @@ pub struct NodeStatus {
     pub decision: Option<String>,
 }
 
-impl Inner {
+impl RunningMember {
     /// Determines the current leadership, and notifies the replica if it has changed.
     pub(super) fn update_leadership(&self, instance: &RaftInstance) {
         self.decide(instance, |core, raft, now| {
@@ -177,7 +177,7 @@ impl Inner {
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Returns the servers that this leader is adding, except those that are members in the log already, followed by
     /// those that it is removing.
     fn changes(&self, members: &Servers, committed: &Servers) -> Vec<PendingChange> {
@@ -209,12 +209,12 @@ impl Node {
     /// Returns the addresses of the members that this server is connected to, and its own. Returns `None` if it is not
     /// connected to a quorum of its cluster.
     pub fn connected_members(&self) -> Option<Vec<String>> {
-        let inner = &self.inner;
+        let member = &self.member;
         if !self.has_quorum() {
             return None;
         }
-        let (own, peers) = (inner.identity.server_id, &inner.wire.peers);
-        let members = inner.instance()?.members().into_iter();
+        let (own, peers) = (member.identity.server_id, &member.wire.peers);
+        let members = member.instance()?.members().into_iter();
         let connected = members.filter(|(id, _)| *id == own || peers.is_connected(*id));
         Some(connected.map(|(_, address)| address).collect())
     }
@@ -222,25 +222,25 @@ impl Node {
     /// Returns whether this member is connected to a quorum of its cluster. Unlike [`Leadership::connected`], this
     /// ignores [`suspend`](Self::suspend).
     pub fn has_quorum(&self) -> bool {
-        self.inner.core.lock().leadership.has_quorum()
+        self.member.core.lock().leadership.has_quorum()
     }
 
     /// Sets whether this member is reported to clients as disconnected, so that they use other servers.
     pub fn suspend(&self, suspended: bool) {
-        self.inner.core.lock().leadership.is_suspended = suspended;
-        self.inner.wake.notify_one();
+        self.member.core.lock().leadership.is_suspended = suspended;
+        self.member.wake.notify_one();
     }
 
     /// Returns the status of this member.
     pub fn status(&self) -> NodeStatus {
-        let inner = &self.inner;
-        let core = inner.core.lock();
+        let member = &self.member;
+        let core = member.core.lock();
         let (leadership, election) = (core.leadership.reported().clone(), core.election.clone());
         let (leaving, left) = (core.removal.is_leaving, core.removal.has_left);
         let is_catching_up = core.leadership.is_catching_up();
         drop(core);
-        let connections = inner.wire.peers.links();
-        let report = inner.report.lock();
+        let connections = member.wire.peers.links();
+        let report = member.report.lock();
         let mut status = NodeStatus {
             cluster: self.cluster_id(),
             joining: None,
@@ -262,19 +262,19 @@ impl Node {
             members: BTreeMap::new(),
             changes: Vec::new(),
             links: connections,
-            broken: inner.wire.peers.disconnected_targets(),
+            broken: member.wire.peers.disconnected_targets(),
             disconnections: report.disconnections,
             troubles: report.troubles.texts(),
             decision: report.decision.clone(),
         };
         let remotes = report.remotes.clone();
         drop(report);
-        let Some(instance) = inner.instance() else {
+        let Some(instance) = member.instance() else {
             status.joining = Some(remotes);
             return status;
         };
         let members = instance.members();
-        let own = inner.identity.server_id;
+        let own = member.identity.server_id;
         if !members.contains_key(&own) && !status.left {
             status.joining = Some(remotes);
         }
@@ -287,12 +287,12 @@ impl Node {
             Some(replication.get(id)?.as_ref()?.index)
         };
         let committed = instance.shared.progress().members;
-        status.members = peer_statuses(&members, matched, &inner.core.lock().last_seen);
+        status.members = peer_statuses(&members, matched, &member.core.lock().last_seen);
         if status.is_leader {
             for (id, peer) in &mut status.members {
                 peer.committing = !committed.contains_key(id);
             }
-            status.changes = inner.changes(&members, &committed);
+            status.changes = member.changes(&members, &committed);
         }
         status.vote = instance.store.vote();
         status.election_timer = instance.election_timer();
@@ -314,7 +314,7 @@ impl Node {
 
     /// Returns the current term, or 0 if the server has not joined yet or its file cannot be used.
     pub fn term(&self) -> Term {
-        self.inner
+        self.member
             .instance()
             .map_or(0, |instance| instance.store.term())
     }

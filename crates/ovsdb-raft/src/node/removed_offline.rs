@@ -5,7 +5,7 @@ use ovsdb::json::Document;
 
 use super::core::removal::{NoticeAction, RemovalNotice};
 use super::raft_instance::RaftInstance;
-use super::{Inner, Node};
+use super::{Node, RunningMember};
 use crate::entry::ServerId;
 use crate::wire::Body;
 use crate::wire::message::{ExtensionMessage, VoteRequest};
@@ -19,7 +19,7 @@ const NO_MEMBER_BY_FOLLOWER: &str = "no-member-by-follower";
 /// Subject of the reported issue.
 const ISSUE_SUBJECT: &str = "no member";
 
-impl Inner {
+impl RunningMember {
     /// Notifies a candidate if it is not a member.
     pub(super) fn notify_non_member(
         &self,
@@ -96,7 +96,7 @@ pub(super) fn is_no_member(message: &ExtensionMessage) -> bool {
 impl Node {
     /// Returns whether this server was removed from its cluster while its process was down.
     pub fn was_removed_offline(&self) -> bool {
-        self.inner.core.lock().removal.was_removed_offline
+        self.member.core.lock().removal.was_removed_offline
     }
 }
 

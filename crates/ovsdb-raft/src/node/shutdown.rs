@@ -6,7 +6,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::time::timeout_at;
 
 use super::raft_instance::RaftInstance;
-use super::{Inner, Node, chance};
+use super::{Node, RunningMember, chance};
 use crate::entry::ServerId;
 
 /// Maximum time to wait until the next leader has all entries. The leadership is then transferred anyway.
@@ -14,7 +14,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum time to wait for the election of the next leader. This server then steps down.
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(500);
 
-impl Inner {
+impl RunningMember {
     /// Transfers the leadership to another member, if this server is the leader and another member can take over. From
     /// then on, all proposals are rejected. Only the member `to` can take over if it is given.
     pub(super) async fn transfer_away(&self, instance: &RaftInstance, to: Option<ServerId>) {
@@ -97,44 +97,44 @@ impl Node {
     /// Steps down if this server is the leader in `term`. Call this when the log rejects all further proposals of the
     /// term, so that a new leader can be elected.
     pub async fn end_term(&self, term: u64) {
-        let inner = &self.inner;
-        let Some(instance) = inner.instance() else {
+        let member = &self.member;
+        let Some(instance) = member.instance() else {
             return;
         };
         // A leadership transfer in progress ends the term by itself.
         let is_leader = instance.is_leader() && instance.store.term() == term;
-        if is_leader && !inner.core.lock().leadership.is_transferring {
-            inner.step_down(&instance).await;
+        if is_leader && !member.core.lock().leadership.is_transferring {
+            member.step_down(&instance).await;
         }
     }
 
     /// Transfers the leadership to the member `to`, or to the one with the newest data. A follower asks its leader for
     /// that if `to` is given. Does nothing if that member cannot take over.
     pub async fn transfer_leadership(&self, to: Option<ServerId>) {
-        let Some(instance) = self.inner.instance() else {
+        let Some(instance) = self.member.instance() else {
             return;
         };
         match to {
-            Some(to) if !instance.is_leader() => self.inner.ask_to_transfer(&instance, to),
-            _ => self.inner.transfer_and_stay(&instance, to).await,
+            Some(to) if !instance.is_leader() => self.member.ask_to_transfer(&instance, to),
+            _ => self.member.transfer_and_stay(&instance, to).await,
         }
     }
 
     /// Stops the member: transfers its leadership, writes all queued records and closes the file.
     pub async fn stop(&self) {
-        let only_one = self.inner.transferring.lock().await;
-        if let Some(instance) = self.inner.instance() {
-            self.inner.transfer_away(&instance, None).await;
+        let only_one = self.member.transferring.lock().await;
+        if let Some(instance) = self.member.instance() {
+            self.member.transfer_away(&instance, None).await;
         }
-        self.inner.stop.cancel();
+        self.member.stop.cancel();
         drop(only_one);
         let task = self.task.lock().take();
         if let Some(task) = task
             && let Err(error) = task.await
         {
-            tracing::error!(db = self.inner.db(), "member task failed: {error}");
+            tracing::error!(db = self.member.db(), "member task failed: {error}");
         }
-        self.inner.wire.peers.stop().await;
-        *self.inner.instance.write() = None;
+        self.member.wire.peers.stop().await;
+        *self.member.instance.write() = None;
     }
 }

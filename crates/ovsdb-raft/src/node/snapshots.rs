@@ -7,7 +7,7 @@ use ovsdb_util::blocking::spawn_blocking_work;
 
 use super::core::install_queue::{InstallAction, ReceivedSnapshot};
 use super::raft_instance::RaftInstance;
-use super::{Inner, chance};
+use super::{RunningMember, chance};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::ServerId;
 use crate::failure_test::FailureTest;
@@ -18,7 +18,7 @@ use crate::wire::Body;
 use crate::wire::message::{InstallSnapshotReply, InstallSnapshotRequest};
 use crate::wire::transport::{ConnectionId, MessageMemory};
 
-impl Inner {
+impl RunningMember {
     /// Queues a snapshot for installation. At most one is installed at a time.
     pub(super) fn queue_snapshot(
         self: &Arc<Self>,

@@ -18,7 +18,7 @@ use super::core::MemberCore;
 use super::node_status::Diagnostics;
 use super::replica_inbox::ReplicaInbox;
 use super::rpc::RpcClient;
-use super::{Counters, Events, Inner, Node, OpenedStore, chance, event_loop, members};
+use super::{Counters, Events, Node, OpenedStore, RunningMember, chance, event_loop, members};
 use crate::database_snapshot::DatabaseSnapshot;
 use crate::entry::Servers;
 use crate::file::{ClusterFile, Identity, LogStart};
@@ -152,7 +152,7 @@ impl Node {
         );
         let counters = Arc::new(Counters::default());
         let stop = CancellationToken::new();
-        let inner = Arc::new(Inner {
+        let member = Arc::new(RunningMember {
             fs,
             path,
             wire: Arc::new(RpcClient::new(peers, identity.server_id, counters.clone())),
@@ -182,22 +182,22 @@ impl Node {
             stop,
             config,
         });
-        let opened = inner.open(file).await?;
+        let opened = member.open(file).await?;
         let events = Events {
             first: first.into(),
             queue: events,
-            inbox: inner.inbox.clone(),
+            inbox: member.inbox.clone(),
         };
-        let event_loop = event_loop::run(inner.clone(), opened, events);
+        let event_loop = event_loop::run(member.clone(), opened, events);
         let task = tokio::spawn(event_loop.in_current_span());
         Ok(Node {
-            inner,
+            member,
             task: Mutex::new(Some(task)),
         })
     }
 }
 
-impl Inner {
+impl RunningMember {
     /// Opens the log of a file, and installs its snapshot in the replica.
     pub(super) async fn open(&self, file: ClusterFile) -> Result<OpenedStore, StartError> {
         let (options, replica) = (self.config.log, self.replica.clone());

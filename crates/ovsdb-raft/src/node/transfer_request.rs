@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ovsdb::json::Document;
 
-use super::Inner;
+use super::RunningMember;
 use super::raft_instance::RaftInstance;
 use crate::entry::{ServerId, Term};
 use crate::wire::Body;
@@ -18,7 +18,7 @@ pub(super) fn is_transfer_request(message: &ExtensionMessage) -> bool {
     message.kind == TRANSFER_REQUEST
 }
 
-impl Inner {
+impl RunningMember {
     /// Asks the leader to transfer its leadership to the member `to`. Does nothing if no leader is known.
     pub(super) fn ask_to_transfer(&self, instance: &RaftInstance, to: ServerId) {
         let vote = instance.vote();
