@@ -31,7 +31,6 @@ pub mod program_methods;
 pub mod remote;
 pub mod remote_context;
 pub mod remotes;
-mod reply_pace;
 pub mod report;
 pub mod server_database;
 pub mod service;

@@ -26,7 +26,6 @@ use crate::memory::{Account, ClientMemory, Reservation};
 use crate::monitors::MonitorRegistry;
 use crate::per_host_log_limit::PerHostLogLimit;
 use crate::program_methods::{MethodHandler, ProgramMethods};
-use crate::reply_pace::ReplyPace;
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
@@ -75,7 +74,6 @@ pub struct Service {
     pub(crate) locks: Mutex<LockTable>,
     sessions: Mutex<FxHashMap<SessionId, SessionHandle>>,
     next_session: AtomicU64,
-    pub(crate) reply_pace: Mutex<ReplyPace>,
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
@@ -128,7 +126,6 @@ impl Service {
             locks: Mutex::default(),
             sessions: Mutex::default(),
             next_session: AtomicU64::new(0),
-            reply_pace: Mutex::default(),
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
             memory,

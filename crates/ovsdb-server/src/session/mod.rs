@@ -220,11 +220,6 @@ impl Session {
             let was_held = !self.can_handle_request();
             let handled = self.handle_input(time_slice).await;
             self.handle_mailbox(events)?;
-            // Busy sessions all execute before they all send, which suits the processor's caches, and takes turns.
-            let has_replies = handled > 0 && !self.outbox.is_empty();
-            if has_replies && self.service.reply_pace.lock().note(self.id, Instant::now()) {
-                tokio::task::yield_now().await;
-            }
             self.send()?;
             self.send_answers();
             // A request that had to wait, before this turn or in it, may be able to continue by now. Nothing else

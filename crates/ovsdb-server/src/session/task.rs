@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::pin;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ovsdb_util::blocking::TimeSlice;
 use tokio::io::{Interest, Ready};
@@ -10,20 +10,14 @@ use tokio::sync::Mutex;
 
 use super::{Session, SessionExit};
 use crate::counters::SessionEnd;
-use crate::locks::SessionId;
 use crate::mailbox::{DeliveryStep, SessionEvent, Subscriber};
 use crate::message_log;
-use crate::service::Service;
-
-/// Maximum number of polls in one wait. It ends them on a simulated clock, which stands still while tasks run.
-const MAX_POLLS: usize = 200;
 
 /// Serves the client, and returns why the session has ended.
 pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, SessionExit> {
     let mut session = shared.lock().await;
     session.outbox.record_appended(message_log::is_on());
     let (stream, mailbox) = (session.stream.clone(), session.mailbox.clone());
-    let (service, id) = (session.service.clone(), session.id);
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     let mut readable = false;
     let mut events = Vec::new();
@@ -61,7 +55,6 @@ pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, Session
             ready = stream.ready(interest.unwrap_or(Interest::ERROR)), if interest.is_some() => Some(ready?),
             () = mailbox.woken() => Some(Ready::EMPTY),
             () = &mut timer, if deadline.is_some() => None,
-            never = busy_poll(&service, id) => match never {},
         };
         // Replies of the session's own task need not wake it.
         mailbox.waiter.take();
@@ -71,18 +64,6 @@ pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, Session
             None => session.on_deadline()?,
         }
     }
-}
-
-/// Keeps the thread polling the sockets of all sessions while another request is likely to follow at once.
-async fn busy_poll(service: &Service, session: SessionId) -> Infallible {
-    for _ in 0..MAX_POLLS {
-        let deadline = service.reply_pace.lock().poll_deadline(session);
-        if deadline.is_none_or(|deadline| deadline <= Instant::now()) {
-            break;
-        }
-        tokio::task::yield_now().await;
-    }
-    std::future::pending().await
 }
 
 impl Subscriber for Mutex<Session> {
