@@ -1,13 +1,12 @@
 //! The mailbox of a session: results of its jobs, lock notifications, and flags.
 
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use futures_util::task::AtomicWaker;
 use ovsdb::Error;
 use parking_lot::Mutex;
-use tokio::runtime::Handle;
 use tracing::Span;
 
 use crate::counters::Executed;
@@ -40,8 +39,6 @@ pub(crate) enum SessionEvent {
     Answered { number: u64, result: MethodResult },
     /// The session has acquired a lock, or another one has stolen it. `method` is that of the notification.
     Lock { method: &'static str, name: String },
-    /// Another task could not send the session's updates.
-    SendFailed(std::io::Error),
 }
 
 impl SessionEvent {
@@ -81,23 +78,10 @@ pub(crate) const SHUTDOWN: u8 = 2;
 pub(crate) const CONVERSION: u8 = 4;
 /// Flag: the options of the session's remote have changed.
 pub(crate) const OPTIONS: u8 = 8;
-/// Flag: there are new events, or updates that the session has to send itself.
-pub(crate) const WORK: u8 = 16;
+/// Flag: there are new events or updates.
+const WORK: u8 = 16;
 /// Flag: the session has to give up its memory, see [`Account::eviction`].
 const EVICTED: u8 = 32;
-
-/// Monitor updates are first put into a session's outbox, and then sent.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum DeliveryStep {
-    Queue,
-    Send,
-}
-
-/// A session whose updates another task can send.
-pub(crate) trait Subscriber: Send + Sync {
-    /// Returns false if the session's own task has to take over: it is busy, or the step would take long.
-    fn deliver(&self, step: DeliveryStep) -> bool;
-}
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
 #[derive(Debug)]
@@ -114,8 +98,6 @@ pub(crate) struct Mailbox {
     updates: AtomicBool,
     /// The session's task, while it waits.
     pub(crate) waiter: AtomicWaker,
-    /// The session and its runtime, from its start on.
-    pub(crate) subscriber: OnceLock<(Weak<dyn Subscriber>, Handle)>,
 }
 
 impl Mailbox {
@@ -140,7 +122,6 @@ impl Mailbox {
                 is_disconnected: AtomicBool::new(false),
                 updates: AtomicBool::new(false),
                 waiter: AtomicWaker::new(),
-                subscriber: OnceLock::new(),
             }
         })
     }
@@ -164,9 +145,11 @@ impl Mailbox {
         }
     }
 
-    /// Notes that monitors may have updates. Returns false if that was known. Otherwise the caller must deliver them.
-    pub(crate) fn notify_updates(&self) -> bool {
-        !self.updates.swap(true, Ordering::AcqRel)
+    /// Notes that monitors may have updates, and wakes the session unless it knows.
+    pub(crate) fn notify_updates(&self) {
+        if !self.updates.swap(true, Ordering::AcqRel) {
+            self.raise(WORK);
+        }
     }
 
     /// Returns whether the session is notified of updates and has yet to fetch them. It will then find all that

@@ -1,7 +1,6 @@
 //! Monitor updates. Equal monitors of all sessions share one [`SharedMonitor`], which encodes the update of
 //! each commit only once.
 
-mod delivery;
 mod registry;
 mod shared_monitor;
 

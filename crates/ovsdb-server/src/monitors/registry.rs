@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 use tokio::sync::Notify;
 
-use super::{SharedMonitor, delivery};
+use super::SharedMonitor;
 use crate::database::Database;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
@@ -203,7 +203,9 @@ impl MonitorRegistry {
         if let Some(entries) = self.groups.lock().get(&tables_of(shared.monitor()))
             && let Some(entry) = entries.get(shared.monitor())
         {
-            delivery::start(entry.subscribers.values());
+            for mailbox in entry.subscribers.values() {
+                mailbox.notify_updates();
+            }
         }
     }
 }

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
@@ -245,19 +244,6 @@ impl SharedMonitor {
         let encode = || metered(session, |meter| self.monitor.update_within(changes, meter));
         let updates = block_if_many_rows(changes.row_count(), encode)?;
         Ok(updates.map(|updates| SharedBuffer::new(updates, &self.account)))
-    }
-
-    /// Like [`catch_up`](Self::catch_up), but returns `None` rather than encode updates or wait for that.
-    pub(crate) fn catch_up_from_cache(
-        &self,
-        seen: &Committed,
-        now: &Committed,
-        deliver: impl FnMut(&Update),
-    ) -> Option<Arc<Committed>> {
-        let state = self.state.try_lock_for(Duration::from_micros(50))?;
-        let (seen, last) = (seen.version.sequence(), &state.last.version);
-        let is_current = last.sequence() >= now.version.sequence() && self.fits(last.schema());
-        (is_current && state.deliver_after(seen, deliver)).then(|| state.last.clone())
     }
 
     /// Returns the initial data at a commit that is at least as new as this call, or `None` if the schema has

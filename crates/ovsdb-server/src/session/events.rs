@@ -66,7 +66,6 @@ impl Session {
                 }
                 self.send_lock_notification(method, &name);
             }
-            SessionEvent::SendFailed(error) => return Err(error.into()),
         }
         Ok(())
     }

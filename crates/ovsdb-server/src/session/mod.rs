@@ -29,8 +29,6 @@ use ovsdb_net::probe::Probe;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_util::blocking::TimeSlice;
 use tokio::io::Interest;
-use tokio::runtime::Handle;
-use tokio::sync::Mutex;
 
 use crate::counters::ErrorKind;
 use crate::host_check::{self, HostCheck};
@@ -76,7 +74,7 @@ struct Session {
     remote: Arc<RemoteContext>,
     id: SessionId,
     mailbox: Arc<Mailbox>,
-    stream: Arc<Stream>,
+    stream: Stream,
     peer: String,
     input: Input,
     memory: SessionMemory,
@@ -142,12 +140,12 @@ pub(crate) async fn run(
         RbacRole::new(role, client.as_deref()).map(Arc::new)
     });
     let owner = service.clone();
-    let shared = Arc::new(Mutex::new(Session {
+    let mut session = Session {
         id,
         remote,
         mailbox: mailbox.clone(),
         registration: service.session_registry.enter(id, &peer),
-        stream: Arc::new(stream),
+        stream,
         peer,
         input: Input::default(),
         memory: SessionMemory::new(&mailbox.account),
@@ -173,13 +171,10 @@ pub(crate) async fn run(
         owns_lock: Arc::new(move |name| owner.locks.lock().owns(id, name)),
         role,
         service: service.clone(),
-    }));
+    };
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };
-    let subscriber = (Arc::downgrade(&shared) as _, Handle::current());
-    let _ = mailbox.subscriber.set(subscriber);
-    let Err(exit) = task::serve(&shared).await;
-    let session = &mut *shared.lock().await;
+    let Err(exit) = task::serve(&mut session).await;
     session.service.counters.session_ends.count(exit.kind());
     match exit {
         SessionExit::Because(_, why) => session.log_dropped(&why),

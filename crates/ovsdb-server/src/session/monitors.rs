@@ -111,14 +111,13 @@ impl Session {
     pub(super) fn flush_monitors(&mut self) {
         self.mailbox.clear_updates();
         self.release_old_versions();
-        if !self.is_sent_to_reconnect && !self.queue_updates(true) {
+        if !self.is_sent_to_reconnect && !self.queue_updates() {
             self.after_conversion();
         }
     }
 
-    /// Puts updates into the outbox. Returns false if a monitor is stale or has updates that are not encoded yet, or if
-    /// the client has to reconnect.
-    pub(super) fn queue_updates(&mut self, may_encode: bool) -> bool {
+    /// Puts updates into the outbox. Returns false if a monitor is stale, or if the client has to reconnect.
+    fn queue_updates(&mut self) -> bool {
         let mut is_complete = true;
         let account = &self.mailbox.account;
         for monitor in &mut self.monitors.all {
@@ -141,19 +140,18 @@ impl Session {
                     notify(outbox, format, id, update.id, &update.updates);
                 }
             };
-            let reached = match monitor.subscription.shared() {
-                _ if monitor.is_stale(&now) => None,
-                shared if may_encode => {
-                    let reached = shared.catch_up(database, seen, &now, account, deliver);
-                    // An update has no error, and the client must not continue without it.
-                    let evict = |error: Error| account.evict_for(&error);
-                    reached.map_err(evict).ok()
+            if monitor.is_stale(&now) {
+                is_complete = false;
+                continue;
+            }
+            let shared = monitor.subscription.shared();
+            match shared.catch_up(database, seen, &now, account, deliver) {
+                Ok(commit) => monitor.seen = commit,
+                // An update has no error, and the client must not continue without it.
+                Err(error) => {
+                    account.evict_for(&error);
+                    is_complete = false;
                 }
-                shared => shared.catch_up_from_cache(seen, &now, deliver),
-            };
-            match reached {
-                Some(commit) => monitor.seen = commit,
-                None => is_complete = false,
             }
         }
         is_complete

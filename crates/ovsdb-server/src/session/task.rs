@@ -1,4 +1,4 @@
-//! The task of a session. It holds the session's lock except while it waits, when other tasks can send updates.
+//! The task of a session: it works while it can, and then waits for the client, the mailbox or a deadline.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -6,18 +6,14 @@ use std::time::Duration;
 
 use ovsdb_util::blocking::TimeSlice;
 use tokio::io::{Interest, Ready};
-use tokio::sync::Mutex;
 
 use super::{Session, SessionExit};
 use crate::counters::SessionEnd;
-use crate::mailbox::{DeliveryStep, SessionEvent, Subscriber};
 use crate::message_log;
 
 /// Serves the client, and returns why the session has ended.
-pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, SessionExit> {
-    let mut session = shared.lock().await;
+pub(super) async fn serve(session: &mut Session) -> Result<Infallible, SessionExit> {
     session.outbox.record_appended(message_log::is_on());
-    let (stream, mailbox) = (session.stream.clone(), session.mailbox.clone());
     let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
     let mut readable = false;
     let mut events = Vec::new();
@@ -50,7 +46,7 @@ pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, Session
             timer.as_mut().reset(deadline);
         }
         let interest = session.interest();
-        drop(session);
+        let (stream, mailbox) = (&session.stream, &session.mailbox);
         let ready = tokio::select! {
             ready = stream.ready(interest.unwrap_or(Interest::ERROR)), if interest.is_some() => Some(ready?),
             () = mailbox.woken() => Some(Ready::EMPTY),
@@ -58,34 +54,9 @@ pub(super) async fn serve(shared: &Mutex<Session>) -> Result<Infallible, Session
         };
         // Replies of the session's own task need not wake it.
         mailbox.waiter.take();
-        session = shared.lock().await;
         match ready {
             Some(ready) => readable = ready.is_readable(),
             None => session.on_deadline()?,
-        }
-    }
-}
-
-impl Subscriber for Mutex<Session> {
-    fn deliver(&self, step: DeliveryStep) -> bool {
-        match (step, self.try_lock().as_deref_mut()) {
-            (_, Ok(session)) if session.backlog || session.is_closing || session.end_of_input => {
-                false
-            }
-            (DeliveryStep::Queue, Ok(session)) if session.outbox.is_empty() => {
-                session.mailbox.clear_updates();
-                // Encoding may take long, and other sessions wait for this task.
-                let is_complete = session.queue_updates(false);
-                message_log::sent(&session.service.span, &session.peer, &mut session.outbox);
-                is_complete
-            }
-            (DeliveryStep::Send, Ok(session)) => {
-                if let Err(error) = session.outbox.send(&session.stream) {
-                    session.mailbox.push(SessionEvent::SendFailed(error));
-                }
-                session.outbox.is_empty()
-            }
-            _ => false,
         }
     }
 }

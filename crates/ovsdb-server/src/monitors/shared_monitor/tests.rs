@@ -35,9 +35,13 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     let between = database.committed();
     commit("null");
     let now = database.committed();
-    let is_cached = |seen| shared.catch_up_from_cache(seen, &now, |_| {}).is_some();
-    assert!(!is_cached(&first));
     assert!(shared.advance(&database, &now));
+    let is_cached = |seen: &Committed| {
+        shared
+            .state
+            .lock()
+            .deliver_after(seen.version.sequence(), |_| {})
+    };
     assert!(is_cached(&first) && !is_cached(&between));
     for (seen, expected) in [(first, 0), (between, 1)] {
         let mut updates = 0;
