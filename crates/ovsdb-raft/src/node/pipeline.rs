@@ -4,19 +4,13 @@
 //! the peer syncs its disk once for them. A request without entries delays no other request: it only contains the
 //! commit index. Nor does a large one, which is worth a sync by itself: a peer that catches up must not wait a round
 //! trip for each.
-//!
-//! While entries follow each other closely, a new commit index waits a moment and is sent with the next entries. A lone
-//! client mostly sends its next transaction right after the reply to the last one, so this saves both sides a message.
 
 use std::collections::VecDeque;
-use std::pin::Pin;
-use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
 use openraft::EntryPayload;
 use openraft::error::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
-use tokio::time::{Instant, Sleep};
 
 use crate::raft::{LogId, ProposalCommand, TypeConfig};
 
@@ -43,9 +37,6 @@ pub(super) trait AppendTransport: Sync {
 
     /// Sends a request without waiting for the response.
     fn send(&self, request: Request) -> Result<Self::Sent, RPCError<TypeConfig>>;
-
-    /// Returns how long a new commit index may wait for entries.
-    fn max_commit_delay(&self) -> Duration;
 }
 
 /// A request that was sent and has a response later.
@@ -63,26 +54,11 @@ struct InFlightAppend<A> {
     bytes: usize,
 }
 
-/// A request without entries that is not sent yet. The next request replaces it, and the response to that one counts
-/// for both.
-struct DelayedAppend {
-    request: Request,
-    until: Instant,
-}
-
 /// Requests to one peer, in order.
 struct Pipeline<'a, T: AppendTransport, S> {
     transport: &'a T,
     requests: S,
     in_flight: VecDeque<InFlightAppend<T::Sent>>,
-    delayed: Option<DelayedAppend>,
-    /// Timer for the delayed request. It is only reset after it has expired, because each reset wakes a thread.
-    timer: Pin<Box<Sleep>>,
-    timer_is_set: bool,
-    /// When the last entries were sent.
-    entries_sent_at: Option<Instant>,
-    /// Whether the last entries followed the preceding ones so closely that more are expected.
-    expects_entries: bool,
     requests_ended: bool,
 }
 
@@ -100,11 +76,6 @@ where
         transport,
         requests,
         in_flight: VecDeque::new(),
-        delayed: None,
-        timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
-        timer_is_set: false,
-        entries_sent_at: None,
-        expects_entries: false,
         requests_ended: false,
     };
     stream::unfold(Some(pipeline), |pipeline| async {
@@ -120,7 +91,6 @@ enum PipelineEvent {
     Response(Response),
     /// A new request, or `None` if there are no more.
     Request(Option<Request>),
-    Timer,
 }
 
 impl<T, S> Pipeline<'_, T, S>
@@ -131,20 +101,17 @@ where
     /// Returns the next response, or `None` after the last one.
     async fn next(&mut self) -> Option<StreamResponse> {
         loop {
-            if self.requests_ended && self.in_flight.is_empty() && self.delayed.is_none() {
+            if self.requests_ended && self.in_flight.is_empty() {
                 return None;
             }
-            let sent = match self.next_event().await {
+            match self.next_event().await {
                 PipelineEvent::Response(response) => return self.finish_first(response),
-                PipelineEvent::Request(Some(request)) => self.send_or_delay(request),
-                PipelineEvent::Request(None) => {
-                    self.requests_ended = true;
-                    self.send_delayed()
+                PipelineEvent::Request(Some(request)) => {
+                    if let Err(error) = self.send(request) {
+                        return Some(Err(error));
+                    }
                 }
-                PipelineEvent::Timer => self.on_timer(),
-            };
-            if let Err(error) = sent {
-                return Some(Err(error));
+                PipelineEvent::Request(None) => self.requests_ended = true,
             }
         }
     }
@@ -162,7 +129,6 @@ where
             biased;
             response = response => PipelineEvent::Response(response),
             request = requests.next(), if can_send => PipelineEvent::Request(request),
-            () = &mut self.timer, if self.delayed.is_some() => PipelineEvent::Timer,
         }
     }
 
@@ -172,52 +138,6 @@ where
             && self.in_flight.len() < MAX_IN_FLIGHT_APPENDS
             && sizes().all(|bytes| bytes == 0 || bytes >= LARGE_REQUEST_BYTES)
             && sizes().sum::<usize>() < MAX_IN_FLIGHT_BYTES
-    }
-
-    fn send_or_delay(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {
-        let replaced = self.delayed.take();
-        let (now, max_delay) = (Instant::now(), self.transport.max_commit_delay());
-        if !request.entries.is_empty() {
-            let previous = self.entries_sent_at.replace(now);
-            self.expects_entries = previous.is_some_and(|previous| now - previous < max_delay);
-            return self.send(request);
-        }
-        if !self.expects_entries {
-            return self.send(request);
-        }
-        let until = replaced.map_or_else(|| now + max_delay, |replaced| replaced.until);
-        if !self.timer_is_set {
-            self.set_timer(until);
-        }
-        self.delayed = Some(DelayedAppend { request, until });
-        Ok(())
-    }
-
-    fn set_timer(&mut self, until: Instant) {
-        self.timer.as_mut().reset(until);
-        self.timer_is_set = true;
-    }
-
-    fn on_timer(&mut self) -> Result<(), RPCError<TypeConfig>> {
-        self.timer_is_set = false;
-        match &self.delayed {
-            // The timer was set for an earlier request.
-            Some(delayed) if delayed.until > Instant::now() => {
-                self.set_timer(delayed.until);
-                Ok(())
-            }
-            _ => {
-                self.expects_entries = false;
-                self.send_delayed()
-            }
-        }
-    }
-
-    fn send_delayed(&mut self) -> Result<(), RPCError<TypeConfig>> {
-        match self.delayed.take() {
-            Some(delayed) => self.send(delayed.request),
-            None => Ok(()),
-        }
     }
 
     fn send(&mut self, request: Request) -> Result<(), RPCError<TypeConfig>> {

@@ -3,7 +3,6 @@
 //! `core::follower_log` decides what is asked and what is sent, and `pipeline` when entries are sent.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
 use openraft::base::BoxStream;
@@ -21,10 +20,6 @@ use crate::raft::{LogId, TypeConfig};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Response = AppendEntriesResponse<TypeConfig>;
-
-/// Maximum time for which a new commit index waits for entries to be sent with. Clients of an ovn-ic-db peer do not
-/// wait longer for it: the replies to forwarded transactions contain the commit index too.
-const MAX_COMMIT_DELAY: Duration = Duration::from_millis(4);
 
 /// A leader's replication to one follower, in one term.
 #[derive(Debug)]
@@ -169,13 +164,5 @@ impl AppendTransport for Replication {
             self.follower.lock().on_sent(last.log_id.index);
         }
         Ok(self.client.send(request)?)
-    }
-
-    fn max_commit_delay(&self) -> Duration {
-        match self.client.wire.peers.has_extensions(self.client.target) {
-            true => MAX_COMMIT_DELAY,
-            // An `ovsdb-server` does not accept its clients' next transaction before it receives the commit index.
-            false => Duration::ZERO,
-        }
     }
 }

@@ -10,24 +10,13 @@ use super::*;
 use crate::entry::{Entry, Payload};
 use crate::raft::{Vote, to_raft};
 
-const SHORT_DELAY: Duration = Duration::from_millis(4);
-const LONG_DELAY: Duration = Duration::from_secs(3600);
-
 /// A peer whose responses the test controls.
 #[derive(Default)]
 struct MockPeer {
     unanswered: Mutex<Vec<oneshot::Sender<AppendEntriesResponse<TypeConfig>>>>,
-    max_commit_delay: Duration,
 }
 
 impl MockPeer {
-    fn with_delay(max_commit_delay: Duration) -> MockPeer {
-        MockPeer {
-            max_commit_delay,
-            ..MockPeer::default()
-        }
-    }
-
     fn unanswered(&self) -> usize {
         self.unanswered.lock().len()
     }
@@ -51,10 +40,6 @@ impl AppendTransport for Arc<MockPeer> {
         self.unanswered.lock().push(sender);
         Ok(receiver)
     }
-
-    fn max_commit_delay(&self) -> Duration {
-        self.max_commit_delay
-    }
 }
 
 impl AwaitResponse for oneshot::Receiver<AppendEntriesResponse<TypeConfig>> {
@@ -72,8 +57,8 @@ struct TestPipeline {
 }
 
 impl TestPipeline {
-    fn start(peer: MockPeer) -> TestPipeline {
-        let peer = Arc::new(peer);
+    fn start() -> TestPipeline {
+        let peer = Arc::new(MockPeer::default());
         let (requests, mut request_receiver) = mpsc::unbounded_channel();
         let (response_sender, responses) = mpsc::unbounded_channel();
         let transport = peer.clone();
@@ -116,16 +101,6 @@ impl TestPipeline {
         let last = response.expect("no error").expect("success");
         last.expect("a log ID").index
     }
-
-    /// Sends entries that follow each other closely, up to index 5.
-    async fn send_frequent_entries(&mut self) {
-        for prev in [3, 4] {
-            self.request(prev, 1);
-            run_other_tasks().await;
-            self.peer.respond(AppendEntriesResponse::Success);
-            assert_eq!(self.confirmed_index().await, prev + 1);
-        }
-    }
 }
 
 async fn run_other_tasks() {
@@ -136,7 +111,7 @@ async fn run_other_tasks() {
 
 #[tokio::test]
 async fn only_requests_with_entries_delay_later_ones() {
-    let mut pipeline = TestPipeline::start(MockPeer::default());
+    let mut pipeline = TestPipeline::start();
     for (prev, entries) in [(5, 0), (5, 0), (5, 2), (7, 1)] {
         pipeline.request(prev, entries);
     }
@@ -167,61 +142,8 @@ async fn only_requests_with_entries_delay_later_ones() {
 }
 
 #[tokio::test]
-async fn commit_index_is_sent_with_next_entries() {
-    let mut pipeline = TestPipeline::start(MockPeer::with_delay(LONG_DELAY));
-    pipeline.send_frequent_entries().await;
-    pipeline.request(5, 0);
-    pipeline.request(5, 0);
-    run_other_tasks().await;
-    assert_eq!(pipeline.peer.unanswered(), 0);
-    pipeline.request(5, 2);
-    run_other_tasks().await;
-    assert_eq!(
-        pipeline.peer.unanswered(),
-        1,
-        "one request replaces all three"
-    );
-    pipeline.peer.respond(AppendEntriesResponse::Success);
-    assert_eq!(pipeline.confirmed_index().await, 7);
-    // A delayed request is sent when the requests end.
-    pipeline.request(7, 0);
-    drop(pipeline.requests);
-    run_other_tasks().await;
-    assert_eq!(pipeline.peer.unanswered(), 1);
-}
-
-#[tokio::test]
-async fn commit_index_is_sent_alone_after_maximum_delay() {
-    let mut pipeline = TestPipeline::start(MockPeer::with_delay(SHORT_DELAY));
-    // The second round checks that the timer is set again.
-    for _ in 0..2 {
-        pipeline.send_frequent_entries().await;
-        pipeline.request(5, 0);
-        while pipeline.peer.unanswered() == 0 {
-            tokio::time::sleep(SHORT_DELAY).await;
-        }
-        pipeline.peer.respond(AppendEntriesResponse::Success);
-        assert_eq!(pipeline.confirmed_index().await, 5);
-    }
-}
-
-#[tokio::test]
-async fn commit_index_is_sent_immediately_after_single_entry() {
-    let mut pipeline = TestPipeline::start(MockPeer::with_delay(LONG_DELAY));
-    pipeline.request(4, 1);
-    pipeline.request(5, 0);
-    run_other_tasks().await;
-    for _ in 0..2 {
-        assert_eq!(pipeline.peer.unanswered(), 1);
-        pipeline.peer.respond(AppendEntriesResponse::Success);
-        assert_eq!(pipeline.confirmed_index().await, 5);
-        run_other_tasks().await;
-    }
-}
-
-#[tokio::test]
 async fn conflict_and_lost_connection_end_responses() {
-    let mut pipeline = TestPipeline::start(MockPeer::default());
+    let mut pipeline = TestPipeline::start();
     pipeline.request(5, 0);
     pipeline.request(5, 1);
     run_other_tasks().await;
@@ -230,7 +152,7 @@ async fn conflict_and_lost_connection_end_responses() {
     assert!(response.is_ok_and(|result| result.is_err()));
     assert!(pipeline.responses.recv().await.is_none());
 
-    let mut pipeline = TestPipeline::start(MockPeer::default());
+    let mut pipeline = TestPipeline::start();
     pipeline.request(5, 0);
     pipeline.request(5, 1);
     run_other_tasks().await;
@@ -242,7 +164,7 @@ async fn conflict_and_lost_connection_end_responses() {
 
 #[tokio::test]
 async fn requests_in_flight_are_limited() {
-    let pipeline = TestPipeline::start(MockPeer::default());
+    let pipeline = TestPipeline::start();
     for _ in 0..2 * MAX_IN_FLIGHT_APPENDS {
         pipeline.request(5, 0);
     }
@@ -252,7 +174,7 @@ async fn requests_in_flight_are_limited() {
 
 #[tokio::test]
 async fn large_requests_follow_each_other_up_to_the_limit_in_bytes() {
-    let pipeline = TestPipeline::start(MockPeer::default());
+    let pipeline = TestPipeline::start();
     let entries = (MAX_IN_FLIGHT_BYTES / ENTRY_OVERHEAD_BYTES / 4) as u64;
     for number in 0..6 {
         pipeline.request(1 + number * entries, entries);
