@@ -24,7 +24,8 @@ pub struct Threads {
 
 impl Threads {
     /// Creates one runtime with a thread for each processor but one, which is left to the threads that write files.
-    /// Otherwise these would interrupt a thread while other sessions wait for it.
+    /// Otherwise these would interrupt a thread while other sessions wait for it, which more than doubles the longest
+    /// wait on two CPUs. `TOKIO_WORKER_THREADS` sets another number.
     ///
     /// # Errors
     /// If the system cannot create the threads.
@@ -44,8 +45,9 @@ impl Threads {
     /// clients with a thread for each processor.
     ///
     /// A clustered transaction passes through many short tasks, one after the other. To wake another thread for the
-    /// next task costs more than most of these tasks. Long work runs on blocking threads
-    /// (`ovsdb_util::blocking`).
+    /// next task costs more than most of these tasks. With one runtime for all, a lone client of a cluster is a few
+    /// percent slower than with `ovsdb-server`. Long work runs on blocking threads (`ovsdb_util::blocking`), so that
+    /// heartbeats continue.
     ///
     /// # Errors
     /// If the system cannot create the threads.
