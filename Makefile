@@ -42,15 +42,21 @@ packages:
 	tests/install-python.sh
 	tests/unpack-newer-ovsdb.sh
 
-# Naming examples, of which there are none, gives the documentation the features of the line before it, so that no dependency is
-# compiled twice. The program's binary is left out, as its library has the same name.
-lint:
-	$(CARGO) fmt --all --check
-	$(CARGO) clippy --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --examples \
-		--bin ovn-ic-db-bench --bin ovsdb-instructions --bin simulate --bin "*-figures"
+# Finds dependencies that no source names.
+MACHETE_VERSION = 0.10.1
+MACHETE_ROOT = $(or $(CARGO_TARGET_DIR),target)/cargo-machete-$(MACHETE_VERSION)
 
-# Fails if a step of a commit takes more instructions than recorded. REWRITE=1 records them.
+$(MACHETE_ROOT)/bin/cargo-machete:
+	$(CARGO) install cargo-machete --version $(MACHETE_VERSION) --locked --debug --root $(MACHETE_ROOT)
+
+# Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
+lint: $(MACHETE_ROOT)/bin/cargo-machete
+	$(CARGO) fmt --all --check
+	$(MACHETE_ROOT)/bin/cargo-machete crates tests benches fuzz/fuzz_targets
+	$(CARGO) clippy --workspace --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
+
+# Compares the instructions of each step of a commit with the recorded ones. Needs valgrind. REWRITE=1 records them.
 instructions:
 	$(CARGO) run --release -p ovsdb-instructions
 

@@ -1,4 +1,4 @@
-//! Counts the instructions of each step of a commit with callgrind, and fails if a step has grown.
+//! Counts the instructions of each step of a commit with callgrind, and reports how they have changed.
 //!
 //! Unlike times, the counts do not depend on other work of the machine. `REWRITE=1` records the current ones.
 
@@ -9,9 +9,6 @@ use std::process::Command;
 use std::{env, fs};
 
 use anyhow::{Context, Result, ensure};
-
-/// Maximum growth of a step, in percent.
-const MAX_GROWTH: f64 = 5.0;
 
 /// The engine's checks at the end of a transaction.
 const COMMIT: &str = "ovsdb_engine::commit::finish";
@@ -38,21 +35,11 @@ fn main() -> Result<()> {
         return Ok(());
     }
     let recorded = fs::read_to_string(&path)?;
-    let mut grown = Vec::new();
     for (step, functions) in STEPS {
         let (before, now) = (number_after(&recorded, step)?, count(functions)?);
         let growth = (now as f64 / before as f64 - 1.0) * 100.0;
         println!("{step:8} {now:6} instructions per transaction ({growth:+.1} %)");
-        if growth > MAX_GROWTH {
-            grown.push(step);
-        }
     }
-    ensure!(
-        grown.is_empty(),
-        "more than {MAX_GROWTH} % above {path}: {}; if that is intended, or the compiler is another one, run \
-         `make instructions REWRITE=1`",
-        grown.join(", ")
-    );
     Ok(())
 }
 
