@@ -20,6 +20,7 @@ fn zone_id(zone: u64) -> RowId {
 fn route(zone: u64, subnet: u64) -> RowChange {
     let row = Row::Route {
         names_router: None,
+        origin: "connected".to_owned(),
         zone: Some(zone_id(zone)),
         switch: "ts".to_owned(),
         table: String::new(),

@@ -19,6 +19,12 @@ pub enum Row {
         /// `external_ids:subnet` or `other_config:subnet`, as it stands there.
         subnets: String,
     },
+    /// `Transit_Switch_Port` or `Transit_Router_Port` of the northbound database.
+    PortRequest {
+        name: String,
+        /// The chassis that the port is to be bound to. Empty if it names none.
+        chassis: String,
+    },
     /// `Availability_Zone`.
     Zone {
         /// The name.
@@ -59,6 +65,8 @@ pub enum Row {
         name: String,
         /// The transit switch's name.
         switch: String,
+        /// The column `type`. `None` if it is empty.
+        kind: Option<String>,
         /// The chassis name of the gateway that it is bound to.
         gateway: Option<String>,
         /// MAC and IP addresses, as they stand there.
@@ -78,9 +86,21 @@ pub enum Row {
         prefix: String,
         /// The next hop's address.
         next_hop: String,
+        /// Where the zone has it from, such as `connected` or `static`.
+        origin: String,
         /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
         names_router: Option<bool>,
     },
+}
+
+impl Row {
+    /// Returns the zone of a gateway, port or route.
+    pub fn zone(&self) -> Option<RowId> {
+        match self {
+            Row::Gateway { zone, .. } | Row::Port { zone, .. } | Row::Route { zone, .. } => *zone,
+            _ => None,
+        }
+    }
 }
 
 /// A changed row. `None` if it was deleted.

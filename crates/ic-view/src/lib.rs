@@ -12,6 +12,7 @@ pub mod finding;
 pub mod format;
 pub mod input;
 pub mod learning;
+pub mod listing;
 pub mod observer;
 pub mod page;
 pub mod terminal;

@@ -17,6 +17,10 @@ enum Columns {
         external_ids: MaybeColumn,
         is_router: bool,
     },
+    PortRequest {
+        name: MaybeColumn,
+        chassis: MaybeColumn,
+    },
     Zone {
         name: MaybeColumn,
     },
@@ -39,6 +43,7 @@ enum Columns {
         zone: MaybeColumn,
         name: MaybeColumn,
         switch: MaybeColumn,
+        kind: MaybeColumn,
         gateway: MaybeColumn,
         address: MaybeColumn,
         key: MaybeColumn,
@@ -49,6 +54,7 @@ enum Columns {
         table: MaybeColumn,
         prefix: MaybeColumn,
         next_hop: MaybeColumn,
+        origin: MaybeColumn,
         external_ids: MaybeColumn,
     },
 }
@@ -95,6 +101,10 @@ impl RowReader {
                     .or_else(|| map_value(row, other_config, SUBNET))
                     .unwrap_or_default(),
             },
+            Columns::PortRequest { name, chassis } => input::Row::PortRequest {
+                name: text(row, name),
+                chassis: text(row, chassis),
+            },
             Columns::Zone { name } => input::Row::Zone {
                 name: text(row, name),
             },
@@ -122,6 +132,7 @@ impl RowReader {
                 zone,
                 name,
                 switch,
+                kind,
                 gateway,
                 address,
                 key,
@@ -129,7 +140,8 @@ impl RowReader {
                 zone: id(row, zone),
                 name: text(row, name),
                 switch: text(row, switch),
-                gateway: Some(text(row, gateway)).filter(|gateway| !gateway.is_empty()),
+                kind: optional_text(row, kind),
+                gateway: optional_text(row, gateway),
                 address: text(row, address),
                 key: integer(row, key),
             },
@@ -139,6 +151,7 @@ impl RowReader {
                 table,
                 prefix,
                 next_hop,
+                origin,
                 external_ids,
             } => input::Row::Route {
                 zone: id(row, zone),
@@ -146,6 +159,7 @@ impl RowReader {
                 table: text(row, table),
                 prefix: text(row, prefix),
                 next_hop: text(row, next_hop),
+                origin: text(row, origin),
                 names_router: names_router(row, external_ids),
             },
         })
@@ -163,6 +177,10 @@ fn columns(table: &TableSchema) -> Option<Columns> {
     Some(match &*table.name {
         "Transit_Switch" => switch(false),
         "Transit_Router" => switch(true),
+        "Transit_Switch_Port" | "Transit_Router_Port" => Columns::PortRequest {
+            name: find("name"),
+            chassis: find("chassis"),
+        },
         "Availability_Zone" => Columns::Zone { name: find("name") },
         "Gateway" => Columns::Gateway {
             zone: find("availability_zone"),
@@ -183,6 +201,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             zone: find("availability_zone"),
             name: find("logical_port"),
             switch: find("transit_switch"),
+            kind: find("type"),
             gateway: find("gateway"),
             address: find("address"),
             key: find("tunnel_key"),
@@ -193,6 +212,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             table: find("route_table"),
             prefix: find("ip_prefix"),
             next_hop: find("nexthop"),
+            origin: find("origin"),
             external_ids: find("external_ids"),
         },
         _ => return None,
@@ -206,6 +226,10 @@ fn atoms(row: &Row, column: MaybeColumn) -> &[Atom] {
 fn text(row: &Row, column: MaybeColumn) -> String {
     let text = atoms(row, column).first().and_then(Atom::as_str);
     text.unwrap_or_default().to_owned()
+}
+
+fn optional_text(row: &Row, column: MaybeColumn) -> Option<String> {
+    Some(text(row, column)).filter(|text| !text.is_empty())
 }
 
 fn integer(row: &Row, column: MaybeColumn) -> i64 {
@@ -349,5 +373,21 @@ mod tests {
             rows(database, SchemaPolicy::Newest, &[old, router]),
             with_router
         );
+    }
+
+    #[test]
+    fn requested_chassis_of_a_port_is_read() {
+        let port = r#"{"op":"insert","table":"Transit_Router_Port","uuid-name":"p","row":{"name":"tr-p","chassis":"gw9","tr_uuid":["named-uuid","r"]}}"#;
+        let router = r#"{"op":"insert","table":"Transit_Router","uuid-name":"r","row":{"name":"tr","ports":["named-uuid","p"]}}"#;
+        let rows = rows(
+            IcDatabase::Northbound,
+            SchemaPolicy::Newest,
+            &[port, router],
+        );
+        let expected = Input::PortRequest {
+            name: "tr-p".to_owned(),
+            chassis: "gw9".to_owned(),
+        };
+        assert!(rows.contains(&expected), "{rows:?}");
     }
 }

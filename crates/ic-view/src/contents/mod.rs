@@ -11,7 +11,7 @@ mod next_hops;
 mod overlaps;
 mod switches;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod tunnels;
 mod zone_rows;
 
@@ -56,6 +56,7 @@ pub struct Contents {
     port_addresses: Claims<SwitchAddress>,
     /// The datapaths by their tunnel keys.
     tunnel_keys: Claims<i64>,
+    is_northbound_unknown: bool,
     /// The issues, until a row changes.
     issues: Option<Arc<[Issue]>>,
 }
@@ -76,6 +77,12 @@ impl Contents {
         Contents::default()
     }
 
+    /// Records that the northbound database could not be read, so that its switches are not taken to be missing.
+    pub fn set_northbound_unknown(&mut self) {
+        self.is_northbound_unknown = true;
+        self.issues = None;
+    }
+
     /// Adds, replaces and removes rows. A row may precede those that it refers to.
     pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>) {
         for (id, row) in changes {
@@ -93,6 +100,7 @@ impl Contents {
                     prefix,
                     next_hop,
                     names_router,
+                    ..
                 }) => {
                     let route = Route {
                         zone: zone.unwrap_or_default(),
@@ -198,6 +206,7 @@ impl Contents {
             }
             // Routes have indexes of their own.
             Row::Route { .. } => {}
+            Row::PortRequest { .. } => {}
         }
     }
 

@@ -112,6 +112,13 @@ impl Switches {
         switches.map(|(name, _)| name.as_str())
     }
 
+    /// Returns the switches that have more than one datapath, and so more than one tunnel key.
+    pub fn with_several_datapaths(&self) -> impl Iterator<Item = &str> + '_ {
+        let switches = self.switches.iter();
+        let several = switches.filter(|(_, switch)| switch.datapaths > 1);
+        several.map(|(name, _)| name.as_str())
+    }
+
     /// Returns the routers, if some of them have no datapath in the southbound database.
     pub fn routers_without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
         let is_missing = self.router_datapaths < self.routers.len();

@@ -103,6 +103,11 @@ impl Observer {
         }
     }
 
+    /// See [`Contents::set_northbound_unknown`].
+    pub fn set_northbound_unknown(&mut self) {
+        self.contents.set_northbound_unknown();
+    }
+
     /// Applies the changes of a transaction. If a database is replaced, these are its former and its new rows: only what
     /// differs is an event.
     pub fn commit(&mut self, commit: Commit) {
@@ -154,10 +159,8 @@ impl Observer {
             zones.extend(self.contents.zone_of(*id).map(|(zone, _)| zone));
             zones.extend(match row {
                 Some(Row::Zone { .. }) => Some(*id),
-                Some(
-                    Row::Gateway { zone, .. } | Row::Port { zone, .. } | Row::Route { zone, .. },
-                ) => *zone,
-                _ => None,
+                Some(row) => row.zone(),
+                None => None,
             });
         }
         zones

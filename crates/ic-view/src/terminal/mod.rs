@@ -1,7 +1,8 @@
 //! Shows the view in a terminal: each function returns what a command prints.
 //!
 //! The texts have colours; where there is no terminal, the program removes them. No line is wider than [`WIDTH`], except
-//! for commands to be copied. Nothing is said by colour alone, and "! " begins a finding and nothing else.
+//! for commands to be copied and the tables of `status --all`. Nothing is said by colour alone, and "! " at the start of
+//! a line begins a finding and nothing else.
 
 mod doctor;
 mod events;
@@ -10,8 +11,9 @@ mod members;
 mod names;
 mod removal;
 mod status;
-mod style;
-mod table;
+mod status_all;
+pub mod style;
+pub mod table;
 mod wrap;
 mod zone;
 mod zones;
@@ -24,6 +26,7 @@ pub use events::{EventLog, events};
 pub use members::members;
 pub use removal::{zone_removal, zone_removal_refusal};
 pub use status::status;
+pub use status_all::status_all;
 pub use wrap::paragraph;
 pub use zone::zone_show;
 pub use zones::zone_list;

@@ -22,8 +22,7 @@ const FIRST_STEP: &str = "Next, give each zone the address of this server, or th
 /// Returns the screen of `status`: the most important sentence, findings, zones and databases.
 pub fn status(view: &View) -> String {
     let mut out = String::new();
-    let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
-    write_paragraph(&mut out, &sentence(&view.verdict.text, subjects), BOLD);
+    write_verdict(&mut out, view);
     if !view.findings.is_empty() {
         out.push('\n');
         let findings: Vec<&Finding> = view.findings.iter().take(MAX_FINDINGS).collect();
@@ -46,6 +45,11 @@ pub fn status(view: &View) -> String {
         }
     }
     out
+}
+
+pub(super) fn write_verdict(out: &mut String, view: &View) {
+    let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
+    write_paragraph(out, &sentence(&view.verdict.text, subjects), BOLD);
 }
 
 /// Appends the zones: all of them if they are few, or else those with findings.

@@ -11,7 +11,9 @@ pub const DIM: Style = Style::new().dimmed();
 /// What does not work.
 pub const RED: Style = AnsiColor::Red.on_default();
 /// What needs attention.
-const YELLOW: Style = AnsiColor::Yellow.on_default();
+pub const YELLOW: Style = AnsiColor::Yellow.on_default();
+/// A healthy leader or standalone server.
+pub const GREEN: Style = AnsiColor::Green.on_default();
 /// All other text.
 pub const PLAIN: Style = Style::new();
 

@@ -42,6 +42,15 @@ impl Cell {
         }
     }
 
+    /// Returns a cell with a text of another program, which may contain anything.
+    pub fn escaped(text: &str) -> Cell {
+        Cell::new(ovsdb_util::text::line(text))
+    }
+
+    pub fn with_style(self, style: Style) -> Cell {
+        Cell { style, ..self }
+    }
+
     /// Returns a cell with a list, followed by the number of items that are left out. An empty list is a dash.
     pub fn list(items: Vec<String>, hidden: usize) -> Cell {
         match items.is_empty() {
@@ -98,6 +107,14 @@ impl Table {
         }
     }
 
+    /// Creates a table with its rows.
+    pub fn of(headings: &[&str], rows: impl Iterator<Item = Vec<Cell>>) -> Table {
+        Table {
+            rows: rows.collect(),
+            ..Table::new(headings)
+        }
+    }
+
     /// Sets which columns can be cut if the table is too wide, and their least width. The first one is cut first.
     pub fn flexible(mut self, columns: &[(usize, usize)]) -> Table {
         self.flexible = columns.to_vec();
@@ -135,13 +152,31 @@ impl Table {
         if let Some(first) = widths.first_mut() {
             *first = first.saturating_sub(excess);
         }
+        self.write_rows(out, &widths, 0);
+    }
+
+    /// Appends the table with one line a row, however wide that is, so that `grep` finds whole rows. Blank cells become
+    /// dashes. A table without rows is left out.
+    pub fn write_uncut(mut self, out: &mut String, indent: usize) {
+        if self.rows.is_empty() {
+            return;
+        }
+        let widths = self.full_widths();
+        let cells = self.rows.iter_mut().flatten();
+        for cell in cells.filter(|cell| cell.is_blank()) {
+            *cell = Cell::new("-");
+        }
+        self.write_rows(out, &widths, indent);
+    }
+
+    fn write_rows(&self, out: &mut String, widths: &[usize], indent: usize) {
         if self.headings.iter().any(|heading| !heading.is_empty()) {
             let headings = self.headings.iter().map(|text| Cell::styled(text, DIM));
-            write_row(out, &headings.collect::<Vec<_>>(), &widths, true);
+            write_row(out, &headings.collect::<Vec<_>>(), widths, indent, true);
         }
         let can_cut_first = self.flexible.iter().any(|(column, _)| *column == 0);
         for row in &self.rows {
-            write_row(out, row, &widths, can_cut_first);
+            write_row(out, row, widths, indent, can_cut_first);
         }
     }
 
@@ -173,10 +208,16 @@ fn total(widths: &[usize]) -> usize {
         .saturating_sub(GAP)
 }
 
-fn write_row(out: &mut String, cells: &[Cell], widths: &[usize], can_cut_first: bool) {
+fn write_row(
+    out: &mut String,
+    cells: &[Cell],
+    widths: &[usize],
+    indent: usize,
+    can_cut_first: bool,
+) {
     let last = widths.iter().rposition(|width| *width > 0);
     let mut line = Line { out, used: 0 };
-    let mut start = 0;
+    let mut start = indent;
     for (column, (cell, width)) in cells.iter().zip(widths).enumerate() {
         if *width == 0 {
             continue;
@@ -251,6 +292,18 @@ mod tests {
         assert_eq!(texts, expected);
         assert_eq!(list(&["a"], 7).text(usize::MAX), "a +7");
         assert_eq!(list(&[], 0).text(usize::MAX), "-");
+    }
+
+    #[test]
+    fn uncut_table_has_one_line_a_row() {
+        let long = "word ".repeat(30) + "end";
+        let rows = [["a\u{1b}", "", "", &long], ["b", "", "x", ""]];
+        let rows = rows.iter().map(|row| row.map(Cell::escaped).to_vec());
+        let mut out = String::new();
+        Table::of(&["NAME", "EMPTY", "SOME", "LONG"], rows).write_uncut(&mut out, 2);
+        let expected =
+            format!("  NAME     SOME  LONG\n  a\\u{{1b}}  -     {long}\n  b        x     -\n");
+        assert_eq!(anstream::adapter::strip_str(&out).to_string(), expected);
     }
 
     #[test]

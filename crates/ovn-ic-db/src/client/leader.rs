@@ -54,7 +54,7 @@ pub enum LeaderAccess {
     Direct,
     /// It is a follower that has applied all that its leader had committed when the connection was made.
     Forwarded,
-    /// It has no leader, so it may lack the last writes.
+    /// It has no leader or has not caught up with it, so it may lack the last writes.
     None,
 }
 
@@ -70,6 +70,20 @@ struct Candidate {
 }
 
 impl ServerConnection {
+    /// Connects to one server for reading, whether or not it has a leader.
+    ///
+    /// # Errors
+    /// If the server does not reply or has no data.
+    pub async fn open(remote: &Address, database: &str) -> Result<ServerConnection, CallError> {
+        let candidate = query(remote, database).await?;
+        let access = if candidate.leads {
+            LeaderAccess::Direct
+        } else {
+            LeaderAccess::None
+        };
+        Ok(candidate.into_connection(remote.clone(), access))
+    }
+
     /// Queries all servers repeatedly until one meets the requirement, for at most `limit`.
     ///
     /// # Errors

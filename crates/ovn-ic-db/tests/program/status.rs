@@ -1,5 +1,7 @@
 //! Tests of `ovn-ic-db status` and the method `ovn_ic_db.status`, with ovn-ic-db and `ovsdb-server`.
 
+mod conflicts;
+
 use std::io::Write;
 use std::net::TcpListener;
 use std::path::Path;
@@ -33,6 +35,12 @@ fn text(output: &Output) -> String {
 fn parsed(output: &Output) -> Result<(Option<i32>, Value)> {
     let value = serde_json::from_slice(&output.stdout).with_context(|| text(output))?;
     Ok((output.status.code(), value))
+}
+
+/// Starts an `ovsdb-server` with the oldest schema.
+fn start_ovsdb_server(db: &str) -> Result<Server> {
+    let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema").into());
+    Server::start(Which::OvsdbServer, &schema, &Options::default())
 }
 
 fn report(program: &Program, db: &str, database: &str) -> Result<Value> {
@@ -202,12 +210,7 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
 
 #[test]
 fn status_of_ovsdb_servers() -> Result<()> {
-    let schema = |db: &str| format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema");
-    let start = |db: &str| {
-        let source = Source::Schema(schema(db).into());
-        Server::start(Which::OvsdbServer, &source, &Options::default())
-    };
-    let (northbound, southbound) = (start("nb")?, start("sb")?);
+    let (northbound, southbound) = (start_ovsdb_server("nb")?, start_ovsdb_server("sb")?);
     let remote = |server: &Server| format!("unix:{}", server.socket().display());
     northbound.client()?.transact(
         "OVN_IC_Northbound",
@@ -282,10 +285,10 @@ fn furnish(northbound: &mut Client, southbound: &mut Client) -> Result<()> {
 }
 
 const FURNISHED: &str = "
-Interconnection  1 zone, 1 gateway, 1 port, 2000 routes
+Interconnection  1 zone, 1 gateway, 1 port, 2,000 routes
   NAME  KIND    TUNNEL KEY  PORTS  ROUTES
   ts    switch  5           1      2000
-  az1  1 gateway, 1 port, 2000 routes
+  az1  1 gateway, 1 port, 2,000 routes
     GATEWAY  HOST   TUNNELS
     gw1      host1  geneve 10.0.0.1
     PORT    ON  GATEWAY  KEY  ADDRESS
@@ -305,10 +308,6 @@ fn interconnection_is_shown_for_all_servers() -> Result<()> {
     program.start()?;
     furnish(&mut program.client("nb")?, &mut program.client("sb")?)?;
     let ovn_ic_db_remotes = ["nb", "sb"].map(|db| format!("unix:{}", program.socket(db).display()));
-    let start_ovsdb_server = |db: &str| {
-        let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema").into());
-        Server::start(Which::OvsdbServer, &schema, &Options::default())
-    };
     let servers = [start_ovsdb_server("nb")?, start_ovsdb_server("sb")?];
     let [northbound, southbound] = &servers;
     furnish(&mut northbound.client()?, &mut southbound.client()?)?;
@@ -333,7 +332,7 @@ fn interconnection_is_shown_for_all_servers() -> Result<()> {
             None,
         )?);
         assert!(
-            shown.contains("\n  az1  1 gateway, 1 port, 2000 routes\n"),
+            shown.contains("\n  az1  1 gateway, 1 port, 2,000 routes\n"),
             "{shown}"
         );
         let line =

@@ -1,6 +1,7 @@
 //! What the rows show to be wrong.
 
 mod addresses;
+mod gateways;
 mod named_zones;
 mod overlaps;
 mod switches;
@@ -31,6 +32,7 @@ pub fn find_issues(contents: &Contents) -> Vec<Issue> {
         overlaps::subnet_overlaps(contents),
         addresses::addresses_twice(contents),
         zones::no_gateway(contents),
+        gateways::unknown_gateways(contents),
         zones::no_port(contents),
         zones::no_subnet(contents),
         zones::old_routes(contents),

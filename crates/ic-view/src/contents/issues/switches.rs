@@ -1,4 +1,4 @@
-//! Transit switches that only one of the databases has.
+//! Transit switches on which the two databases disagree.
 
 use super::MISSING_GRACE;
 use super::named_zones::text_key;
@@ -7,7 +7,7 @@ use crate::finding::{Issue, column_argument, key, shell_argument};
 use crate::text::Text;
 use crate::view::{Command, FindingKind, Severity, Subject};
 
-/// Returns an issue for each transit switch that one database lacks.
+/// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
 pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
     let switches = &contents.switches;
     let mut issues: Vec<Issue> = Vec::new();
@@ -20,12 +20,33 @@ pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
                 .map(router_without_datapath),
         );
     }
-    issues.extend(
-        switches
-            .without_switch()
-            .map(|(name, ports)| without_switch(name, ports)),
-    );
+    if !contents.is_northbound_unknown {
+        let missing = switches.without_switch();
+        issues.extend(missing.map(|(name, ports)| without_switch(name, ports)));
+    }
+    issues.extend(switches.with_several_datapaths().map(several_datapaths));
     issues
+}
+
+fn several_datapaths(name: &str) -> Issue {
+    let mut issue = Issue::new(
+        FindingKind::SwitchMismatch,
+        Severity::Warning,
+        key("datapaths", &[text_key(name)]),
+        Text::from("Transit switch ")
+            .name(name)
+            .plain(" has several tunnel keys"),
+        Text::from("Find its datapaths with this command, and remove all but one."),
+    );
+    issue.evidence = "Several rows of Datapath_Binding belong to it.".into();
+    issue.effect = "Zones that use different keys do not reach each other over it.".into();
+    let condition = column_argument("transit_switch", name);
+    issue.commands = vec![command(format!(
+        "ovn-ic-sbctl find Datapath_Binding {condition}"
+    ))];
+    issue.subjects = vec![Subject::Switch(name.to_owned())];
+    issue.grace = MISSING_GRACE;
+    issue
 }
 
 fn without_datapath(name: &str) -> Issue {

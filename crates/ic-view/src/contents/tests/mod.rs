@@ -2,7 +2,7 @@
 
 mod issues;
 mod random_changes;
-mod rows;
+pub(crate) mod rows;
 mod summaries;
 
 use std::fmt::Write;

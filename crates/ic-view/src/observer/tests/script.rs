@@ -214,6 +214,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 zone: id,
                 name: format!("{switch}-{zone}"),
                 switch: (*switch).to_owned(),
+                kind: None,
                 gateway: Some(format!("chassis-{gateway}")),
                 address: format!("02:00:00:00:00:01 {address}/24"),
                 key: 1,
@@ -230,6 +231,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 };
                 let route = Row::Route {
                     names_router: None,
+                    origin: "connected".to_owned(),
                     zone: id,
                     switch: (*switch).to_owned(),
                     table: String::new(),

@@ -3,7 +3,7 @@
 mod choice;
 mod failure;
 mod reports;
-mod rows;
+pub mod rows;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -85,17 +85,37 @@ impl ViewQuery {
     /// # Errors
     /// If no server replies.
     pub async fn view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
+        let servers = self.servers.of(IcDatabase::Southbound);
+        if let Some(reply) = self.server_view(servers, zone).await? {
+            return Ok(reply);
+        }
+        let view = rows::read_view(&self.servers, zone, self.limit).await;
+        let view = view.map_err(NoReply::Rows)?;
+        Ok(ViewReply { view, server: None })
+    }
+
+    /// Returns the best view that one of `servers` has made itself. `None` if only servers without a view reply.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn server_view(
+        &self,
+        servers: &[Address],
+        zone: Option<&str>,
+    ) -> Result<Option<ViewReply>, NoReply> {
         let started = Instant::now();
         loop {
-            let reply = self.current_view(zone).await?;
+            let Some(reply) = self.current_view(servers, zone).await? else {
+                return Ok(None);
+            };
             // The databases are served a moment before the view shows it.
             let patience = if is_starting(&reply.view.databases) {
                 self.limit
             } else {
                 VIEW_DELAY
             };
-            if reply.view.is_served() || reply.server.is_none() || started.elapsed() >= patience {
-                return Ok(reply);
+            if reply.view.is_served() || started.elapsed() >= patience {
+                return Ok(Some(reply));
             }
             sleep(POLL_INTERVAL).await;
         }
@@ -125,8 +145,11 @@ impl ViewQuery {
         Err(NoReply::Servers(failures))
     }
 
-    async fn current_view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
-        let servers = self.servers.of(IcDatabase::Southbound);
+    async fn current_view(
+        &self,
+        servers: &[Address],
+        zone: Option<&str>,
+    ) -> Result<Option<ViewReply>, NoReply> {
         let (mut views, mut failures) = (Vec::new(), Vec::new());
         let mut has_other_servers = false;
         let calls = call_all(servers, INTERCONNECTION, &json!([]), self.limit);
@@ -157,12 +180,10 @@ impl ViewQuery {
         if let Some((server, view)) = choice::best(views) {
             let view = self.with_whole_zone(&server, view, zone).await;
             let server = Some(server);
-            return Ok(ViewReply { view, server });
+            return Ok(Some(ViewReply { view, server }));
         }
         if has_other_servers {
-            let view = rows::read_view(&self.servers, zone, self.limit).await;
-            let view = view.map_err(|error| NoReply::Rows(format!("{error:#}")))?;
-            return Ok(ViewReply { view, server: None });
+            return Ok(None);
         }
         failures.sort_by_key(|(position, _)| *position);
         let failures = failures.into_iter().map(|(_, failure)| failure);

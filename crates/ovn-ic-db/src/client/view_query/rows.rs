@@ -1,73 +1,102 @@
-//! Makes the view from the rows of servers that do not have it: an `ovsdb-server`, or an older ovn-ic-db. They do not
-//! tell who has written a row, so it is unknown which zones are connected.
+//! Reads the rows of any OVSDB server, and makes the view for servers that do not have it: an `ovsdb-server`, or an older
+//! ovn-ic-db. They do not tell who has written a row, so it is unknown which zones are connected.
 
 use std::time::Duration;
 
-use anyhow::Context;
 use ic_node::view::RowReader;
 use ic_schemas::IcDatabase;
 use ic_view::input::{Commit, RowChange};
+use ic_view::listing::{DatabaseRows, RowsResult};
 use ic_view::observer::Observer;
 use ic_view::view::{Timestamp, View};
+use ovsdb_net::address::Address;
 use tokio::time::timeout;
 
 use super::reports::Reports;
+use crate::client::server_status::reply::ServerReply;
+use crate::client::server_status::summary::by_usefulness;
 use crate::client::server_status::{Summary, query};
-use crate::client::{LeaderRequirement, ServerAddresses, ServerConnection, fetch};
+use crate::client::{ServerAddresses, ServerConnection, fetch};
 
 /// Findings of rows count after some time, as `ovn-ic` needs a moment for related rows. The rows are taken to be this
 /// old, in milliseconds, so that all findings count.
 const ROW_AGE: Timestamp = 3_600_000;
 
-/// Reads the rows of both databases, and makes the view. It contains all subnets of `zone`.
-///
-/// # Errors
-/// If the rows of the southbound database cannot be read.
-pub async fn read_view(
+/// Queries the servers, reads their rows, and makes the view as [`make_view`] does.
+pub(super) async fn read_view(
     servers: &ServerAddresses,
     zone: Option<&str>,
     limit: Duration,
-) -> anyhow::Result<View> {
-    let [northbound, southbound] = IcDatabase::BOTH.map(|database| read(servers, database, limit));
-    let replies = query::query_all(servers, limit);
-    let (northbound, southbound, replies) = tokio::join!(northbound, southbound, replies);
-    let mut rows = southbound?;
-    // Without the northbound database, the view has zones but no subnets of transit switches.
-    rows.extend(northbound.unwrap_or_default());
-    let databases = IcDatabase::BOTH.into_iter().zip(&replies);
-    let summaries = databases.map(|(database, replies)| Summary::of(database.database(), replies));
-    let reports = Reports::of(&summaries.collect::<Vec<_>>());
-    let now = jiff::Timestamp::now().as_millisecond();
-    Ok(make_view(now.try_into()?, rows, &reports, zone))
+) -> Result<View, String> {
+    let replies = query::query_all(servers, limit).await;
+    let rows = read_both(servers, &replies, limit).await;
+    make_view(rows, &Summary::of_both(&replies), zone)
 }
 
-/// Reads the rows of a database that matter for the view.
-async fn read(
+/// Reads the rows of both databases, each from the best server in `replies`. Tries the next one if a server fails or
+/// does not reply within `limit`.
+pub async fn read_both(
+    servers: &ServerAddresses,
+    [northbound, southbound]: &[Vec<ServerReply>; 2],
+    limit: Duration,
+) -> [RowsResult; 2] {
+    let rows = tokio::join!(
+        read_database(servers, IcDatabase::Northbound, northbound, limit),
+        read_database(servers, IcDatabase::Southbound, southbound, limit),
+    );
+    rows.into()
+}
+
+async fn read_database(
     servers: &ServerAddresses,
     database: IcDatabase,
+    replies: &[ServerReply],
     limit: Duration,
-) -> anyhow::Result<Vec<RowChange>> {
+) -> RowsResult {
     let name = database.database();
-    let requirement = LeaderRequirement::Any;
-    let mut server = ServerConnection::find(servers.of(database), name, requirement, limit).await?;
-    let fetched = timeout(limit, fetch(&mut server, |_| {})).await;
-    let fetched = fetched.with_context(|| format!("{}: timed out", server.remote))??;
-    let reader = RowReader::new(fetched.version.schema());
+    let mut failure = format!("no server responds for {name}");
+    for server in by_usefulness(replies, servers.of(database)) {
+        let remote = server.to_string();
+        failure = match timeout(limit, read_server(&server, name)).await {
+            Ok(Ok(rows)) => return Ok(DatabaseRows { remote, rows }),
+            Ok(Err(error)) => format!("{remote}: {}", error.root_cause()),
+            Err(_) => format!("{remote}: no answer within {} s", limit.as_secs()),
+        };
+    }
+    Err(failure)
+}
+
+async fn read_server(server: &Address, database: &str) -> anyhow::Result<Vec<RowChange>> {
+    let mut server = ServerConnection::open(server, database).await?;
+    let version = fetch(&mut server, |_| {}).await?.version;
+    let reader = RowReader::new(version.schema());
     let mut rows = Vec::new();
-    for (table, data) in fetched.version.tables() {
-        for row in data.rows() {
-            rows.extend(
-                reader
-                    .read(table, row)
-                    .map(|read| (row.uuid().as_u128(), Some(read))),
-            );
-        }
+    for (table, data) in version.tables() {
+        rows.extend(data.rows().filter_map(|row| {
+            let read = reader.read(table, row)?;
+            Some((row.uuid().as_u128(), Some(read)))
+        }));
     }
     Ok(rows)
 }
 
-fn make_view(now: Timestamp, rows: Vec<RowChange>, reports: &Reports, zone: Option<&str>) -> View {
+/// Makes the view from rows. It contains all subnets of `zone`.
+///
+/// # Errors
+/// If the rows of the southbound database could not be read.
+pub fn make_view(
+    [northbound, southbound]: [RowsResult; 2],
+    summaries: &[Summary],
+    zone: Option<&str>,
+) -> Result<View, String> {
+    let mut rows = southbound?.rows;
+    let reports = Reports::of(summaries);
     let mut observer = Observer::new(reports.own.host.clone());
+    match northbound {
+        Ok(northbound) => rows.extend(northbound.rows),
+        Err(_) => observer.set_northbound_unknown(),
+    }
+    let now = Timestamp::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
     let start = now.saturating_sub(ROW_AGE);
     observer.commit(Commit {
         time: start,
@@ -92,5 +121,5 @@ fn make_view(now: Timestamp, rows: Vec<RowChange>, reports: &Reports, zone: Opti
         finding.since = now;
     }
     view.events.clear();
-    view
+    Ok(view)
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use crate::client::ServerAddresses;
 use crate::client::server_status::{Summary, query};
 use crate::command_line::{HealthFlags, ServerFlags};
-use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use result::{HealthRequirement, HealthResult};
 
@@ -32,11 +31,7 @@ pub fn main(flags: &HealthFlags) -> ExitCode {
         (false, true) => HealthRequirement::ServesOrWaits,
         (false, false) => HealthRequirement::Serves,
     };
-    let summaries = IcDatabase::BOTH
-        .into_iter()
-        .zip(&replies)
-        .map(|(database, replies)| Summary::of(database.database(), replies));
-    let result = HealthResult::of(summaries.collect(), requirement);
+    let result = HealthResult::of(Summary::of_both(&replies).into(), requirement);
     program::print(&format!("{}\n", result.line));
     match result.healthy {
         true => ExitCode::SUCCESS,

@@ -17,7 +17,6 @@ use crate::client::{
     Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
     fetch_for_update, read_results,
 };
-use crate::commands::status::units;
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -96,7 +95,7 @@ impl RestoreTarget {
     /// Sends the transaction and waits for its results.
     async fn send(&mut self, limit: Duration) -> Result<TransactionOutcome, CallError> {
         let (params, waits) = &self.transaction;
-        let size = units::bytes(u64::try_from(params.len()).unwrap_or(u64::MAX));
+        let size = ic_view::format::size(u64::try_from(params.len()).unwrap_or(u64::MAX));
         let progress = Progress::wait(format!("{}: sending {size}", self.database_name()));
         let call = self.leader.client.call("transact", params);
         let reply = tokio::time::timeout(limit, call).await;

@@ -53,9 +53,9 @@ pub fn knows_leader(reply: &ServerReply) -> bool {
     }
 }
 
-/// Returns the positions of the servers that replied, the best one first: leaders and standalone servers, then those
-/// that know a leader, as their data is newer than that of the others.
-pub fn by_usefulness(replies: &[ServerReply]) -> Vec<usize> {
+/// Returns those of the queried `servers` that replied, the best one first: leaders and standalone servers, then
+/// those that know a leader, as their data is newer than that of the others.
+pub fn by_usefulness<S: Clone>(replies: &[ServerReply], servers: &[S]) -> Vec<S> {
     let rank = |reply: &ServerReply| {
         let leads = match &reply.content {
             ReplyContent::Report(report) => report
@@ -67,12 +67,12 @@ pub fn by_usefulness(replies: &[ServerReply]) -> Vec<usize> {
         };
         Some((!knows_leader(reply), !leads))
     };
-    let ranked = replies.iter().enumerate();
+    let ranked = replies.iter().zip(servers);
     let mut ranked: Vec<_> = ranked
-        .filter_map(|(position, reply)| Some((rank(reply)?, position)))
+        .filter_map(|(reply, server)| Some((rank(reply)?, server.clone())))
         .collect();
-    ranked.sort_unstable();
-    ranked.into_iter().map(|(_, position)| position).collect()
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, server)| server).collect()
 }
 
 /// Whether a member's Raft address belongs to the host that was queried.

@@ -7,6 +7,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ic_schemas::IcDatabase;
 use ovsdb::Uuid;
 use ovsdb_raft::status::{MemberState, MemberStatus, Role, ServerStatus, short_id};
 use ovsdb_server::report::{DatabaseReport, ProblemReport, SessionReport};
@@ -89,6 +90,14 @@ pub struct ServerLine {
 }
 
 impl Summary {
+    /// Summarizes the replies about the northbound and the southbound database.
+    pub fn of_both([northbound, southbound]: &[Vec<ServerReply>; 2]) -> [Summary; 2] {
+        [
+            Summary::of(IcDatabase::Northbound.database(), northbound),
+            Summary::of(IcDatabase::Southbound.database(), southbound),
+        ]
+    }
+
     /// Summarizes the replies of all servers.
     pub fn of(database: &str, replies: &[ServerReply]) -> Summary {
         let mut summary = Summary {

@@ -343,5 +343,5 @@ fn leaders_come_first_by_usefulness() {
     };
     let lost = reply(2, ReplyContent::Report(Box::new(lost)));
     let replies = [gone(1), lost, row(3, false), clustered(1, 10)];
-    assert_eq!(by_usefulness(&replies), [3, 2, 1]);
+    assert_eq!(by_usefulness(&replies, &[0, 1, 2, 3]), [3, 2, 1]);
 }

@@ -1,13 +1,14 @@
-//! Formats the status for people.
+//! The part of the screen of `status --all` that shows a database: its servers, load, clients and issues.
 
 use std::fmt::Write;
 
-use super::interconnection::{self, Interconnection};
-use super::table::{BAD, Cell, GOOD, HEADING, WARNING, write_table};
-use super::units;
-use crate::client::server_status::summary::{Load, Rates, ServerLine, Summary};
+use ic_view::format::{duration, quantity, size};
+use ic_view::terminal::style::{BOLD, GREEN, RED, YELLOW};
+use ic_view::terminal::table::{Cell, Table};
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
+
+use crate::client::server_status::summary::{Load, Rates, ServerLine, Summary};
 
 /// Indentation of a database's tables.
 const INDENT: usize = 2;
@@ -29,14 +30,10 @@ const SERVERS: [&str; 13] = [
 ];
 const CLIENTS: [&str; 5] = ["CLIENT", "SINCE", "MONITORS", "BACKLOG", "AT"];
 
-/// Returns the status of both databases and the interconnection as text with colours.
-pub fn screen(summaries: &[Summary], interconnection: &Interconnection) -> String {
+/// Returns the status of a database as text with colours.
+pub fn screen(summary: &Summary) -> String {
     let mut out = String::new();
-    for summary in summaries {
-        write_summary(&mut out, summary);
-        out.push('\n');
-    }
-    interconnection::screen::write(&mut out, interconnection);
+    write_summary(&mut out, summary);
     out
 }
 
@@ -52,19 +49,18 @@ fn write_summary(out: &mut String, summary: &Summary) {
         facts.push(format!("leader {}", ovsdb_util::text::line(leader)));
     }
     let name = &summary.database;
-    let _ = write!(out, "{HEADING}{name}{HEADING:#}");
+    let _ = write!(out, "{BOLD}{name}{BOLD:#}");
     if !facts.is_empty() {
         let _ = write!(out, "  {}", facts.join(", "));
     }
     out.push('\n');
-    let servers: Vec<Vec<Cell>> = summary.servers.iter().map(server).collect();
-    write_table(out, INDENT, &SERVERS, &servers);
+    Table::of(&SERVERS, summary.servers.iter().map(server)).write_uncut(out, INDENT);
     let rows = summary.rows.iter().filter(|(_, count)| **count > 0);
     let rows: Vec<String> = rows
         .map(|(table, count)| format!("{} {count}", ovsdb_util::text::line(table)))
         .collect();
     if !rows.is_empty() {
-        let _ = writeln!(out, "  {HEADING}rows:{HEADING:#} {}", rows.join(", "));
+        let _ = writeln!(out, "  {BOLD}rows:{BOLD:#} {}", rows.join(", "));
     }
     if let Some(load) = &summary.load {
         write_load(out, load);
@@ -75,20 +71,20 @@ fn write_summary(out: &mut String, summary: &Summary) {
     write_clients(out, summary);
     for issue in &summary.issues {
         let issue = ovsdb_util::text::line(issue);
-        let _ = writeln!(out, "  {WARNING}! {issue}{WARNING:#}");
+        let _ = writeln!(out, "  {YELLOW}! {issue}{YELLOW:#}");
     }
 }
 
 fn write_load(out: &mut String, load: &Load) {
     let rates = |of: fn(&Rates) -> u64| {
         let [transactions, changes] = [&load.transactions, &load.changes].map(of);
-        [units::rate(transactions), units::rate(changes)]
+        [transactions, changes].map(|thousandths| quantity(thousandths as f64 / 1000.0))
     };
     let [transactions, changes] = rates(|rates| rates.ten_seconds);
     let [transactions_before, changes_before] = rates(|rates| rates.minute);
     let _ = writeln!(
         out,
-        "  {HEADING}load:{HEADING:#} {transactions} transactions/s and {changes} changes/s in the \
+        "  {BOLD}load:{BOLD:#} {transactions} transactions/s and {changes} changes/s in the \
          last 10 s, {transactions_before} and {changes_before} in the last minute"
     );
 }
@@ -100,45 +96,45 @@ fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
         age,
     } = problem;
     let [at, level, message] = [at, level, message].map(|text| ovsdb_util::text::line(text));
-    let age = units::time(*age);
+    let age = duration(*age);
     let _ = writeln!(
         out,
-        "  {HEADING}last {level}:{HEADING:#} {message} ({at}, {age} ago)"
+        "  {BOLD}last {level}:{BOLD:#} {message} ({at}, {age} ago)"
     );
 }
 
 fn server(line: &ServerLine) -> Vec<Cell> {
     let number = |number: Option<u64>| number.map(|n| n.to_string()).unwrap_or_default();
     let role = match line.role.as_str() {
-        "leader" | "standalone" if line.healthy => Cell::styled(&line.role, GOOD),
-        _ => Cell::plain(&line.role),
+        "leader" | "standalone" if line.healthy => Cell::escaped(&line.role).with_style(GREEN),
+        _ => Cell::escaped(&line.role),
     };
     let state = match (line.healthy, line.role.is_empty()) {
-        (true, _) => Cell::plain(&line.state),
-        (false, false) => Cell::styled(&line.state, WARNING),
-        (false, true) => Cell::styled(&line.state, BAD),
+        (true, _) => Cell::escaped(&line.state),
+        (false, false) => Cell::escaped(&line.state).with_style(YELLOW),
+        (false, true) => Cell::escaped(&line.state).with_style(RED),
     };
     let lag = match line.lag {
-        Some(entries @ 1..) => Cell::styled(entries.to_string(), WARNING),
-        none => Cell::plain(number(none)),
+        Some(entries @ 1..) => Cell::styled(entries.to_string(), YELLOW),
+        none => Cell::new(number(none)),
     };
     let log = line.log.map(|(first, last)| format!("{first}..{last}"));
     let remotes = [&line.remote].into_iter().chain(&line.aliases);
     let remotes: Vec<&str> = remotes.map(String::as_str).collect();
     vec![
-        Cell::plain(remotes.join(", ")),
-        Cell::plain(line.id.map(short_id).unwrap_or_default()),
+        Cell::escaped(&remotes.join(", ")),
+        Cell::new(line.id.map(short_id).unwrap_or_default()),
         role,
         state,
-        Cell::plain(number(line.term)),
-        Cell::plain(log.unwrap_or_default()),
+        Cell::new(number(line.term)),
+        Cell::new(log.unwrap_or_default()),
         lag,
-        Cell::plain(line.last_message.map(units::time).unwrap_or_default()),
-        Cell::plain(number(line.clients)),
-        Cell::plain(line.file.map(units::bytes).unwrap_or_default()),
-        Cell::plain(line.compacted.map(units::time).unwrap_or_default()),
-        Cell::plain(line.memory.map(units::bytes).unwrap_or_default()),
-        Cell::plain(&line.program),
+        Cell::new(line.last_message.map(duration).unwrap_or_default()),
+        Cell::new(number(line.clients)),
+        Cell::new(line.file.map(size).unwrap_or_default()),
+        Cell::new(line.compacted.map(duration).unwrap_or_default()),
+        Cell::new(line.memory.map(size).unwrap_or_default()),
+        Cell::escaped(&line.program),
     ]
 }
 
@@ -149,11 +145,8 @@ fn write_clients(out: &mut String, summary: &Summary) {
         return;
     }
     clients.sort_by_key(|(_, session)| std::cmp::Reverse(session.backlog));
-    let lines: Vec<Vec<Cell>> = clients
-        .into_iter()
-        .map(|(at, session)| client(at, session))
-        .collect();
-    write_table(out, INDENT, &CLIENTS, &lines);
+    let lines = clients.into_iter().map(|(at, session)| client(at, session));
+    Table::of(&CLIENTS, lines).write_uncut(out, INDENT);
     if summary.other_clients > 0 {
         let _ = writeln!(out, "  and {} more clients", summary.other_clients);
     }
@@ -166,15 +159,15 @@ fn client(at: &str, session: &SessionReport) -> Vec<Cell> {
         many => format!("{} tables", many.len()),
     };
     let backlog = match session.backlog {
-        0 => Cell::plain("0"),
-        backlog => Cell::styled(units::bytes(backlog), WARNING),
+        0 => Cell::new("0"),
+        backlog => Cell::styled(size(backlog), YELLOW),
     };
     vec![
-        Cell::plain(&session.peer),
-        Cell::plain(units::time(session.connected)),
-        Cell::plain(monitors),
+        Cell::escaped(&session.peer),
+        Cell::new(duration(session.connected)),
+        Cell::escaped(&monitors),
         backlog,
-        Cell::plain(at),
+        Cell::escaped(at),
     ]
 }
 
@@ -246,17 +239,16 @@ mod tests {
             other_clients: 3,
             issues: vec!["tcp:a:1: \u{7}waits".to_owned()],
         };
-        let nothing = Interconnection::default();
-        let shown = screen(&[summary.clone(), Summary::default()], &nothing);
+        let shown = screen(&summary);
         let plain = anstream::adapter::strip_str(&shown).to_string();
         let lines: Vec<&str> = plain.lines().collect();
         let beginning = [
             "D  schema 1.0.0, cluster 00ab, leader tcp:a:1",
             "  SERVER   ROLE    STATE                 TERM  LOG   LAG  LAST MSG  COMPACTED",
-            "  tcp:a:1  leader  cluster member        2     2..9  0    -         60 s",
+            "  tcp:a:1  leader  cluster member        2     2..9  0    -         1 min",
             "  tcp:b:1  -       no answer within 5 s  -     -     -    4.2 s     -",
             "  rows: T 3",
-            "  load: 12 transactions/s and 3.0 changes/s in the last 10 s, 8.1 and <0.1 in the last minute",
+            "  load: 12 transactions/s and 3 changes/s in the last 10 s, 8.1 and <0.1 in the last minute",
             "  last error: no\\tspace (tcp:a:1, 3 min ago)",
             "  CLIENT    SINCE  MONITORS   BACKLOG  AT",
             "  tcp:c:21  21 s   21 tables  4.9 KiB  tcp:a:1",
@@ -265,17 +257,9 @@ mod tests {
         ];
         assert_eq!(lines[..11], beginning, "{plain}");
         assert_eq!(
-            lines[30..32],
+            lines[30..],
             ["  and 3 more clients", "  ! tcp:a:1: \\u{7}waits"],
             "{plain}"
-        );
-        // The second database is empty: a blank line, its empty name, and the interconnection follow.
-        assert_eq!(
-            lines[35..],
-            [
-                "",
-                "Interconnection  0 zones, 0 gateways, 0 ports, 0 routes"
-            ]
         );
     }
 }

@@ -1,0 +1,193 @@
+//! Groups rows by zone and by switch.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::{
+    ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedTunnel, ListedZone, Listing,
+    RowsResult, Source,
+};
+use crate::contents::{Contents, Network};
+use crate::input::{Row, RowId};
+
+type Rows<'a> = HashMap<RowId, &'a Row>;
+
+impl Listing {
+    /// Lists the rows. A database that could not be read leaves its part empty.
+    pub fn of(northbound: &RowsResult, southbound: &RowsResult) -> Listing {
+        let databases = [northbound, southbound].into_iter().flatten();
+        let changes = databases.flat_map(|database| &database.rows);
+        let rows: Rows = changes
+            .clone()
+            .filter_map(|(id, row)| Some((*id, row.as_ref()?)))
+            .collect();
+        let zones = zones(&rows);
+        let mut listing = Listing {
+            northbound: source(northbound),
+            southbound: source(southbound),
+            switches: switches(&rows, &zones, northbound.is_ok()),
+            zones,
+            troubles: Vec::new(),
+        };
+        let mut contents = Contents::new();
+        contents.apply(changes.cloned());
+        if northbound.is_err() {
+            contents.set_northbound_unknown();
+        }
+        let issues = contents.issues();
+        let issues = issues.iter().map(|issue| issue.what.to_string());
+        listing.troubles = listing.read_errors().chain(issues).collect();
+        listing
+    }
+}
+
+fn source(result: &RowsResult) -> Source {
+    Source {
+        remote: result.as_ref().ok().map(|read| read.remote.clone()),
+        error: result.as_ref().err().cloned(),
+    }
+}
+
+/// Returns the registered zones with their rows.
+fn zones(rows: &Rows) -> Vec<ListedZone> {
+    let mut zones: HashMap<RowId, ListedZone> = HashMap::new();
+    let mut requested_chassis: HashMap<&str, &String> = HashMap::new();
+    for (id, row) in rows {
+        match row {
+            Row::Zone { name } => zones.entry(*id).or_default().name.clone_from(name),
+            Row::PortRequest { name, chassis } if !chassis.is_empty() => {
+                requested_chassis.insert(name, chassis);
+            }
+            _ => {}
+        }
+    }
+    for row in rows.values() {
+        if let Some(zone) = row.zone().and_then(|id| zones.get_mut(&id)) {
+            add_row(zone, row, rows, &requested_chassis);
+        }
+    }
+    let mut zones: Vec<ListedZone> = zones.into_values().collect();
+    zones.sort_by(|a, b| a.name.cmp(&b.name));
+    for zone in &mut zones {
+        zone.gateways.sort_by(|a, b| a.name.cmp(&b.name));
+        zone.ports
+            .sort_by(|a, b| (&a.switch, &a.name).cmp(&(&b.switch, &b.name)));
+        zone.routes.sort_by_cached_key(|route| {
+            let table = (route.switch.clone(), route.route_table.clone());
+            let prefix = (Network::new(&route.prefix), route.prefix.clone());
+            (table, prefix, Network::new(&route.next_hop))
+        });
+    }
+    zones
+}
+
+fn add_row(
+    zone: &mut ListedZone,
+    row: &Row,
+    rows: &Rows,
+    requested_chassis: &HashMap<&str, &String>,
+) {
+    match row.clone() {
+        Row::Gateway {
+            chassis,
+            host,
+            tunnels,
+            ..
+        } => {
+            let mut tunnels: Vec<_> = tunnels.iter().filter_map(|id| tunnel(rows, id)).collect();
+            tunnels.sort();
+            zone.gateways.push(ListedGateway {
+                name: chassis,
+                hostname: host,
+                tunnels,
+            });
+        }
+        Row::Port {
+            name,
+            switch,
+            kind,
+            gateway,
+            address,
+            key,
+            ..
+        } => zone.ports.push(ListedPort {
+            chassis: requested_chassis.get(name.as_str()).copied().cloned(),
+            name,
+            switch,
+            kind,
+            gateway,
+            tunnel_key: key,
+            address,
+        }),
+        Row::Route {
+            switch,
+            table,
+            prefix,
+            next_hop,
+            origin,
+            ..
+        } => zone.routes.push(ListedRoute {
+            switch,
+            prefix,
+            next_hop,
+            origin,
+            route_table: table,
+        }),
+        _ => {}
+    }
+}
+
+fn tunnel(rows: &Rows, id: &RowId) -> Option<ListedTunnel> {
+    let Row::Tunnel { kind, address } = rows.get(id)? else {
+        return None;
+    };
+    Some(ListedTunnel {
+        kind: kind.clone(),
+        ip: address.clone(),
+    })
+}
+
+/// Returns all switches that are configured in the northbound database, have a tunnel key, or have ports or routes.
+fn switches(rows: &Rows, zones: &[ListedZone], has_northbound: bool) -> Vec<ListedSwitch> {
+    let mut switches: BTreeMap<String, ListedSwitch> = BTreeMap::new();
+    let mut change = |name: &str, is_router: bool, change: &dyn Fn(&mut ListedSwitch)| {
+        let switch = switches
+            .entry(name.to_owned())
+            .or_insert_with(|| ListedSwitch {
+                name: name.to_owned(),
+                kind: "switch",
+                wanted: has_northbound.then_some(false),
+                tunnel_keys: Vec::new(),
+                ports: 0,
+                routes: 0,
+            });
+        if is_router {
+            switch.kind = "router";
+        }
+        change(switch);
+    };
+    for row in rows.values() {
+        match row {
+            Row::Switch {
+                name, is_router, ..
+            } => change(name, *is_router, &|switch| switch.wanted = Some(true)),
+            Row::Datapath {
+                switch,
+                key,
+                is_router,
+            } => change(switch, *is_router, &|switch| {
+                switch.tunnel_keys.push(*key);
+                switch.tunnel_keys.sort_unstable();
+            }),
+            _ => {}
+        }
+    }
+    for zone in zones {
+        for port in &zone.ports {
+            change(&port.switch, false, &|switch| switch.ports += 1);
+        }
+        for route in &zone.routes {
+            change(&route.switch, false, &|switch| switch.routes += 1);
+        }
+    }
+    switches.into_values().collect()
+}

@@ -1,0 +1,114 @@
+//! All rows by zone, with their values as they were written: the member `interconnection` of `status --format json`.
+//!
+//! The view normalizes subnets and keeps only the first ones of a zone, so it cannot fill this member. The listing is
+//! made from the same rows as the view, and has no rules of its own about what is wrong.
+
+mod build;
+#[cfg(test)]
+mod tests;
+
+use serde::Serialize;
+
+use crate::input::RowChange;
+
+/// The rows of one database, and the address of the server that they were read from.
+#[derive(Debug, Clone)]
+pub struct DatabaseRows {
+    pub remote: String,
+    pub rows: Vec<RowChange>,
+}
+
+/// The rows of one database, or why they could not be read.
+pub type RowsResult = Result<DatabaseRows, String>;
+
+/// The rows of both databases. All lists are sorted.
+#[derive(Debug, Serialize)]
+pub struct Listing {
+    pub(crate) northbound: Source,
+    pub(crate) southbound: Source,
+    pub(crate) switches: Vec<ListedSwitch>,
+    pub(crate) zones: Vec<ListedZone>,
+    /// The databases that could not be read, and the issues of the rows. An issue is listed at once; the view has it
+    /// as a finding only after it has lasted.
+    pub(crate) troubles: Vec<String>,
+}
+
+/// The server that a database was read from, or why there is none.
+#[derive(Debug, Serialize)]
+pub(crate) struct Source {
+    pub remote: Option<String>,
+    pub error: Option<String>,
+}
+
+/// A transit switch or router that any row names.
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedSwitch {
+    pub name: String,
+    /// `switch` or `router`.
+    pub kind: &'static str,
+    /// Whether the northbound database has it. `None` if that database could not be read.
+    pub wanted: Option<bool>,
+    pub tunnel_keys: Vec<i64>,
+    pub ports: usize,
+    pub routes: usize,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct ListedZone {
+    pub name: String,
+    pub gateways: Vec<ListedGateway>,
+    pub ports: Vec<ListedPort>,
+    pub routes: Vec<ListedRoute>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedGateway {
+    /// The chassis name.
+    pub name: String,
+    pub hostname: String,
+    pub tunnels: Vec<ListedTunnel>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct ListedTunnel {
+    #[serde(rename = "type")]
+    pub kind: String,
+    pub ip: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedPort {
+    pub name: String,
+    pub switch: String,
+    #[serde(rename = "type")]
+    pub kind: Option<String>,
+    /// The gateway that the port is bound to.
+    pub gateway: Option<String>,
+    /// The chassis that the northbound database requests.
+    pub chassis: Option<String>,
+    pub tunnel_key: i64,
+    pub address: String,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedRoute {
+    pub switch: String,
+    pub prefix: String,
+    pub next_hop: String,
+    pub origin: String,
+    pub route_table: String,
+}
+
+impl Listing {
+    /// Returns a line for each database that could not be read.
+    pub(crate) fn read_errors(&self) -> impl Iterator<Item = String> {
+        let sources = [
+            (&self.southbound, "availability zones"),
+            (&self.northbound, "configured transit switches"),
+        ];
+        sources.into_iter().filter_map(|(source, what)| {
+            let error = source.error.as_ref()?;
+            Some(format!("{what} unknown: {error}"))
+        })
+    }
+}

@@ -1,0 +1,117 @@
+//! The part of the screen of `status --all` that shows the interconnection: all rows, then the view's findings and zones.
+
+use std::fmt::Write;
+
+use super::findings::write_findings;
+use super::status::write_verdict;
+use super::style::{BOLD, YELLOW, paint};
+use super::table::{Cell, Table};
+use super::zones::zone_list;
+use crate::format::counted;
+use crate::listing::{ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedZone, Listing};
+use crate::view::View;
+
+const SWITCHES: [&str; 5] = ["NAME", "KIND", "TUNNEL KEY", "PORTS", "ROUTES"];
+const GATEWAYS: [&str; 3] = ["GATEWAY", "HOST", "TUNNELS"];
+const PORTS: [&str; 6] = ["PORT", "ON", "GATEWAY", "KEY", "TYPE", "ADDRESS"];
+const ROUTES: [&str; 5] = ["ROUTE", "OVER", "NEXT HOP", "ORIGIN", "TABLE"];
+
+const SWITCH_INDENT: usize = 2;
+const ZONE_INDENT: usize = 4;
+
+/// Returns the interconnection as `status --all` shows it. The findings come last, where a terminal still shows them
+/// after thousands of routes. `view` is `None` if no server has replied.
+pub fn status_all(listing: &Listing, view: Option<&View>) -> String {
+    let mut out = String::new();
+    write_rows(&mut out, listing);
+    let Some(view) = view else {
+        return out;
+    };
+    out.push('\n');
+    write_verdict(&mut out, view);
+    if !view.findings.is_empty() {
+        out.push('\n');
+        write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, false);
+    }
+    if !view.zones.is_empty() {
+        out.push('\n');
+        out.push_str(&zone_list(view));
+    }
+    out
+}
+
+fn write_rows(out: &mut String, listing: &Listing) {
+    out.push_str(&paint("Interconnection", BOLD));
+    if listing.southbound.error.is_none() {
+        let zones = counted(listing.zones.len(), "zone");
+        let _ = write!(out, "  {zones}, {}", counts(&listing.zones));
+    }
+    out.push('\n');
+    Table::of(&SWITCHES, listing.switches.iter().map(switch)).write_uncut(out, SWITCH_INDENT);
+    for zone in &listing.zones {
+        let name = paint(&ovsdb_util::text::line(&zone.name), BOLD);
+        let _ = writeln!(out, "  {name}  {}", counts(std::slice::from_ref(zone)));
+        Table::of(&GATEWAYS, zone.gateways.iter().map(gateway)).write_uncut(out, ZONE_INDENT);
+        Table::of(&PORTS, zone.ports.iter().map(port)).write_uncut(out, ZONE_INDENT);
+        Table::of(&ROUTES, zone.routes.iter().map(route)).write_uncut(out, ZONE_INDENT);
+    }
+    for error in listing.read_errors() {
+        let line = format!("! {}", ovsdb_util::text::line(&error));
+        let _ = writeln!(out, "  {}", paint(&line, YELLOW));
+    }
+}
+
+fn counts(zones: &[ListedZone]) -> String {
+    let sum = |of: fn(&ListedZone) -> usize, noun| counted(zones.iter().map(of).sum(), noun);
+    let counts = [
+        sum(|zone| zone.gateways.len(), "gateway"),
+        sum(|zone| zone.ports.len(), "port"),
+        sum(|zone| zone.routes.len(), "route"),
+    ];
+    counts.join(", ")
+}
+
+fn cells(texts: &[&str]) -> Vec<Cell> {
+    texts.iter().map(|text| Cell::escaped(text)).collect()
+}
+
+fn switch(switch: &ListedSwitch) -> Vec<Cell> {
+    let keys: Vec<String> = switch.tunnel_keys.iter().map(i64::to_string).collect();
+    cells(&[
+        &switch.name,
+        switch.kind,
+        &keys.join(", "),
+        &switch.ports.to_string(),
+        &switch.routes.to_string(),
+    ])
+}
+
+fn gateway(gateway: &ListedGateway) -> Vec<Cell> {
+    let tunnels = gateway.tunnels.iter();
+    let tunnels: Vec<String> = tunnels
+        .map(|tunnel| format!("{} {}", tunnel.kind, tunnel.ip))
+        .collect();
+    cells(&[&gateway.name, &gateway.hostname, &tunnels.join(", ")])
+}
+
+fn port(port: &ListedPort) -> Vec<Cell> {
+    let gateway = port.gateway.as_deref().or(port.chassis.as_deref());
+    cells(&[
+        &port.name,
+        &port.switch,
+        gateway.unwrap_or_default(),
+        &port.tunnel_key.to_string(),
+        port.kind.as_deref().unwrap_or_default(),
+        &port.address,
+    ])
+}
+
+fn route(route: &ListedRoute) -> Vec<Cell> {
+    cells(&[
+        &route.prefix,
+        &route.switch,
+        &route.next_hop,
+        &route.origin,
+        &route.route_table,
+    ])
+}

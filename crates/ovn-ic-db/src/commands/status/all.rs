@@ -1,0 +1,114 @@
+//! `ovn-ic-db status --all`, and `status --format json`: the servers of both databases, all their rows, and the view.
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ic_node::repair::describe_failed_start;
+use ic_schemas::IcDatabase;
+use ic_view::listing::Listing;
+use ic_view::terminal;
+use ic_view::view::View;
+use ovsdb_daemon::program;
+use serde::Serialize;
+
+use super::all_servers;
+use crate::client::ServerAddresses;
+use crate::client::server_status::reply::ServerReply;
+use crate::client::server_status::summary::by_usefulness;
+use crate::client::server_status::{Summary, query};
+use crate::client::view_query::{ViewQuery, rows};
+use crate::command_line::{OutputFormat, QueryFlags};
+use crate::screen_output::{print_json, print_screen};
+
+struct FullStatus {
+    /// Northbound, then southbound.
+    replies: [Vec<ServerReply>; 2],
+    summaries: [Summary; 2],
+    listing: Listing,
+    /// `None` if no southbound server has replied.
+    view: Option<View>,
+}
+
+#[derive(Serialize)]
+struct DatabaseJson<'a> {
+    database: &'a str,
+    served: bool,
+    answers: &'a [ServerReply],
+}
+
+#[derive(Serialize)]
+struct InterconnectionJson<'a> {
+    interconnection: &'a Listing,
+    view: Option<&'a View>,
+}
+
+/// Runs the command. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
+pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery {
+        servers: ServerAddresses::from_flags(&flags.servers)?,
+        limit: Duration::from_secs(flags.timeout),
+    };
+    let status = program::block_on(FullStatus::query(&query))
+        .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
+    match flags.format {
+        OutputFormat::Text => print_screen(&status.screen()),
+        OutputFormat::Json => print_json(&status.json()),
+    };
+    for server in query.servers.of(IcDatabase::Southbound) {
+        let _ = std::io::stderr().write_all(describe_failed_start(server).as_bytes());
+    }
+    if status.summaries.iter().all(|summary| summary.served) {
+        Ok(ExitCode::SUCCESS)
+    } else {
+        Ok(ExitCode::FAILURE)
+    }
+}
+
+impl FullStatus {
+    /// The steps run one after the other: the servers would list the connections of the later ones as clients, and
+    /// a silent server must cost its timeout only once.
+    async fn query(query: &ViewQuery) -> FullStatus {
+        let ViewQuery { servers, limit } = query;
+        let replies = query::query_all(servers, *limit).await;
+        let summaries = Summary::of_both(&replies);
+
+        let [_, southbound] = &replies;
+        let replied = by_usefulness(southbound, servers.of(IcDatabase::Southbound));
+        let server_view = query.server_view(&replied, None).await.ok().flatten();
+
+        let rows = rows::read_both(servers, &replies, *limit).await;
+        let [northbound, southbound] = &rows;
+        let listing = Listing::of(northbound, southbound);
+        let view = match server_view {
+            Some(reply) => Some(reply.view),
+            None => rows::make_view(rows, &summaries, None).ok(),
+        };
+        FullStatus {
+            replies,
+            summaries,
+            listing,
+            view,
+        }
+    }
+
+    fn screen(&self) -> String {
+        let [northbound, southbound] = self.summaries.each_ref().map(all_servers::screen);
+        let interconnection = terminal::status_all(&self.listing, self.view.as_ref());
+        [northbound, southbound, interconnection].join("\n")
+    }
+
+    /// Returns what is written as an array of three objects.
+    fn json(&self) -> impl Serialize {
+        let [northbound, southbound] = [0, 1].map(|index| DatabaseJson {
+            database: &self.summaries[index].database,
+            served: self.summaries[index].served,
+            answers: &self.replies[index],
+        });
+        let interconnection = InterconnectionJson {
+            interconnection: &self.listing,
+            view: self.view.as_ref(),
+        };
+        (northbound, southbound, interconnection)
+    }
+}
