@@ -76,7 +76,7 @@ impl DatabaseHandle {
     pub fn storage_status(&self) -> String {
         let database = match self {
             DatabaseHandle::Member(member) => {
-                let failure = member.node().and_then(|node| node.status().failure);
+                let failure = member.node().and_then(|node| node.failure());
                 return match failure {
                     Some(error) => format!("status: {error}"),
                     None => "status: ok".to_owned(),

@@ -213,15 +213,21 @@ impl Cluster {
 
     /// Returns whether a server is a member and more than half of the other members are running.
     fn can_remove(&self, server: Uuid) -> bool {
-        let standings = self.members.iter().filter_map(Member::standing);
-        let leading = standings.filter(|standing| standing.place.leading.is_some());
-        let Some(leader) = leading.max_by_key(|standing| standing.place.term) else {
+        let leading = self
+            .members
+            .iter()
+            .filter_map(|member| Some((member.leadership()?.leading?, member.status()?)));
+        let Some((_, leader)) = leading.max_by_key(|(term, _)| *term) else {
             return false;
         };
         let running: Vec<Uuid> = self.members.iter().filter_map(Member::server).collect();
-        let others = leader.members.keys().filter(|other| **other != server);
+        let others = leader
+            .servers
+            .iter()
+            .map(|other| &other.id)
+            .filter(|other| **other != server);
         let run = others.filter(|other| running.contains(other)).count();
-        leader.members.contains_key(&server) && run * 2 > leader.members.len() - 1
+        leader.servers.iter().any(|other| other.id == server) && run * 2 > leader.servers.len() - 1
     }
 
     /// Replaces a member's disk by an empty one. Does nothing unless at least three members are connected: otherwise

@@ -201,7 +201,7 @@ impl Cluster {
         let mut databases = self.members.iter().filter_map(Member::database);
         self.has_accounts = databases.any(|database| has_accounts(database));
         let knows_leader = |member: &&Member| {
-            let leadership = member.standing().map(|standing| standing.place);
+            let leadership = member.leadership();
             leadership.is_some_and(|it| it.leading.is_some() || it.leader.is_some())
         };
         if !self.has_accounts

@@ -9,7 +9,9 @@ use ovsdb::Uuid;
 use ovsdb_file::testing::{SimulatedDisk, Writeback};
 use ovsdb_file::{FileSystem, Options};
 use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
-use ovsdb_raft::node::{NodeConfig, NodeStatus};
+use ovsdb_raft::node::NodeConfig;
+use ovsdb_raft::replica::Leadership;
+use ovsdb_raft::status::{MemberState, MemberStatus};
 use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
 use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -283,14 +285,24 @@ impl Member {
     }
 
     /// Returns the member's status, or `None` if its process does not run.
-    pub fn standing(&self) -> Option<NodeStatus> {
+    pub fn status(&self) -> Option<MemberStatus> {
         Some(self.process.as_ref()?.clustered.node()?.status())
+    }
+
+    /// Returns the leadership that the member reports to its clients, or `None` if its process does not run.
+    pub fn leadership(&self) -> Option<Leadership> {
+        let clustered = &self.process.as_ref()?.clustered;
+        clustered.node()?;
+        Some(clustered.leadership().borrow().clone())
     }
 
     /// Returns whether the server knows that it is no longer a member.
     pub fn has_left(&self) -> bool {
         let node = self.process.as_ref().and_then(|it| it.clustered.node());
-        !self.removed && node.is_some_and(|node| node.status().left || node.was_removed_offline())
+        !self.removed
+            && node.is_some_and(|node| {
+                node.status().state == MemberState::Left || node.was_removed_offline()
+            })
     }
 
     /// Returns the database, or `None` if the process does not run or has no data yet.

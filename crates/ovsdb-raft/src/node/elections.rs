@@ -14,6 +14,7 @@ use super::raft_instance::RaftInstance;
 use super::{RunningMember, chance};
 use crate::entry::ServerId;
 use crate::raft::{LogId, TypeConfig, Vote};
+use crate::status::ElectionReason;
 use crate::wire::Body;
 use crate::wire::message::{VoteReply, VoteRequest as WireVote};
 
@@ -189,7 +190,7 @@ impl RunningMember {
         );
         self.core
             .lock()
-            .election_started("leadership_transfer", Instant::now());
+            .election_started(ElectionReason::LeadershipTransfer, Instant::now());
         self.counters.elections_by_transfer.increment();
         let last = instance.store.ends().1;
         let last = (last.index > 0).then(|| LogId::new(last.term, last.index));

@@ -18,6 +18,7 @@ mod health_issues;
 mod inbound;
 mod join;
 mod leave;
+mod member_status;
 mod members;
 mod network;
 mod node_status;
@@ -63,11 +64,9 @@ use crate::wire::{Announcement, Body};
 use ovsdb_net::address::Address;
 use ovsdb_util::LogRateLimiter;
 
-pub use self::core::elections::LastElection;
 pub use self::core::membership::ReconfigureError;
 pub use self::counters::Counters;
 pub use self::foreign_members::ForeignMember;
-pub use self::node_status::{NodeStatus, PeerStatus, PendingChange};
 pub use self::start::{JoinConnections, NodeConfig, StartError};
 
 /// Connection events, in order.

@@ -184,6 +184,20 @@ pub struct ServerStatus {
     pub last_message: Option<u64>,
 }
 
+impl ServerStatus {
+    /// Returns the status of a server of which nothing else is known.
+    pub fn new(id: ServerId, address: &str, phase: Phase) -> ServerStatus {
+        ServerStatus {
+            id,
+            address: address.to_owned(),
+            phase,
+            vote: None,
+            progress: None,
+            last_message: None,
+        }
+    }
+}
+
 /// Progress of a server's joining or leaving.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -14,6 +14,7 @@ use ovsdb_raft::file::{
     ClusterFile, FileMembership, Identity, NewClusterSpec, NewLogFile, Position,
 };
 use ovsdb_raft::node::NodeConfig;
+use ovsdb_raft::status::MemberState;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -259,8 +260,8 @@ impl Cluster {
                 let leadership = member.clustered().leadership().borrow().clone();
                 let node = member.clustered().node().expect("node");
                 let status = node.status();
-                status.joining.is_none()
-                    && status.members.len() == usize::from(count)
+                status.state != MemberState::Joining
+                    && status.servers.len() == usize::from(count)
                     && leadership.connected
                     && member.clustered().database().is_some()
             })

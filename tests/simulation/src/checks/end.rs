@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ovsdb_engine::Version;
+use ovsdb_raft::status::MemberState;
 use tokio::time::{Instant, sleep};
 
 use crate::clients::{TransactionKind, rows, total};
@@ -17,22 +18,21 @@ const FIRST_ROW: i64 = 1_000_000_000;
 impl Cluster {
     /// Returns the number of members if all of them run, are connected and have the same members, or `None` otherwise.
     pub(crate) fn settled(&self) -> Option<usize> {
-        let standings = self.members.iter().filter(|member| !member.removed);
-        let standings: Vec<_> = standings
-            .map(|member| member.standing().zip(member.server()))
+        let remaining = self.members.iter().filter(|member| !member.removed);
+        let statuses: Vec<_> = remaining
+            .map(|member| member.status().zip(member.leadership()))
             .collect::<Option<_>>()?;
-        let (newest, _) = standings
+        let (newest, _) = statuses
             .iter()
-            .max_by_key(|(standing, _)| (standing.place.leading.is_some(), standing.place.term))?;
-        let members = &newest.members;
+            .max_by_key(|(_, leadership)| (leadership.leading.is_some(), leadership.term))?;
+        let members = &newest.servers;
         let legacy = self.legacy.iter().filter(|member| member.is_member());
-        let count = standings.len() + legacy.count();
-        let settled = standings.iter().all(|(standing, server)| {
-            members.contains_key(server)
-                && standing.joining.is_none()
-                && standing.failure.is_none()
-                && standing.place.connected
-                && standing.members.len() == members.len()
+        let count = statuses.len() + legacy.count();
+        let settled = statuses.iter().all(|(status, leadership)| {
+            members.iter().any(|member| member.id == status.server_id)
+                && !matches!(status.state, MemberState::Joining | MemberState::Failed)
+                && leadership.connected
+                && status.servers.len() == members.len()
         });
         (settled && members.len() == count).then_some(members.len())
     }
@@ -93,8 +93,8 @@ impl Cluster {
     fn missing(&self, written: &BTreeMap<i64, usize>) -> Option<String> {
         if self.settled().is_none() {
             let states = self.members.iter().map(|member| {
-                let standing = member.standing()?;
-                Some((standing.place, standing.joining, standing.failure))
+                let status = member.status()?;
+                Some((member.leadership()?, status.state, status.troubles))
             });
             let states: Vec<_> = states.collect();
             return Some(format!("not all servers are connected members: {states:?}"));

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ovsdb_raft::entry::Term;
+use ovsdb_raft::status::Role;
 use tokio::time::Instant;
 
 use crate::cluster::Cluster;
@@ -35,8 +36,8 @@ impl Cluster {
             | Action::Convert { .. }
             | Action::Compact { .. } => true,
             Action::Wipe { member } => {
-                let status = self.members[member].standing();
-                status.is_some_and(|status| !status.is_leader)
+                let status = self.members[member].status();
+                status.is_some_and(|status| status.role != Role::Leader)
             }
             _ => false,
         };
@@ -47,10 +48,10 @@ impl Cluster {
 
     /// Reports a fault if a steady leader was replaced, or has told its clients that it has no quorum.
     pub(crate) fn check_steady_leader(&mut self) {
-        let statuses = || self.members.iter().filter_map(Member::standing);
+        let leaderships = || self.members.iter().filter_map(Member::leadership);
         let leading = || {
-            let serving = statuses().filter(|status| status.place.connected);
-            serving.filter_map(|status| status.place.leading).max()
+            let serving = leaderships().filter(|leadership| leadership.connected);
+            serving.filter_map(|leadership| leadership.leading).max()
         };
         match self.steadiness {
             Steadiness::Unchecked => {}
@@ -60,7 +61,7 @@ impl Cluster {
                     && self.settled().is_some();
                 if is_calm
                     && let Some(term) = leading()
-                    && statuses().all(|status| status.place.term == term)
+                    && leaderships().all(|leadership| leadership.term == term)
                 {
                     self.steadiness = Steadiness::Steady(term);
                 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::{MemberCore, RaftState};
 use crate::entry::{Index, ServerId};
+use crate::status::ElectionReason;
 use crate::wire::message::VoteRequest;
 
 /// Number of heartbeats that a leader sends per election timer.
@@ -25,8 +26,7 @@ pub struct LastElection {
     pub started: Instant,
     /// Time at which this server won it, or `None` if it did not.
     pub won: Option<Instant>,
-    /// Reason for the election: `timeout` or `leadership_transfer`.
-    pub reason: &'static str,
+    pub reason: ElectionReason,
 }
 
 /// What is due at a member's deadline.
@@ -84,12 +84,12 @@ impl MemberCore {
         if !raft.members.contains_key(&self.own_id) {
             return TimerAction::Wait;
         }
-        self.election_started("timeout", now);
+        self.election_started(ElectionReason::Timeout, now);
         TimerAction::Campaign
     }
 
     /// Records the start of an election, for `cluster/status`.
-    pub fn election_started(&mut self, reason: &'static str, now: Instant) {
+    pub fn election_started(&mut self, reason: ElectionReason, now: Instant) {
         self.election = Some(LastElection {
             started: now,
             won: None,
