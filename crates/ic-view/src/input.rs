@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::view::{Timestamp, Writer};
+use crate::view::{Role, Timestamp, Writer};
 
 /// A row's UUID.
 pub type RowId = u128;
@@ -200,8 +200,7 @@ pub struct DatabaseReport {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RaftReport {
-    /// `leader`, `follower`, `candidate` or `joining`.
-    pub role: String,
+    pub role: Role,
     /// The current term.
     pub term: u64,
     /// The leader's host.

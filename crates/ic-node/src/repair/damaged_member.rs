@@ -13,7 +13,7 @@ use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_raft::file::{Address, FileMembership, Replayed};
 use ovsdb_raft::status::{FileDamage, MemberState, ReadableLog};
 use ovsdb_raft::wire::ClusterId;
-use ovsdb_server::report::{self, DatabaseReport};
+use ovsdb_server::report::{self, DatabaseStatus};
 use tokio::time::{sleep, timeout};
 
 use super::turn::{self, NodeFile, Turn};
@@ -177,7 +177,7 @@ async fn query(remote: &Address, database: &str, cluster: ClusterId) -> anyhow::
         }
         reply => reply?,
     };
-    let Some(member) = serde_json::from_slice::<DatabaseReport>(&reply)?.member else {
+    let Some(member) = serde_json::from_slice::<DatabaseStatus>(&reply)?.member else {
         return Ok(NodeFile::Unknown);
     };
     let is_member = matches!(

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
 use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
-use ic_view::view::Timestamp;
+use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
 use ovsdb_net::tls::Tls;
-use ovsdb_raft::status::{MemberState, MemberStatus, Phase, Role, ServerStatus};
+use ovsdb_raft::status::{self as raft, MemberState, MemberStatus, Phase, ServerStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::service::client_host;
@@ -160,10 +160,10 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
 
 fn raft_report(member: &MemberStatus) -> RaftReport {
     let role = match (member.state, member.role) {
-        (MemberState::Joining, _) => "joining",
-        (_, Role::Leader) => "leader",
-        (_, Role::Candidate) => "candidate",
-        (_, Role::Follower) => "follower",
+        (MemberState::Joining, _) => Role::Joining,
+        (_, raft::Role::Leader) => Role::Leader,
+        (_, raft::Role::Candidate) => Role::Candidate,
+        (_, raft::Role::Follower) => Role::Follower,
     };
     let known = || member.servers.iter().chain(&member.changes);
     let leader = known().find(|server| Some(server.id) == member.leader);
@@ -187,7 +187,7 @@ fn raft_report(member: &MemberStatus) -> RaftReport {
         });
     }
     RaftReport {
-        role: role.to_owned(),
+        role,
         term: member.term,
         leader: leader.map(|leader| client_host(&leader.address)),
         last_index,
@@ -280,9 +280,9 @@ mod tests {
     fn report_of_leader_has_its_members() {
         let own = ServerId::from_u128(1);
         let mut member = MemberStatus::joining("D", own, "tcp:10.0.0.1:6647".to_owned());
-        assert_eq!(raft_report(&member).role, "joining");
+        assert_eq!(raft_report(&member).role, Role::Joining);
         member.state = MemberState::Member;
-        member.role = Role::Leader;
+        member.role = raft::Role::Leader;
         member.leader = Some(own);
         member.log.end = 10;
         member.servers = vec![
@@ -299,8 +299,8 @@ mod tests {
         };
         member.connections = vec![connection(2), connection(3)];
         let report = raft_report(&member);
-        let leader = (&*report.role, report.leader.as_deref(), report.last_index);
-        assert_eq!(leader, ("leader", Some("10.0.0.1"), 9));
+        let leader = (report.role, report.leader.as_deref(), report.last_index);
+        assert_eq!(leader, (Role::Leader, Some("10.0.0.1"), 9));
         let members = report.members.iter();
         let members: Vec<_> = members
             .map(|member| (&*member.host, member.votes, member.matched))

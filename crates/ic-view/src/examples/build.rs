@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::text::Text;
 use crate::view::{
     Command, Connection, Database, Event, Finding, FindingKind, Gateway, LoadSeries, Member, Port,
-    Severity, Subject, Subnet, Switch, Timestamp, Verdict, View, Writer, Zone,
+    Role, Severity, Subject, Subnet, Switch, Timestamp, Verdict, View, Writer, Zone,
 };
 
 /// The time of all example views: 2026-12-18T14:07:32Z.
@@ -160,14 +160,14 @@ pub fn finding(
 }
 
 /// Returns a connected member by the last part of its address. The leader has had no message from itself.
-pub fn member(number: u8, role: &str, free_gib: u64) -> Member {
+pub fn member(number: u8, role: Role, free_gib: u64) -> Member {
     Member {
         host: format!("192.168.65.{number}"),
-        northbound: Some(role.to_owned()),
-        southbound: Some(role.to_owned()),
+        northbound: Some(role),
+        southbound: Some(role),
         votes: true,
         lag: Some(0),
-        last_message: (role == "follower").then_some(100),
+        last_message: (role == Role::Follower).then_some(100),
         disk_free: Some(free_gib << 30),
         note: String::new(),
         program: "ovn-ic-db 0.1.0".to_owned(),

@@ -5,7 +5,7 @@ use super::build::{
 };
 use super::healthy::three_zones;
 use crate::view::{
-    Connection, Finding, FindingKind, Member, Port, Severity, Subject, View, Writer, Zone,
+    Connection, Finding, FindingKind, Member, Port, Role, Severity, Subject, View, Writer, Zone,
 };
 
 /// Returns a view of six zones with five critical findings and a warning.
@@ -18,11 +18,15 @@ pub fn findings() -> View {
         lag: Some(53_200),
         last_message: Some(380_000),
         note: "disk full".to_owned(),
-        ..member(5, "follower", 0)
+        ..member(5, Role::Follower, 0)
     };
     View {
         databases,
-        members: vec![member(3, "leader", 38), member(4, "follower", 41), full],
+        members: vec![
+            member(3, Role::Leader, 38),
+            member(4, Role::Follower, 41),
+            full,
+        ],
         checks: checks()
             .into_iter()
             .filter(|check| !check.to_string().starts_with("Free disk"))

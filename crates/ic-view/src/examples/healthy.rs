@@ -1,16 +1,16 @@
 //! Three zones without findings.
 
 use super::build::{ZoneFacts, at, checks, databases, events, load, member, view};
-use crate::view::{View, Zone};
+use crate::view::{Role, View, Zone};
 
 /// Returns a view of three zones that are all well.
 pub fn healthy() -> View {
     View {
         databases: databases(3, [0.0, 0.1]),
         members: vec![
-            member(3, "leader", 38),
-            member(4, "follower", 41),
-            member(5, "follower", 40),
+            member(3, Role::Leader, 38),
+            member(4, Role::Follower, 41),
+            member(5, Role::Follower, 40),
         ],
         checks: checks(),
         events: events(&[

@@ -3,7 +3,7 @@
 use super::build::{
     NOW, ZoneFacts, at, checks, databases, events, finding, load, member, text, view,
 };
-use crate::view::{Connection, Finding, FindingKind, Severity, Subject, View, Zone};
+use crate::view::{Connection, Finding, FindingKind, Role, Severity, Subject, View, Zone};
 
 /// Days since each zone has connected, from the first one.
 const DAYS: [u64; 40] = [
@@ -30,12 +30,12 @@ pub fn many() -> View {
         server: "192.168.65.3".to_owned(),
         databases: databases(4, [0.0, 0.4]),
         members: vec![
-            member(3, "follower", 37),
+            member(3, Role::Follower, 37),
             crate::view::Member {
                 note: "certificate expires in 12 days".to_owned(),
-                ..member(4, "leader", 40)
+                ..member(4, Role::Leader, 40)
             },
-            member(5, "follower", 39),
+            member(5, Role::Follower, 39),
         ],
         checks: checks()
             .into_iter()

@@ -2,7 +2,7 @@
 
 use super::build::{at, events, finding, load, member, view};
 use super::healthy::{healthy, three_zones};
-use crate::view::{Connection, FindingKind, Member, Severity, Subject, View};
+use crate::view::{Connection, FindingKind, Member, Role, Severity, Subject, View};
 
 /// Returns a view of three zones by a member that cannot reach the two others.
 pub fn no_quorum() -> View {
@@ -29,7 +29,7 @@ pub fn no_quorum() -> View {
         last_message: Some(minutes * 60_000),
         disk_free: None,
         note: "connection refused".to_owned(),
-        ..member(number, "", 0)
+        ..member(number, Role::Unknown, 0)
     };
     let subjects = ["192.168.65.4", "192.168.65.5"].map(|host| Subject::Member(host.to_owned()));
     let finding = finding(
@@ -49,7 +49,7 @@ pub fn no_quorum() -> View {
     );
     View {
         databases,
-        members: vec![member(3, "candidate", 38), gone(4, 31), gone(5, 9)],
+        members: vec![member(3, Role::Candidate, 38), gone(4, 31), gone(5, 9)],
         events: events(&[
             ("18T09:03:32", "az3", "connected from [192.168.73.10]"),
             (

@@ -7,7 +7,7 @@ use super::elements::{address, visible};
 use super::marks::{class, marks};
 use super::verdict::quorum;
 use crate::format;
-use crate::view::{FindingKind, LoadSeries, Member};
+use crate::view::{FindingKind, LoadSeries, Member, Role};
 
 /// Distance of zero from the upper edge of a curve, which is 32 high.
 const BOTTOM: f64 = 30.0;
@@ -48,10 +48,7 @@ pub fn databases(page: &Page) -> Markup {
 
 fn member(page: &Page, member: &Member) -> Markup {
     let findings = page.marks.member(&member.host);
-    let role = |role: &Option<String>| {
-        let role = role.as_deref().unwrap_or("-");
-        visible(role).into_owned()
-    };
+    let role = |role: Option<Role>| role.map_or("-", Role::name);
     let lag = member.lag.map_or("-".to_owned(), format::count);
     let heard = member.last_message.map_or("-".to_owned(), format::duration);
     let free = member.disk_free.map_or("-".to_owned(), format::size);
@@ -68,8 +65,8 @@ fn member(page: &Page, member: &Member) -> Markup {
                     }
                 }
             }
-            td data-is="northbound" { (role(&member.northbound)) }
-            td data-is="southbound" { (role(&member.southbound)) }
+            td data-is="northbound" { (role(member.northbound)) }
+            td data-is="southbound" { (role(member.southbound)) }
             td data-is="lag" { (lag) }
             td data-is="heard" { (heard) }
             td data-is="disk free" { (free) }

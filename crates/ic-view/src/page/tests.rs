@@ -245,7 +245,6 @@ fn named(name: &str) -> View {
     view.findings.push(finding);
     view.members[0].host = owned.clone();
     view.members[0].note = owned.clone();
-    view.members[0].northbound = Some(owned.clone());
     view.load[0].name = owned.clone();
     view.load[0].unit = owned;
     view

@@ -5,9 +5,9 @@ use super::style::{BOLD, DIM};
 use super::table::{Cell, Table};
 use super::wrap::write_paragraph;
 use crate::format::{count, counted, cut, duration, size};
-use crate::view::{Database, Member, View};
+use crate::view::{Database, Member, Role, View};
 
-/// Maximum width of a role or number. All that servers send are shorter.
+/// Maximum width of a number. All that servers send are shorter.
 const MAX_COLUMNS: usize = 12;
 
 /// Returns the screen of `cluster members`: the quorum, and each member with both databases.
@@ -62,10 +62,11 @@ fn row(member: &Member) -> Vec<Cell> {
             text => Cell::new(cut(&ovsdb_util::text::line(text), MAX_COLUMNS)),
         }
     };
+    let role = |role: Option<Role>| Cell::new(role.map_or("-", Role::name));
     vec![
         Cell::new(ovsdb_util::text::line(&member.host)),
-        cell(member.northbound.clone()),
-        cell(member.southbound.clone()),
+        role(member.northbound),
+        role(member.southbound),
         cell(member.lag.map(count)),
         Cell::styled(member.last_message.map_or("-".to_owned(), duration), DIM),
         cell(member.disk_free.map(size)),

@@ -10,7 +10,7 @@ use unicode_width::UnicodeWidthStr;
 use super::*;
 use crate::examples;
 use crate::text::Text;
-use crate::view::{Database, Finding, Member, Subject, Subnet, View};
+use crate::view::{Database, Finding, Member, Role, Subject, Subnet, View};
 
 fn plain(screen: &str) -> String {
     anstream::adapter::strip_str(screen).to_string()
@@ -21,7 +21,7 @@ fn joining() -> View {
     let mut view = examples::healthy();
     let new = Member {
         host: "192.168.65.6".to_owned(),
-        northbound: Some("joining".to_owned()),
+        northbound: Some(Role::Joining),
         votes: false,
         lag: Some(1204),
         disk_free: Some(55 << 30),

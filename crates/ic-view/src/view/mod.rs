@@ -4,6 +4,7 @@
 //! some, so every member has a default.
 
 mod findings;
+mod role;
 
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
 pub use findings::{Command, Finding, FindingKind, Subject};
+pub use role::Role;
 
 /// Milliseconds since 1970, UTC.
 pub type Timestamp = u64;
@@ -108,11 +110,10 @@ pub fn is_starting(databases: &[Database]) -> bool {
 pub struct Member {
     /// Its address, or host name if it is standalone.
     pub host: String,
-    /// Its role for the northbound database: `leader`, `follower`, `candidate`, `joining`, `standalone`; none if
-    /// unknown.
-    pub northbound: Option<String>,
+    /// Its role for the northbound database; none if unknown.
+    pub northbound: Option<Role>,
     /// The same for the southbound database.
-    pub southbound: Option<String>,
+    pub southbound: Option<Role>,
     /// Whether it has a vote yet.
     pub votes: bool,
     /// Log entries that it does not have yet. The larger number of the two databases.

@@ -8,7 +8,7 @@ use ic_node::directories::Directories;
 use ic_node::settings::{Environment, SettingError, Settings};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
-use ovsdb_server::report::{self, DatabaseReport};
+use ovsdb_server::report::{self, DatabaseStatus};
 
 use crate::command_line::{CompactFlags, DatabaseFilter};
 use crate::progress::Progress;
@@ -95,6 +95,6 @@ async fn file_size(directory: &Path, database: IcDatabase) -> Option<u64> {
         client.call(report::METHOD, &params).await.ok()
     };
     let reply = tokio::time::timeout(REPORT_TIMEOUT, query).await;
-    let report: DatabaseReport = serde_json::from_slice(&reply.ok()??).ok()?;
+    let report: DatabaseStatus = serde_json::from_slice(&reply.ok()??).ok()?;
     Some(report.file?.size)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{
-    ContentsReport, ContextProvider, DatabaseReport, LoadReport, MAX_SESSIONS, SessionReport,
+    ContentsReport, ContextProvider, DatabaseStatus, LoadReport, MAX_SESSIONS, SessionReport,
 };
 use crate::locks::SessionId;
 use crate::memory::Limit;
@@ -28,7 +28,7 @@ impl Service {
         name: &str,
         served: Option<&ServedDatabase>,
         requester: SessionId,
-    ) -> Option<DatabaseReport> {
+    ) -> Option<DatabaseStatus> {
         let context = self.context_provider.get()?(name);
         if served.is_none() && context.member.is_none() {
             return None;
@@ -45,7 +45,7 @@ impl Service {
                 backlog: count(stats.backlog()),
             }
         });
-        Some(DatabaseReport {
+        Some(DatabaseStatus {
             name: name.to_owned(),
             process: context.process,
             contents: served.map(contents),

@@ -15,14 +15,14 @@ use serde::{Deserialize, Serialize};
 pub(crate) use rate::Rate;
 pub(crate) use registry::{SessionRegistration, SessionRegistry};
 
-/// The JSON-RPC method. Its parameter is a database's name, its result a [`DatabaseReport`].
+/// The JSON-RPC method. Its parameter is a database's name, its result a [`DatabaseStatus`].
 pub const METHOD: &str = "ovn_ic_db.status";
 /// Maximum number of listed sessions. Further ones are only counted.
 pub const MAX_SESSIONS: usize = 1000;
 
 /// A report on a database of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DatabaseReport {
+pub struct DatabaseStatus {
     /// Name of the database.
     pub name: String,
     /// Process of the server.

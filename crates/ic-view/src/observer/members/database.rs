@@ -2,7 +2,7 @@
 
 use super::{MAX_SILENCE, Members, raft_member};
 use crate::input::{DatabaseReport, RaftReport};
-use crate::view::{Database, Timestamp};
+use crate::view::{Database, Role, Timestamp};
 
 impl Members {
     /// Returns a database of this server, with what its cluster knows of it.
@@ -87,7 +87,7 @@ impl Members {
             return false;
         }
         let heard = raft_member(seen, host).and_then(|member| member.last_message);
-        if seen.role == "leader" {
+        if seen.role == Role::Leader {
             return heard.is_some_and(|age| age <= MAX_SILENCE);
         }
         self.fresh(now, host).is_some()

@@ -8,7 +8,7 @@ use crate::format;
 use crate::input::MemberReport;
 use crate::observer::wording;
 use crate::text::Text;
-use crate::view::{Command, Database, FindingKind, Member, Severity, Subject, Timestamp};
+use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
 
 /// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
 const MIN_DISK_FREE: u64 = 100 << 20;
@@ -62,9 +62,7 @@ impl Members {
     /// Returns whether a member does not take part in its cluster: it does not report, and no leader hears of it.
     pub fn is_gone(&self, now: Timestamp, member: &Member) -> bool {
         let is_heard = member.last_message.is_some_and(|age| age <= MAX_SILENCE);
-        let is_leader = [&member.northbound, &member.southbound]
-            .iter()
-            .any(|role| role.as_deref() == Some("leader"));
+        let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
         self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
     }
 }

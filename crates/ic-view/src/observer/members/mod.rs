@@ -12,7 +12,7 @@ use super::wording;
 use crate::contents::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
-use crate::view::{Database, Member, Timestamp};
+use crate::view::{Database, Member, Role, Timestamp};
 
 pub use checks::checks;
 pub use issues::issues;
@@ -227,7 +227,7 @@ impl Members {
     fn leader_report(&self, now: Timestamp, name: &str) -> Option<(&str, &RaftReport)> {
         self.fresh_reports(now)
             .filter_map(|report| Some((report.host.as_str(), raft_of(report, name)?)))
-            .filter(|(_, raft)| raft.role == "leader")
+            .filter(|(_, raft)| raft.role == Role::Leader)
             .max_by_key(|(_, raft)| raft.term)
     }
 
@@ -276,20 +276,24 @@ impl Members {
 
     /// Returns the role of a member for a database. A member that does not report, such as an `ovsdb-server`, follows if
     /// the leader hears of it.
-    fn role(&self, now: Timestamp, name: &str, host: &str) -> Option<String> {
+    fn role(&self, now: Timestamp, name: &str, host: &str) -> Option<Role> {
         if let Some(report) = self.full_report(now, host) {
             let database = report.databases.iter().find(|d| d.name == name)?;
             let raft = database.raft.as_ref();
-            return Some(raft.map_or("standalone", |raft| &raft.role).to_owned());
+            return Some(raft.map_or(Role::Standalone, |raft| raft.role));
         }
         let raft = raft_of(self.own_report()?, name)?;
         if raft.leader.as_deref() == Some(host) {
-            return Some("leader".to_owned());
+            return Some(Role::Leader);
         }
         let member = self.seen_by_leader(now, name, host)?;
         let is_heard = member.last_message.is_some_and(|age| age <= MAX_SILENCE);
-        let role = if member.votes { "follower" } else { "joining" };
-        (is_heard && self.leader_report(now, name).is_some()).then(|| role.to_owned())
+        let role = if member.votes {
+            Role::Follower
+        } else {
+            Role::Joining
+        };
+        (is_heard && self.leader_report(now, name).is_some()).then_some(role)
     }
 
     /// Returns the databases of this server, with what its cluster knows of them.

@@ -7,7 +7,7 @@ use crate::input::{
     Session,
 };
 use crate::observer::Observer;
-use crate::view::Timestamp;
+use crate::view::{Role, Timestamp};
 
 /// Time between the reports of members, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
@@ -264,9 +264,9 @@ impl World {
         });
         let raft = (self.servers.len() > 1).then(|| RaftReport {
             role: match self.leader {
-                Some(leader) if leader == i => "leader".to_owned(),
-                Some(_) => "follower".to_owned(),
-                None => "candidate".to_owned(),
+                Some(leader) if leader == i => Role::Leader,
+                Some(_) => Role::Follower,
+                None => Role::Candidate,
             },
             term: 1,
             leader,

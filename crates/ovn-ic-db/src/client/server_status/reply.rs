@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use ic_view::view::Role;
 use ovsdb::{Schema, Uuid};
-use ovsdb_server::report::DatabaseReport;
+use ovsdb_server::report::DatabaseStatus;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -30,7 +31,7 @@ pub struct ServerReply {
 #[serde(rename_all = "snake_case")]
 pub enum ReplyContent {
     /// The report of an ovn-ic-db server.
-    Report(Box<DatabaseReport>),
+    Report(Box<DatabaseStatus>),
     /// The row in `_Server` of any other OVSDB server.
     Server(Box<ServerRow>),
     /// The reason why there is no reply, or why the server does not serve the database.
@@ -59,6 +60,17 @@ pub struct ServerRow {
 }
 
 impl ServerRow {
+    /// Returns the server's role. `_Server` does not tell a candidate from a follower.
+    pub fn role(&self) -> Role {
+        match self.model.as_str() {
+            "clustered" if self.leader => Role::Leader,
+            "clustered" => Role::Follower,
+            "standalone" => Role::Standalone,
+            "relay" => Role::Relay,
+            _ => Role::Unknown,
+        }
+    }
+
     /// Reads a row of the table `Database` of `_Server` from the result of a `select`. Also returns the schema, or
     /// `None` if the server has no data yet.
     pub fn read(row: &Value) -> (ServerRow, Option<Schema>) {

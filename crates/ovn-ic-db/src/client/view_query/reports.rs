@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ic_view::view::Role;
 use ovsdb_net::address::Address;
 
 use crate::client::server_status::{ServerLine, Summary};
@@ -25,7 +26,7 @@ impl Reports {
     /// Makes reports from the summaries of both databases.
     pub fn of(summaries: &[Summary]) -> Reports {
         let lines = || summaries.iter().flat_map(|summary| &summary.servers);
-        let replied = lines().filter(|line| has_replied(line));
+        let replied = lines().filter(|line| line.is_known());
         let hosts: BTreeSet<String> = replied.map(|line| host_of(&line.remote)).collect();
         let best = summaries.iter().rev().find_map(best);
         let own = best.map_or_else(String::new, |line| host_of(&line.remote));
@@ -43,10 +44,10 @@ impl Reports {
 
 /// Returns the server that knows most of a database.
 fn best(summary: &Summary) -> Option<&ServerLine> {
-    let replied = summary.servers.iter().filter(|line| has_replied(line));
+    let replied = summary.servers.iter().filter(|line| line.is_known());
     let rank = |line: &&ServerLine| {
-        let leads = matches!(line.role.as_str(), "leader" | "standalone");
-        (leads, line.healthy, line.log)
+        let leads = line.role.is_some_and(Role::is_leading);
+        (leads, line.healthy, line.log())
     };
     replied.max_by_key(rank)
 }
@@ -56,11 +57,11 @@ fn report(summaries: &[Summary], host: &str, complete: bool) -> MemberReport {
     let mut program = String::new();
     let mut databases = Vec::new();
     for summary in summaries {
-        let mut servers = summary.servers.iter().filter(|line| has_replied(line));
+        let mut servers = summary.servers.iter().filter(|line| line.is_known());
         let line = servers.find(|line| host_of(&line.remote) == host);
         let line = line.or_else(|| best(summary).filter(|_| complete));
         if let Some(line) = line {
-            program.clone_from(&line.program);
+            line.program().clone_into(&mut program);
             databases.push(database(summary, line));
         }
     }
@@ -77,15 +78,15 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         host: host_of(&member.remote),
         votes: true,
         disconnected: false,
-        matched: member.log.map(|(_, last)| last),
+        matched: member.log().map(|(_, last)| last),
         // A server that has just replied is there.
-        last_message: has_replied(member).then_some(0).or(member.last_message),
+        last_message: member.is_known().then_some(0).or(member.last_message),
     });
     let raft = RaftReport {
-        role: line.role.clone(),
-        term: line.term.unwrap_or(0),
+        role: line.role.unwrap_or_default(),
+        term: line.member().map_or(0, |member| member.term),
         leader: summary.leader.as_deref().map(host_of),
-        last_index: line.log.map_or(0, |(_, last)| last),
+        last_index: line.log().map_or(0, |(_, last)| last),
         members: members.collect(),
     };
     // Summaries have the rate in thousandths.
@@ -95,14 +96,9 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         schema_version: summary.schema_version.clone().unwrap_or_default(),
         changes: u32::try_from(changes).map_or(f64::INFINITY, f64::from) / 1000.0,
         raft: summary.cluster.is_some().then_some(raft),
-        decision: line.decision.clone(),
+        decision: line.member().and_then(|member| member.decision.clone()),
         ..DatabaseReport::default()
     }
-}
-
-/// Whether the server replied. The role of a server without a reply is not known.
-fn has_replied(line: &ServerLine) -> bool {
-    !line.role.is_empty()
 }
 
 fn host_of(remote: &str) -> String {
@@ -118,12 +114,12 @@ fn host_of(remote: &str) -> String {
 mod tests {
     use super::*;
 
-    fn line(remote: &str, role: &str) -> ServerLine {
+    fn line(remote: &str, role: Option<Role>) -> ServerLine {
         ServerLine {
             remote: remote.to_owned(),
-            role: role.to_owned(),
+            role,
             state: "timed out".to_owned(),
-            healthy: !role.is_empty(),
+            healthy: role.is_some(),
             ..ServerLine::default()
         }
     }
@@ -140,7 +136,7 @@ mod tests {
 
     #[test]
     fn best_server_reports_both_databases() {
-        let standalone = |remote: &str| vec![line(remote, "standalone")];
+        let standalone = |remote: &str| vec![line(remote, Some(Role::Standalone))];
         let reports = Reports::of(&[
             summary("N", None, standalone("tcp:10.0.0.1:1")),
             summary("S", None, standalone("unix:/s")),
@@ -162,9 +158,9 @@ mod tests {
         let servers = |port: u16| {
             let at = |host: &str| format!("tcp:{host}:{port}");
             vec![
-                line(&at("10.0.0.1"), "follower"),
-                line(&at("10.0.0.2"), "leader"),
-                line(&at("10.0.0.3"), ""),
+                line(&at("10.0.0.1"), Some(Role::Follower)),
+                line(&at("10.0.0.2"), Some(Role::Leader)),
+                line(&at("10.0.0.3"), None),
             ]
         };
         let reports = Reports::of(&[
@@ -173,7 +169,7 @@ mod tests {
         ]);
         assert_eq!(reports.own.host, "10.0.0.2");
         let raft = reports.own.databases[0].raft.as_ref().expect("a member");
-        assert_eq!((raft.role.as_str(), raft.members.len()), ("leader", 3));
+        assert_eq!((raft.role, raft.members.len()), (Role::Leader, 3));
         assert_eq!(raft.leader.as_deref(), Some("10.0.0.2"));
         assert_eq!(reports.others[0].host, "10.0.0.1");
         let failure = ("10.0.0.3".to_owned(), "timed out".to_owned());

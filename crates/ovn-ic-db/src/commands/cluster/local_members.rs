@@ -13,7 +13,7 @@ use ic_view::view::{Member, View};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
-use ovsdb_server::report::{self, DatabaseReport};
+use ovsdb_server::report::{self, DatabaseStatus};
 use ovsdb_server::service::client_host;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -100,7 +100,7 @@ impl LocalMembers {
             ),
             reply => reply?,
         };
-        let report: DatabaseReport = serde_json::from_slice(&reply)?;
+        let report: DatabaseStatus = serde_json::from_slice(&reply)?;
         report.member.context("standalone, not in a cluster")
     }
 

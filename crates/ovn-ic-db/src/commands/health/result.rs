@@ -1,6 +1,8 @@
 //! Judges the health of a server by the status of its two databases.
 
-use crate::client::server_status::{ServerLine, Summary};
+use ic_view::view::Role;
+
+use crate::client::server_status::Summary;
 
 /// The condition for a server to be healthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,8 +32,8 @@ impl HealthResult {
             let server = database.servers.first();
             let healthy = server.is_some_and(|server| match requirement {
                 HealthRequirement::Serves => database.served && server.healthy,
-                HealthRequirement::ServesOrWaits => has_replied(server) && server.usable,
-                HealthRequirement::Alive => has_replied(server),
+                HealthRequirement::ServesOrWaits => server.is_known() && server.usable,
+                HealthRequirement::Alive => server.is_known(),
             });
             let text = format!("{}: {}", database.database, describe(database));
             (healthy, text)
@@ -49,29 +51,25 @@ impl HealthResult {
     }
 }
 
-/// Whether the server replied. The role of a server without a reply is not known.
-fn has_replied(server: &ServerLine) -> bool {
-    !server.role.is_empty()
-}
-
 /// Returns the status of a database in a few words.
 fn describe(database: &Summary) -> String {
     let Some(server) = database.servers.first() else {
         return "no server".to_owned();
     };
-    let (role, state) = (server.role.as_str(), &server.state);
-    if !has_replied(server) {
+    let state = &server.state;
+    let Some(role) = server.role else {
         return format!("no reply: {state}");
-    }
-    if let (false, Some(decision)) = (server.healthy, &server.decision) {
+    };
+    let decision = server.member().and_then(|member| member.decision.as_ref());
+    if let (false, Some(decision)) = (server.healthy, decision) {
         return decision.clone();
     }
     match (database.served, server.healthy, role) {
-        (true, true, "standalone") => "serving".to_owned(),
-        (true, true, "leader") => "serving (leader)".to_owned(),
+        (true, true, Role::Standalone) => "serving".to_owned(),
+        (true, true, Role::Leader) => "serving (leader)".to_owned(),
         (true, true, _) => "serving (follower)".to_owned(),
         (true, false, _) => state.clone(),
-        (false, _, "standalone") => "loading".to_owned(),
+        (false, _, Role::Standalone) => "loading".to_owned(),
         (false, _, _) => format!("no leader ({state})"),
     }
 }
@@ -79,10 +77,12 @@ fn describe(database: &Summary) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::server_status::ServerLine;
+    use crate::client::server_status::summary::tests::{member, report};
 
-    fn database(name: &str, served: bool, role: &str, state: &str) -> Summary {
+    fn database(name: &str, served: bool, role: impl Into<Option<Role>>, state: &str) -> Summary {
         let server = ServerLine {
-            role: role.to_owned(),
+            role: role.into(),
             state: state.to_owned(),
             healthy: served,
             usable: true,
@@ -103,29 +103,29 @@ mod tests {
 
     #[test]
     fn server_is_healthy_only_if_both_databases_are() {
-        let standalone = || database("N", true, "standalone", "serves");
-        let leader = database("S", true, "leader", "x");
+        let standalone = || database("N", true, Role::Standalone, "serves");
+        let leader = database("S", true, Role::Leader, "x");
         let result = check(standalone(), leader, HealthRequirement::Serves);
         let line = "healthy: N: serving; S: serving (leader)";
         assert_eq!(result, (true, line.to_owned()));
         let result = check(
             standalone(),
-            database("S", false, "", "Connection\nrefused"),
+            database("S", false, None, "Connection\nrefused"),
             HealthRequirement::Serves,
         );
         let line = "unhealthy: N: serving; S: no reply: Connection refused";
         assert_eq!(result, (false, line.to_owned()));
         for requirement in [HealthRequirement::ServesOrWaits, HealthRequirement::Alive] {
-            let unreachable = database("S", false, "", "gone");
+            let unreachable = database("S", false, None, "gone");
             assert!(!check(unreachable, standalone(), requirement).0);
         }
         let loading = check(
-            database("S", false, "standalone", "serves"),
+            database("S", false, Role::Standalone, "serves"),
             standalone(),
             HealthRequirement::Serves,
         );
         assert_eq!(loading.1, "unhealthy: S: loading; N: serving");
-        let mut full_disk = database("S", true, "standalone", "cannot write its file");
+        let mut full_disk = database("S", true, Role::Standalone, "cannot write its file");
         full_disk.servers[0].healthy = false;
         full_disk.servers[0].usable = false;
         let with = |requirement| check(standalone(), full_disk.clone(), requirement);
@@ -137,9 +137,11 @@ mod tests {
 
     #[test]
     fn line_contains_the_needed_decision() {
-        let mut waiting = database("N", false, "candidate", "disconnected");
-        waiting.servers[0].decision = Some("DECISION NEEDED: `a` or `b`".to_owned());
-        let follower = database("S", true, "follower", "x");
+        let mut waiting = database("N", false, Role::Candidate, "disconnected");
+        let status = waiting.servers[0].status.insert(report(1));
+        let member = status.member.insert(member(2, 1));
+        member.decision = Some("DECISION NEEDED: `a` or `b`".to_owned());
+        let follower = database("S", true, Role::Follower, "x");
         let (healthy, line) = check(waiting, follower, HealthRequirement::Serves);
         assert!(!healthy);
         let expected = "unhealthy: N: DECISION NEEDED: `a` or `b`; S: serving (follower)";
@@ -148,8 +150,8 @@ mod tests {
 
     #[test]
     fn server_without_a_leader_is_alive_but_unhealthy() {
-        let waiting = || database("N", false, "follower", "disconnected");
-        let follower = || database("S", true, "follower", "x");
+        let waiting = || database("N", false, Role::Follower, "disconnected");
+        let follower = || database("S", true, Role::Follower, "x");
         let (healthy, line) = check(waiting(), follower(), HealthRequirement::Serves);
         assert!(!healthy);
         assert_eq!(

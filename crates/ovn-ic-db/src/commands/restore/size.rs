@@ -6,7 +6,7 @@ use anyhow::bail;
 use ovsdb::json::Scanner;
 use ovsdb_net::client::{CallError, quoted};
 use ovsdb_server::memory::MIN_LIMIT;
-use ovsdb_server::report::{self, DatabaseReport};
+use ovsdb_server::report::{self, DatabaseStatus};
 
 use crate::client::ServerConnection;
 
@@ -37,7 +37,7 @@ pub async fn check(
     let report = leader.client.call(report::METHOD, &report_params);
     let reported = match tokio::time::timeout(limit, report).await {
         Ok(Err(CallError::UnknownMethod)) => return Ok(()),
-        Ok(Ok(reply)) => serde_json::from_slice::<DatabaseReport>(&reply).ok(),
+        Ok(Ok(reply)) => serde_json::from_slice::<DatabaseStatus>(&reply).ok(),
         _ => None,
     };
     let reported = reported.and_then(|report| usize::try_from(report.message_limit?).ok());

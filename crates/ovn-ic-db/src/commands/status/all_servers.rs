@@ -5,6 +5,7 @@ use std::fmt::Write;
 use ic_view::format::{duration, quantity, size};
 use ic_view::terminal::style::{BOLD, GREEN, RED, YELLOW};
 use ic_view::terminal::table::{Cell, Table};
+use ic_view::view::Role;
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
 
@@ -65,8 +66,10 @@ fn write_summary(out: &mut String, summary: &Summary) {
     if let Some(load) = &summary.load {
         write_load(out, load);
     }
-    for (at, problem) in &summary.problems {
-        write_problem(out, at, problem);
+    for (at, status) in summary.statuses() {
+        if let Some(problem) = &status.problem {
+            write_problem(out, at, problem);
+        }
     }
     write_clients(out, summary);
     for issue in &summary.issues {
@@ -95,7 +98,8 @@ fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
         message,
         age,
     } = problem;
-    let [at, level, message] = [at, level, message].map(|text| ovsdb_util::text::line(text));
+    let [at, level, message] =
+        [at, level.as_str(), message.as_str()].map(|text| ovsdb_util::text::line(text));
     let age = duration(*age);
     let _ = writeln!(
         out,
@@ -105,20 +109,28 @@ fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
 
 fn server(line: &ServerLine) -> Vec<Cell> {
     let number = |number: Option<u64>| number.map(|n| n.to_string()).unwrap_or_default();
-    let role = match line.role.as_str() {
-        "leader" | "standalone" if line.healthy => Cell::escaped(&line.role).with_style(GREEN),
-        _ => Cell::escaped(&line.role),
+    let role = match line.role {
+        Some(role) if role.is_leading() && line.healthy => Cell::styled(role.name(), GREEN),
+        role => Cell::new(role.map_or("", Role::name)),
     };
-    let state = match (line.healthy, line.role.is_empty()) {
+    let state = match (line.healthy, line.is_known()) {
         (true, _) => Cell::escaped(&line.state),
-        (false, false) => Cell::escaped(&line.state).with_style(YELLOW),
-        (false, true) => Cell::escaped(&line.state).with_style(RED),
+        (false, true) => Cell::escaped(&line.state).with_style(YELLOW),
+        (false, false) => Cell::escaped(&line.state).with_style(RED),
     };
     let lag = match line.lag {
         Some(entries @ 1..) => Cell::styled(entries.to_string(), YELLOW),
         none => Cell::new(number(none)),
     };
-    let log = line.log.map(|(first, last)| format!("{first}..{last}"));
+    let status = line.status.as_ref();
+    let file = status.and_then(|status| status.file.as_ref());
+    let memory = status.and_then(|status| status.process.memory);
+    let clients = status.map(|status| {
+        status
+            .sessions_left_out
+            .saturating_add(status.sessions.len() as u64)
+    });
+    let log = line.log().map(|(first, last)| format!("{first}..{last}"));
     let remotes = [&line.remote].into_iter().chain(&line.aliases);
     let remotes: Vec<&str> = remotes.map(String::as_str).collect();
     vec![
@@ -126,29 +138,34 @@ fn server(line: &ServerLine) -> Vec<Cell> {
         Cell::new(line.id.map(short_id).unwrap_or_default()),
         role,
         state,
-        Cell::new(number(line.term)),
+        Cell::new(number(line.member().map(|member| member.term))),
         Cell::new(log.unwrap_or_default()),
         lag,
         Cell::new(line.last_message.map(duration).unwrap_or_default()),
-        Cell::new(number(line.clients)),
-        Cell::new(line.file.map(size).unwrap_or_default()),
-        Cell::new(line.compacted.map(duration).unwrap_or_default()),
-        Cell::new(line.memory.map(size).unwrap_or_default()),
-        Cell::escaped(&line.program),
+        Cell::new(number(clients)),
+        Cell::new(file.map(|file| size(file.size)).unwrap_or_default()),
+        Cell::new(
+            file.and_then(|file| file.compacted)
+                .map(duration)
+                .unwrap_or_default(),
+        ),
+        Cell::new(memory.map(size).unwrap_or_default()),
+        Cell::escaped(line.program()),
     ]
 }
 
 /// Appends the clients. Those with the largest backlog come first.
 fn write_clients(out: &mut String, summary: &Summary) {
-    let mut clients: Vec<&(String, SessionReport)> = summary.clients.iter().collect();
-    if clients.is_empty() {
-        return;
+    let (mut clients, mut unlisted) = (Vec::new(), 0_u64);
+    for (at, status) in summary.statuses() {
+        clients.extend(status.sessions.iter().map(|session| (at, session)));
+        unlisted = unlisted.saturating_add(status.sessions_left_out);
     }
     clients.sort_by_key(|(_, session)| std::cmp::Reverse(session.backlog));
     let lines = clients.into_iter().map(|(at, session)| client(at, session));
     Table::of(&CLIENTS, lines).write_uncut(out, INDENT);
-    if summary.other_clients > 0 {
-        let _ = writeln!(out, "  and {} more clients", summary.other_clients);
+    if unlisted > 0 {
+        let _ = writeln!(out, "  and {unlisted} more clients");
     }
 }
 
@@ -174,6 +191,7 @@ fn client(at: &str, session: &SessionReport) -> Vec<Cell> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::server_status::summary::tests::{member, report};
 
     fn line(remote: &str) -> ServerLine {
         ServerLine {
@@ -191,6 +209,15 @@ mod tests {
             tables: vec!["T".to_owned(); usize::try_from(n).unwrap_or(0)],
             backlog: if n == 21 { 5000 } else { 0 },
         });
+        let mut status = report(1);
+        status.member = Some(member(1, 9));
+        status.sessions = sessions.collect();
+        status.problem = Some(ProblemReport {
+            level: "error".to_owned(),
+            message: "no\tspace".to_owned(),
+            age: 180_000,
+        });
+        status.file.as_mut().expect("a file").compacted = Some(60_000);
         let summary = Summary {
             database: "D".to_owned(),
             served: true,
@@ -208,23 +235,13 @@ mod tests {
                     minute: 20,
                 },
             }),
-            problems: vec![(
-                "tcp:a:1".to_owned(),
-                ProblemReport {
-                    level: "error".to_owned(),
-                    message: "no\tspace".to_owned(),
-                    age: 180_000,
-                },
-            )],
             servers: vec![
                 ServerLine {
-                    role: "leader".to_owned(),
+                    status: Some(status),
+                    role: Some(Role::Leader),
                     state: "cluster member".to_owned(),
                     healthy: true,
-                    term: Some(2),
-                    log: Some((2, 9)),
                     lag: Some(0),
-                    compacted: Some(60_000),
                     ..line("tcp:a:1")
                 },
                 ServerLine {
@@ -233,10 +250,6 @@ mod tests {
                     ..line("tcp:b:1")
                 },
             ],
-            clients: sessions
-                .map(|session| ("tcp:a:1".to_owned(), session))
-                .collect(),
-            other_clients: 3,
             issues: vec!["tcp:a:1: \u{7}waits".to_owned()],
         };
         let shown = screen(&summary);
@@ -244,9 +257,9 @@ mod tests {
         let lines: Vec<&str> = plain.lines().collect();
         let beginning = [
             "D  schema 1.0.0, cluster 00ab, leader tcp:a:1",
-            "  SERVER   ROLE    STATE                 TERM  LOG   LAG  LAST MSG  COMPACTED",
-            "  tcp:a:1  leader  cluster member        2     2..9  0    -         1 min",
-            "  tcp:b:1  -       no answer within 5 s  -     -     -    4.2 s     -",
+            "  SERVER   ROLE    STATE                 TERM  LOG   LAG  LAST MSG  CLIENTS  FILE  COMPACTED  MEMORY  PROGRAM",
+            "  tcp:a:1  leader  cluster member        7     2..9  0    -         24       70 B  1 min      9 B     p 1",
+            "  tcp:b:1  -       no answer within 5 s  -     -     -    4.2 s     -        -     -          -       -",
             "  rows: T 3",
             "  load: 12 transactions/s and 3 changes/s in the last 10 s, 8.1 and <0.1 in the last minute",
             "  last error: no\\tspace (tcp:a:1, 3 min ago)",
@@ -258,7 +271,7 @@ mod tests {
         assert_eq!(lines[..11], beginning, "{plain}");
         assert_eq!(
             lines[30..],
-            ["  and 3 more clients", "  ! tcp:a:1: \\u{7}waits"],
+            ["  and 2 more clients", "  ! tcp:a:1: \\u{7}waits"],
             "{plain}"
         );
     }

@@ -1,5 +1,6 @@
 //! Functions that evaluate single replies.
 
+use ic_view::view;
 use ovsdb::Uuid;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
@@ -36,7 +37,7 @@ pub fn leader_of(reply: &ServerReply) -> Option<Uuid> {
 fn is_standalone(reply: &ServerReply) -> bool {
     match &reply.content {
         ReplyContent::Report(report) => report.member.is_none() && report.contents.is_some(),
-        ReplyContent::Server(row) => row.model == "standalone",
+        ReplyContent::Server(row) => row.role() == view::Role::Standalone,
         ReplyContent::Error(_) => false,
     }
 }

@@ -1,6 +1,6 @@
 //! The load of a database, summed over its servers.
 
-use ovsdb_server::report::{DatabaseReport, Recent};
+use ovsdb_server::report::{DatabaseStatus, Recent};
 
 /// Average rates, in thousandths per second.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -22,7 +22,7 @@ pub struct Load {
 
 impl Load {
     /// Adds the load of another server. Returns `None` if the server does not report its load.
-    pub fn and(self, report: &DatabaseReport) -> Option<Load> {
+    pub fn and(self, report: &DatabaseStatus) -> Option<Load> {
         let load = report.load.as_ref()?;
         let uptime = report.process.uptime;
         let transactions = rates(load.transactions, uptime);

@@ -2,22 +2,25 @@
 
 mod facts;
 mod load;
+mod server;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ic_schemas::IcDatabase;
+use ic_view::view::Role;
 use ovsdb::Uuid;
-use ovsdb_raft::status::{MemberState, MemberStatus, Role, ServerStatus, short_id};
-use ovsdb_server::report::{DatabaseReport, ProblemReport, SessionReport};
+use ovsdb_raft::status::{self as raft, MemberStatus, ServerStatus, short_id};
+use ovsdb_server::report::DatabaseStatus;
 
-use super::reply::{ReplyContent, ServerReply, ServerRow};
+use super::reply::{ReplyContent, ServerReply};
 pub use facts::by_usefulness;
 use facts::{
     count_standalone, distinct, is_on_host, knows_leader, leader_of, member_of, newest_committed,
 };
 pub use load::{Load, Rates};
+pub use server::ServerLine;
 
 /// The status of a database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,56 +40,10 @@ pub struct Summary {
     pub rows: BTreeMap<String, u64>,
     /// The load of all servers. `None` if no server reports it.
     pub load: Option<Load>,
-    /// The last warning or error in the log of each server, with the server's address.
-    pub problems: Vec<(String, ProblemReport)>,
     /// The servers that were queried, in that order, followed by other cluster members.
     pub servers: Vec<ServerLine>,
-    /// The clients, each with the address of its server.
-    pub clients: Vec<(String, SessionReport)>,
-    /// The number of further clients that the servers do not list.
-    pub other_clients: u64,
     /// Issues that need attention.
     pub issues: Vec<String>,
-}
-
-/// The status of a server.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct ServerLine {
-    /// The address that was queried, or the Raft address of a member that was not.
-    pub remote: String,
-    /// Other queried addresses of the same server.
-    pub aliases: Vec<String>,
-    /// The server's ID in the cluster. `None` if it is not known or the server is standalone.
-    pub id: Option<Uuid>,
-    /// `leader`, `candidate`, `follower`, `standalone` or `relay`. Empty if it is not known, as the server did not
-    /// reply.
-    pub role: String,
-    /// The server's state, or why it did not reply.
-    pub state: String,
-    /// Whether clients can use the server without restrictions.
-    pub healthy: bool,
-    /// The decision that a person has to make before the server can be healthy. `None` if there is none.
-    pub decision: Option<String>,
-    /// Whether the server itself works. It may still wait for other servers or for its data.
-    pub usable: bool,
-    /// The server's term.
-    pub term: Option<u64>,
-    /// The first and the last index of the server's log.
-    pub log: Option<(u64, u64)>,
-    /// The number of committed entries that the server has not applied yet.
-    pub lag: Option<u64>,
-    /// The time since the leader received the last message from the server, in milliseconds.
-    pub last_message: Option<u64>,
-    /// The number of clients.
-    pub clients: Option<u64>,
-    /// The size of the database's file, in bytes.
-    pub file: Option<u64>,
-    /// The time since the last compaction, in milliseconds. `None` if there was none since the server's start.
-    pub compacted: Option<u64>,
-    /// The memory of the server's process, in bytes.
-    pub memory: Option<u64>,
-    /// The server's program and version.
-    pub program: String,
 }
 
 impl Summary {
@@ -109,25 +66,18 @@ impl Summary {
         let newest = replies.iter().filter_map(newest_committed).max();
         let mut clusters = BTreeSet::new();
         for (reply, aliases) in replies.iter().zip(aliases) {
-            let line = match &reply.content {
-                ReplyContent::Report(report) => {
-                    clusters.extend(report.member.as_ref().and_then(|m| m.cluster_id));
-                    summary.add_report(&reply.remote, report, newest)
+            match &reply.content {
+                ReplyContent::Report(status) => {
+                    clusters.extend(status.member.as_ref().and_then(|m| m.cluster_id));
+                    summary.add_status(&reply.remote, status);
                 }
                 ReplyContent::Server(row) => {
                     clusters.extend(row.cluster_id);
-                    summary.add_row(row, newest)
+                    summary.add_data(row.schema_version.as_ref(), &row.rows);
                 }
-                ReplyContent::Error(why) => ServerLine {
-                    state: why.clone(),
-                    ..ServerLine::default()
-                },
-            };
-            summary.servers.push(ServerLine {
-                remote: reply.remote.clone(),
-                aliases,
-                ..line
-            });
+                ReplyContent::Error(_) => {}
+            }
+            summary.servers.push(ServerLine::of(reply, aliases, newest));
         }
         summary.add_members(&replies);
         summary.cluster = clusters.first().copied();
@@ -135,96 +85,27 @@ impl Summary {
         summary
     }
 
-    /// Adds the report of an ovn-ic-db server. Returns the server's status. `newest` is the highest committed log index
-    /// of all servers.
-    fn add_report(
-        &mut self,
-        remote: &str,
-        report: &DatabaseReport,
-        newest: Option<u64>,
-    ) -> ServerLine {
-        for session in &report.sessions {
-            self.clients.push((remote.to_owned(), session.clone()));
-        }
-        self.other_clients += report.sessions_left_out;
-        self.load = self.load.unwrap_or_default().and(report).or(self.load);
-        let problem = report.problem.clone();
-        self.problems
-            .extend(problem.map(|problem| (remote.to_owned(), problem)));
-        if let Some(contents) = &report.contents {
-            self.add_data(Some(&contents.schema_version), &contents.rows);
-        }
-        let sessions = u64::try_from(report.sessions.len()).unwrap_or(u64::MAX);
-        let mut line = ServerLine {
-            role: "standalone".to_owned(),
-            state: "serves".to_owned(),
-            healthy: true,
-            usable: true,
-            clients: Some(sessions.saturating_add(report.sessions_left_out)),
-            file: report.file.as_ref().map(|file| file.size),
-            compacted: report.file.as_ref().and_then(|file| file.compacted),
-            memory: report.process.memory,
-            program: report.process.program.clone(),
-            ..ServerLine::default()
-        };
-        if let Some(member) = &report.member {
-            self.issues.extend(
-                member
-                    .troubles
-                    .iter()
-                    .map(|issue| format!("{remote}: {issue}")),
-            );
-            line.id = Some(member.server_id);
-            line.role = member.role.to_string();
-            line.state = member.state.to_string();
-            line.healthy = member.state == MemberState::Member && member.leader.is_some();
-            line.decision.clone_from(&member.decision);
-            line.usable = !matches!(member.state, MemberState::Left | MemberState::Failed);
-            line.term = Some(member.term);
-            line.log = Some((member.log.first, member.log.end.saturating_sub(1)));
-            line.lag = newest.map(|newest| newest.saturating_sub(member.log.applied));
-        }
-        if let Some(file) = &report.file {
-            if let Some(failure) = &file.failure {
-                line.healthy = false;
-                line.usable = false;
-                line.state = "cannot write its file".to_owned();
-                self.issues.push(format!("{remote}: {failure}"));
-            }
-            if file.unwritten > 0 {
-                let count = file.unwritten;
-                self.issues.push(format!(
-                    "{remote}: {count} acknowledged transactions are not in the file yet"
-                ));
-            }
-        }
-        line
+    /// Returns the replies of the ovn-ic-db servers, each with its address.
+    pub fn statuses(&self) -> impl Iterator<Item = (&str, &DatabaseStatus)> {
+        let servers = self.servers.iter();
+        servers.filter_map(|line| Some((line.remote.as_str(), line.status.as_ref()?)))
     }
 
-    /// Adds the reply of another OVSDB server. Returns the server's status.
-    fn add_row(&mut self, row: &ServerRow, newest: Option<u64>) -> ServerLine {
-        self.add_data(row.schema_version.as_ref(), &row.rows);
-        let clustered = row.model == "clustered";
-        let role = match (clustered, row.leader) {
-            (false, _) => &row.model,
-            (true, true) => "leader",
-            (true, false) => "follower",
-        };
-        ServerLine {
-            id: row.server_id,
-            role: role.to_owned(),
-            state: match (row.connected, clustered) {
-                (true, true) => "connected".to_owned(),
-                (true, false) => "serves".to_owned(),
-                (false, _) => "not connected".to_owned(),
-            },
-            healthy: row.connected,
-            usable: true,
-            lag: newest
-                .zip(row.index)
-                .map(|(newest, own)| newest.saturating_sub(own)),
-            program: "OVSDB".to_owned(),
-            ..ServerLine::default()
+    /// Adds the load, the data and the issues of an ovn-ic-db server.
+    fn add_status(&mut self, remote: &str, status: &DatabaseStatus) {
+        self.load = self.load.unwrap_or_default().and(status).or(self.load);
+        if let Some(contents) = &status.contents {
+            self.add_data(Some(&contents.schema_version), &contents.rows);
+        }
+        let troubles = status.member.iter().flat_map(|member| &member.troubles);
+        let failure = status.file.iter().flat_map(|file| &file.failure);
+        for issue in troubles.chain(failure) {
+            self.issues.push(format!("{remote}: {issue}"));
+        }
+        if let Some(count @ 1..) = status.file.as_ref().map(|file| file.unwritten) {
+            self.issues.push(format!(
+                "{remote}: {count} acknowledged transactions are not in the file yet"
+            ));
         }
     }
 
@@ -242,7 +123,12 @@ impl Summary {
     fn add_members(&mut self, replies: &[ServerReply]) {
         // The leader has the best information, followed by the member with the highest term.
         let mut members: Vec<&MemberStatus> = replies.iter().filter_map(member_of).collect();
-        members.sort_by_key(|member| (member.role != Role::Leader, std::cmp::Reverse(member.term)));
+        members.sort_by_key(|member| {
+            (
+                member.role != raft::Role::Leader,
+                std::cmp::Reverse(member.term),
+            )
+        });
         for seen_by in members {
             for server in &seen_by.servers {
                 self.add_member(replies, seen_by, server);
@@ -257,7 +143,7 @@ impl Summary {
         server: &ServerStatus,
     ) {
         let last_message = match seen_by.role {
-            Role::Leader => server.last_message,
+            raft::Role::Leader => server.last_message,
             _ => None,
         };
         let known = self
@@ -285,8 +171,8 @@ impl Summary {
         };
         line.id = Some(server.id);
         line.last_message = line.last_message.or(last_message);
-        if line.role.is_empty() && seen_by.leader == Some(server.id) && line.state == "not asked" {
-            line.role = "leader".to_owned();
+        if position >= replies.len() && seen_by.leader == Some(server.id) {
+            line.role = Some(Role::Leader);
         }
     }
 
@@ -314,7 +200,7 @@ impl Summary {
             self.served = usable;
         }
         if !usable {
-            let why = match self.servers.iter().any(|line| !line.role.is_empty()) {
+            let why = match self.servers.iter().any(ServerLine::is_known) {
                 true => "no leader",
                 false => "no server responds",
             };

@@ -1,14 +1,17 @@
-use ovsdb_raft::status::{LogStatus, Phase};
-use ovsdb_server::report::{ContentsReport, FileReport, LoadReport, ProcessReport, Recent};
+use ovsdb_raft::status::{LogStatus, MemberState, Phase};
+use ovsdb_server::report::{
+    ContentsReport, FileReport, LoadReport, ProblemReport, ProcessReport, Recent,
+};
 
+use super::super::reply::ServerRow;
 use super::*;
 
 fn id(n: u8) -> Uuid {
     Uuid::from_u128(u128::from(n) << 112)
 }
 
-fn report(rows: u64) -> DatabaseReport {
-    DatabaseReport {
+pub(crate) fn report(rows: u64) -> DatabaseStatus {
+    DatabaseStatus {
         name: "D".to_owned(),
         message_limit: None,
         process: ProcessReport {
@@ -40,7 +43,7 @@ fn report(rows: u64) -> DatabaseReport {
 }
 
 /// Returns the status of member `n` of a cluster with the members 1 to 3. Member 1 is the leader.
-fn member(n: u8, applied: u64) -> MemberStatus {
+pub(crate) fn member(n: u8, applied: u64) -> MemberStatus {
     let server = |n: u8| ServerStatus {
         id: id(n),
         address: format!("tcp:10.0.0.{n}:6647"),
@@ -57,7 +60,11 @@ fn member(n: u8, applied: u64) -> MemberStatus {
         state: MemberState::Member,
         remotes: Vec::new(),
         changes: Vec::new(),
-        role: if n == 1 { Role::Leader } else { Role::Follower },
+        role: if n == 1 {
+            raft::Role::Leader
+        } else {
+            raft::Role::Follower
+        },
         term: 7,
         leader: Some(id(1)),
         vote: None,
@@ -89,7 +96,7 @@ fn reply(n: u8, content: ReplyContent) -> ServerReply {
 }
 
 fn clustered(n: u8, applied: u64) -> ServerReply {
-    let report = DatabaseReport {
+    let report = DatabaseStatus {
         member: Some(member(n, applied)),
         ..report(u64::from(n))
     };
@@ -121,11 +128,14 @@ fn cluster_with_lagging_and_unreachable_followers_is_served() {
     assert_eq!(summary.leader.as_deref(), Some("tcp:10.0.0.1:6645"));
     assert_eq!(summary.cluster, Some(id(0xcc)));
     assert_eq!(summary.rows.get("T"), Some(&2));
-    assert_eq!(summary.other_clients, 4);
     assert_eq!(summary.issues, [""; 0]);
     let lines = summary.servers.iter().map(|line| {
-        let what = (line.role.as_str(), line.state.as_str(), line.healthy);
-        (line.id, what, line.log, line.lag, line.last_message)
+        let what = (
+            line.role.map_or("", Role::name),
+            line.state.as_str(),
+            line.healthy,
+        );
+        (line.id, what, line.log(), line.lag, line.last_message)
     });
     assert_eq!(
         lines.collect::<Vec<_>>(),
@@ -187,8 +197,7 @@ fn replies_of_one_server_on_several_addresses_are_merged() {
     assert!(summary.served && summary.issues.is_empty());
     assert_eq!(summary.servers.len(), 1);
     assert_eq!(summary.servers[0].aliases, [v6]);
-    let once = Summary::of("D", &[alone(v4, 1)]);
-    assert_eq!(summary.clients, once.clients);
+    assert_eq!(summary.statuses().count(), 1);
     // Another UUID means another server.
     assert!(!Summary::of("D", &[alone(v4, 1), alone(v6, 2)]).served);
 }
@@ -202,7 +211,7 @@ fn members_that_were_not_queried_are_listed() {
     let lines = lines.map(|line| {
         (
             line.remote.as_str(),
-            line.role.as_str(),
+            line.role.map_or("", Role::name),
             line.state.as_str(),
         )
     });
@@ -222,7 +231,7 @@ fn cluster_can_contain_other_programs() {
     assert!(summary.served);
     assert_eq!(summary.leader.as_deref(), Some("tcp:10.0.0.1:6645"));
     assert_eq!(summary.servers[0].lag, Some(2));
-    assert_eq!(summary.servers[0].role, "leader");
+    assert_eq!(summary.servers[0].role, Some(Role::Leader));
     assert_eq!(summary.servers.len(), 3);
 }
 
@@ -231,9 +240,9 @@ fn database_without_leader_or_common_cluster_is_not_served() {
     let mut alone = member(2, 10);
     alone.leader = None;
     alone.state = MemberState::Disconnected;
-    alone.role = Role::Candidate;
+    alone.role = raft::Role::Candidate;
     alone.troubles = vec!["waits for tcp:10.0.0.1:6647".to_owned()];
-    let alone = DatabaseReport {
+    let alone = DatabaseStatus {
         member: Some(alone),
         ..report(1)
     };
@@ -257,7 +266,7 @@ fn database_without_leader_or_common_cluster_is_not_served() {
 
     let mut other = member(2, 10);
     other.cluster_id = Some(id(0xdd));
-    let other = DatabaseReport {
+    let other = DatabaseStatus {
         member: Some(other),
         ..report(1)
     };
@@ -328,7 +337,10 @@ fn load_of_all_servers_is_combined() {
         changes: steady(500),
     };
     assert_eq!(summary.load, Some(expected));
-    let addresses: Vec<&str> = summary.problems.iter().map(|(at, _)| at.as_str()).collect();
+    let addresses: Vec<&str> = summary
+        .statuses()
+        .filter_map(|(at, status)| status.problem.as_ref().map(|_| at))
+        .collect();
     assert_eq!(addresses, ["tcp:10.0.0.1:6645", "tcp:10.0.0.3:6645"]);
     assert_eq!(Summary::of("D", &[clustered(2, 1)]).load, None);
 }
@@ -337,7 +349,7 @@ fn load_of_all_servers_is_combined() {
 fn leaders_come_first_by_usefulness() {
     let mut lost = member(2, 10);
     lost.leader = None;
-    let lost = DatabaseReport {
+    let lost = DatabaseStatus {
         member: Some(lost),
         ..report(1)
     };
