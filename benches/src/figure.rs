@@ -21,9 +21,9 @@ pub struct Measurement {
     pub longest: Option<Duration>,
     /// Limit for the longest time from request to reply, or `None` if the load has no such limit.
     pub longest_allowed: Option<Duration>,
-    /// Processor time of the server per unit, in seconds.
+    /// CPU time of the server per unit, in seconds.
     pub server_time: Option<f64>,
-    /// Share of one processor that the load generator used.
+    /// Share of one CPU that the load generator used.
     pub generator: f64,
     /// Number of connections that the server closed without a fault of the client.
     pub lost: u64,
@@ -60,13 +60,13 @@ impl Measurement {
             .filter(|longest| self.longest_allowed.is_some_and(|limit| *longest > limit))
     }
 
-    /// Sets the server's processor time per unit, in seconds.
+    /// Sets the server's CPU time per unit, in seconds.
     pub fn server_time(mut self, seconds: f64) -> Self {
         self.server_time = Some(seconds);
         self
     }
 
-    /// Sets the share of one processor that this program used.
+    /// Sets the share of one CPU that this program used.
     pub fn generator(mut self, share: f64) -> Self {
         self.generator = share;
         self

@@ -1,6 +1,6 @@
 //! The load generator: runs ovn-ic-db and Debian's `ovsdb-server` in turn, in the same run, under the same loads.
 //!
-//! One thread with epoll generates every load, so that the servers have the other processors. Requests are built from
+//! One thread with epoll generates every load, so that the servers have the other CPUs. Requests are built from
 //! prepared pieces. Replies are split and checked without parsing. The first reply that is not the expected success
 //! ends the run.
 
@@ -136,7 +136,7 @@ fn turns(
 }
 
 fn print_setting(options: &Options, programs: &Programs) -> Result<()> {
-    let processors = std::thread::available_parallelism()?;
+    let cpus = std::thread::available_parallelism()?;
     let cpu = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
     let model = cpu
         .lines()
@@ -147,7 +147,7 @@ fn print_setting(options: &Options, programs: &Programs) -> Result<()> {
     println!("ovsdb-server: {}", programs.version(Role::OvsdbServer)?);
     println!("ovn-ic-db: {}", programs.version(Role::OvnIcDb)?);
     println!(
-        "{processors} processors ({model}), Linux {}, {} rounds of {} s, clients on {}{}\n",
+        "{cpus} CPUs ({model}), Linux {}, {} rounds of {} s, clients on {}{}\n",
         kernel.trim(),
         options.rounds(),
         options.span().counted.as_secs_f64(),

@@ -1,4 +1,4 @@
-//! Memory and processor time of a process, as Linux reports them.
+//! Memory and CPU time of a process, as Linux reports them.
 
 use std::time::{Duration, Instant};
 
@@ -46,19 +46,19 @@ pub fn settled_resident(pid: u32) -> Result<u64> {
     }
 }
 
-/// Returns the processor time of all threads of a process until now, in user mode and in the kernel.
-pub fn processor_time(pid: u32) -> Result<Duration> {
+/// Returns the CPU time of all threads of a process until now, in user mode and in the kernel.
+pub fn cpu_time(pid: u32) -> Result<Duration> {
     let time = ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed())).and_then(ClockId::now);
     Ok(time
-        .with_context(|| format!("cannot read the processor time of process {pid}"))?
+        .with_context(|| format!("cannot read the CPU time of process {pid}"))?
         .into())
 }
 
 fn total_time(pids: &[u32]) -> Result<Duration> {
-    pids.iter().map(|pid| processor_time(*pid)).sum()
+    pids.iter().map(|pid| cpu_time(*pid)).sum()
 }
 
-/// Measures the processor time of a server and of this program over a period.
+/// Measures the CPU time of a server and of this program over a period.
 pub struct Busy {
     pids: Vec<u32>,
     server: Duration,
@@ -68,14 +68,14 @@ pub struct Busy {
 /// The result of [`Busy`].
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Used {
-    /// Processor time of all processes of the server.
+    /// CPU time of all processes of the server.
     pub server: Duration,
-    /// Processor time of this program.
+    /// CPU time of this program.
     pub generator: Duration,
 }
 
 impl Used {
-    /// Returns the share of one processor that this program used in `elapsed`. At 1.0 this program is the bottleneck.
+    /// Returns the share of one CPU that this program used in `elapsed`. At 1.0 this program is the bottleneck.
     pub fn generator_share(&self, elapsed: Duration) -> f64 {
         self.generator.as_secs_f64() / elapsed.as_secs_f64()
     }
@@ -84,7 +84,7 @@ impl Used {
 impl Busy {
     /// Starts the measurement for the server with these process IDs.
     pub fn start(pids: &[u32]) -> Result<Self> {
-        let generator = processor_time(std::process::id())?;
+        let generator = cpu_time(std::process::id())?;
         Ok(Self {
             pids: pids.to_vec(),
             server: total_time(pids)?,
@@ -92,10 +92,10 @@ impl Busy {
         })
     }
 
-    /// Returns the processor time since the start.
+    /// Returns the CPU time since the start.
     pub fn used(&self) -> Result<Used> {
         let server = total_time(&self.pids)?.saturating_sub(self.server);
-        let generator = processor_time(std::process::id())?.saturating_sub(self.generator);
+        let generator = cpu_time(std::process::id())?.saturating_sub(self.generator);
         Ok(Used { server, generator })
     }
 }
@@ -108,6 +108,6 @@ mod tests {
     fn memory_and_time_of_this_process_are_read() {
         let pid = std::process::id();
         assert!(resident(pid).unwrap() > 100_000);
-        assert!(processor_time(pid).unwrap() < Duration::from_secs(3600));
+        assert!(cpu_time(pid).unwrap() < Duration::from_secs(3600));
     }
 }

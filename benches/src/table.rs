@@ -18,7 +18,7 @@ const HEADINGS: [&str; 12] = [
     "CPU ratio",
 ];
 
-/// Share of a processor from which on the load generator may limit the rate, not the server.
+/// Share of a CPU from which on the load generator may limit the rate, not the server.
 const GENERATOR_BOUND: f64 = 0.9;
 
 /// Returns the table of all figures. In columns with two values, the first is of `ovsdb-server` and the second of
@@ -111,7 +111,7 @@ fn remark(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
         if generator >= GENERATOR_BOUND {
             let percent = generator * 100.0;
             remarks.push(format!(
-                "{}: with {program} the load generator used {percent:.0} % of a processor; the server may be faster than this.",
+                "{}: with {program} the load generator used {percent:.0} % of a CPU; the server may be faster than this.",
                 name(figure, ovn_ic_db)
             ));
         }
@@ -215,7 +215,7 @@ mod tests {
             "{text}"
         );
         assert!(
-            text.contains("with ovn-ic-db the load generator used 95 % of a processor"),
+            text.contains("with ovn-ic-db the load generator used 95 % of a CPU"),
             "{text}"
         );
         assert!(text.contains("ovsdb-server closed 2 connections"), "{text}");

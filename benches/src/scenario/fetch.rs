@@ -127,7 +127,7 @@ struct FetchClients {
 impl FetchClients {
     fn request_all(&self, swarm: &mut Swarm, client: usize) -> Result<()> {
         // The rows of the last client's reply are counted; of the others only the length is checked. Searching all
-        // replies would slow down the servers, which share the processors with this program.
+        // replies would slow down the servers, which share the CPUs with this program.
         if client + 1 < self.fetched.len() {
             swarm.connection(client).skip(self.length);
         }

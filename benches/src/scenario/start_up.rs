@@ -11,8 +11,8 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
     let rows = run.sizes.start_up;
     for (per_record, name) in [(1, "single records"), (rows, "rows, compacted")] {
         let (server, seconds) = run.start_timed(rows, per_record)?;
-        let processor = process_stat::processor_time(server.pid())?.as_secs_f64();
-        let measured = Measurement::new(seconds).server_time(processor);
+        let cpu = process_stat::cpu_time(server.pid())?.as_secs_f64();
+        let measured = Measurement::new(seconds).server_time(cpu);
         run.cost(format!("start from {rows} {name}"), "s", measured);
     }
     Ok(())
