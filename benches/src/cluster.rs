@@ -1,8 +1,11 @@
-//! Three members of one cluster on this machine, all of the same program.
+//! The members of one cluster on this machine, all of the same program. A single member is a standalone server.
 //!
 //! Both programs start from the same files, made by `ovsdb-tool`: the first member's file has the rows, and the others
 //! join it. The measured database is `OVN_IC_Southbound`, as `ovn-ic-db run` serves only the interconnection databases.
 //! It serves `OVN_IC_Northbound` too, which stays empty.
+//!
+//! Both have the defaults of `ovsdb-server`: an election timer of 1 s, a probe for a client that is silent for 5 s, and
+//! in a standalone server no sync unless a transaction asks for it.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -15,18 +18,16 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::contender::{Endpoint, Programs, Role, end_of};
+use crate::contender::{Endpoint, Programs, Role, appctl, end_of};
 use crate::dataset::{self, BULK, write_record};
-use crate::reply::Expect;
+use crate::reply::{self, Expect};
 use crate::swarm::Swarm;
 
 /// The measured database.
 pub const DATABASE: &str = "OVN_IC_Southbound";
 
 const NORTHBOUND: &str = include_str!("../../schemas/ovn-ic-nb.ovsschema");
-const SOUTHBOUND: &str = include_str!("../../schemas/ovn-ic-sb.ovsschema");
-
-const MEMBERS: usize = 3;
+pub const SOUTHBOUND: &str = include_str!("../../schemas/ovn-ic-sb.ovsschema");
 
 /// Maximum time until the members are one cluster.
 const START_DEADLINE: Duration = Duration::from_secs(60);
@@ -42,6 +43,7 @@ const PORTS: [&str; 4] = [
 /// A running cluster. When it is dropped, its processes are killed and its files are removed.
 pub struct Cluster {
     members: Vec<Child>,
+    commands: Vec<Command>,
     dir: TempDir,
     addresses: Vec<Ipv4Addr>,
     /// The first of four consecutive ports.
@@ -50,26 +52,28 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three members on a database with `rows` rows, and waits until they are one cluster.
+    /// Starts `members` members on a database with `rows` rows, and waits until they are one cluster.
     pub fn start(
         programs: &Programs,
         role: Role,
         parent: &Path,
+        members: usize,
         rows: usize,
         unix: bool,
     ) -> Result<Self> {
         let dir = tempfile::Builder::new()
             .prefix("ovn-ic-db-bench-")
             .tempdir_in(parent)?;
-        let (addresses, port) = free_addresses()?;
+        let (addresses, port) = free_addresses(members)?;
         let mut cluster = Self {
             members: Vec::new(),
+            commands: Vec::new(),
             dir,
             addresses,
             port,
             unix,
         };
-        for member in 0..MEMBERS {
+        for member in 0..members {
             cluster.make_files(member, rows)?;
             let mut command = match programs.ovn_ic_db(role) {
                 Some(ovn_ic_db) => cluster.ovn_ic_db(member, ovn_ic_db),
@@ -79,13 +83,28 @@ impl Cluster {
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
                 .stderr(File::create(cluster.member_dir(member).join("stderr"))?);
-            let child = command.spawn();
-            cluster
-                .members
-                .push(child.with_context(|| format!("cannot start {command:?}"))?);
+            cluster.members.push(spawn(&mut command)?);
+            cluster.commands.push(command);
         }
         cluster.wait(rows)?;
         Ok(cluster)
+    }
+
+    /// Ends a member with SIGKILL, and returns when its process is gone.
+    pub fn kill(&mut self, member: usize) -> Result<()> {
+        self.members[member].kill()?;
+        self.members[member].wait()?;
+        Ok(())
+    }
+
+    /// Starts a killed member on its files, and returns at once.
+    pub fn restart(&mut self, member: usize) -> Result<()> {
+        self.members[member] = spawn(&mut self.commands[member])?;
+        Ok(())
+    }
+
+    pub fn is_standalone(&self) -> bool {
+        self.addresses.len() == 1
     }
 
     fn member_dir(&self, member: usize) -> PathBuf {
@@ -96,7 +115,7 @@ impl Cluster {
         format!("tcp:{}:{port}", self.addresses[member])
     }
 
-    /// Creates a member's files with `ovsdb-tool create-cluster` or `join-cluster`.
+    /// Creates a member's files with `ovsdb-tool create-cluster` or `join-cluster`, or standalone ones.
     fn make_files(&self, member: usize, rows: usize) -> Result<()> {
         let member_dir = self.member_dir(member);
         std::fs::create_dir(&member_dir)?;
@@ -113,7 +132,11 @@ impl Cluster {
                 let source = member_dir.join(stem).with_extension("standalone");
                 match name {
                     DATABASE => write_southbound(&source, rows)?,
-                    _ => std::fs::write(&source, NORTHBOUND)?,
+                    _ => write_schema(&mut File::create(&source)?, NORTHBOUND)?,
+                }
+                if self.is_standalone() {
+                    std::fs::rename(source, file)?;
+                    continue;
                 }
                 tool.arg("create-cluster").args([&file, &source]).arg(own);
             } else {
@@ -155,11 +178,19 @@ impl Cluster {
     fn ovn_ic_db(&self, member: usize, program: &Path) -> Command {
         let addresses: Vec<String> = self.addresses.iter().map(Ipv4Addr::to_string).collect();
         let mut command = Command::new(program);
+        if self.is_standalone() {
+            command
+                .env("OVN_IC_DB_LISTEN", &addresses[member])
+                .env("OVN_IC_DB_DURABLE", "asked");
+        } else {
+            command
+                .env("LOCAL_IP", &addresses[member])
+                .env("NODE_IPS", addresses.join(","))
+                .env("ENABLE_BIND_LOCAL_IP", "true");
+        }
         command
             .arg("run")
-            .env("LOCAL_IP", &addresses[member])
-            .env("NODE_IPS", addresses.join(","))
-            .env("ENABLE_BIND_LOCAL_IP", "true")
+            .env("OVN_IC_DB_PROBE_INTERVAL", "5")
             .env("TS_NAME", "")
             .envs(
                 ["OVN_DBDIR", "OVN_RUNDIR", "OVN_LOGDIR"]
@@ -190,12 +221,22 @@ impl Cluster {
 
     /// Returns the member that reports itself as the leader.
     pub fn leader(&self) -> Result<usize> {
-        for member in 0..MEMBERS {
+        for member in 0..self.members.len() {
             if self.server_row(member)?["leader"] == true {
                 return Ok(member);
             }
         }
         bail!("no leader")
+    }
+
+    /// Returns the highest term of all members. Each election raises it.
+    pub fn term(&self) -> Result<usize> {
+        (0..self.members.len()).try_fold(0, |highest, member| {
+            let socket = self.member_dir(member).join("ovn_ic_sb_db.ctl");
+            let status = appctl(&socket, &["--timeout=15", "cluster/status", DATABASE])?;
+            let term = reply::number_after(status.as_bytes(), b"\nTerm:");
+            Ok(highest.max(term.with_context(|| format!("no term in {status}"))?))
+        })
     }
 
     /// Returns a member's row of `_Server.Database`.
@@ -228,7 +269,7 @@ impl Cluster {
                 }
             }
             if started.elapsed() > START_DEADLINE {
-                let said = (0..MEMBERS).map(|number| self.log_end(number));
+                let said = (0..self.members.len()).map(|number| self.log_end(number));
                 return Err(error.context(said.collect::<String>()));
             }
             std::thread::sleep(Duration::from_millis(20));
@@ -241,7 +282,7 @@ impl Cluster {
         let request = format!(
             r#"{{"method":"transact","params":["{DATABASE}",{{"op":"select","table":"Datapath_Binding","where":[["_uuid","==",["uuid","{last}"]]]}}],"id":0}}"#
         );
-        for member in 0..MEMBERS {
+        for member in 0..self.members.len() {
             ensure!(
                 self.server_row(member)?["connected"] == true,
                 "member {member} is not connected to the cluster"
@@ -272,11 +313,20 @@ impl Drop for Cluster {
     }
 }
 
+fn spawn(command: &mut Command) -> Result<Child> {
+    let child = command.spawn();
+    child.with_context(|| format!("cannot start {command:?}"))
+}
+
+fn write_schema(file: &mut impl Write, schema: &str) -> Result<()> {
+    let schema: Value = serde_json::from_str(schema)?;
+    write_record(file, schema.to_string().into_bytes())
+}
+
 /// Writes a standalone file with the southbound schema and rows of `Datapath_Binding`.
 fn write_southbound(path: &Path, rows: usize) -> Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
-    let schema: Value = serde_json::from_str(SOUTHBOUND)?;
-    write_record(&mut file, schema.to_string().into_bytes())?;
+    write_schema(&mut file, SOUTHBOUND)?;
     for first in (0..rows).step_by(BULK) {
         let mut record = br#"{"_date":1700000000000,"_is_diff":true,"Datapath_Binding":{"#.to_vec();
         for number in first..rows.min(first + BULK) {
@@ -300,15 +350,15 @@ pub fn switch_name(number: u64) -> String {
     format!("ts-{number}")
 }
 
-/// Returns three loopback addresses in a row, and the first of four ports that are free on all of them.
-fn free_addresses() -> Result<(Vec<Ipv4Addr>, u16)> {
+/// Returns loopback addresses in a row, and the first of four ports that are free on all of them.
+fn free_addresses(members: usize) -> Result<(Vec<Ipv4Addr>, u16)> {
     let seed = Instant::now().elapsed().as_nanos() as u64 ^ u64::from(std::process::id());
     for attempt in 0..100_u64 {
         let mixed = dataset::scramble(seed.wrapping_add(attempt << 32));
         // These ports are below the range that Linux uses for outgoing connections.
         let port = 10_000 + (mixed % 20_000) as u16;
         let [a, b] = [(mixed >> 16) as u8, (mixed >> 24) as u8];
-        let addresses: Vec<Ipv4Addr> = (1..=MEMBERS as u8)
+        let addresses: Vec<Ipv4Addr> = (1..=members as u8)
             .map(|member| Ipv4Addr::new(127, a.clamp(1, 254), b, member))
             .collect();
         let free = |address: &Ipv4Addr| {

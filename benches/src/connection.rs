@@ -46,7 +46,23 @@ impl Connection {
     pub fn open(endpoint: &Endpoint) -> Result<Self> {
         let stream =
             Stream::open(endpoint).with_context(|| format!("cannot connect to {endpoint:?}"))?;
-        Ok(Self {
+        Ok(Self::new(stream))
+    }
+
+    /// Starts to connect, and does not wait. If the server refuses, the connection appears closed.
+    pub fn dial(endpoint: &Endpoint) -> io::Result<Self> {
+        Ok(Self::new(match endpoint {
+            Endpoint::Tcp(address) => {
+                let stream = mio::net::TcpStream::connect(*address)?;
+                stream.set_nodelay(true)?;
+                Stream::Tcp(stream)
+            }
+            Endpoint::Unix(path) => Stream::Unix(mio::net::UnixStream::connect(path)?),
+        }))
+    }
+
+    fn new(stream: Stream) -> Self {
+        Self {
             stream,
             framer: Framer::default(),
             partial: Vec::new(),
@@ -54,7 +70,7 @@ impl Connection {
             outgoing: Vec::new(),
             sent: 0,
             closed: false,
-        })
+        }
     }
 
     /// Returns the buffer for requests. [`Connection::flush`] sends it.
@@ -84,6 +100,20 @@ impl Connection {
         Ok(())
     }
 
+    /// Reads once into `scratch`, without looking for messages. Returns the length, which is 0 if the connection is
+    /// closed, or `None` if nothing has arrived.
+    pub fn read_bytes(&mut self, scratch: &mut [u8]) -> Result<Option<usize>> {
+        loop {
+            return match self.stream.as_io().read(scratch) {
+                Ok(length) => Ok(Some(length)),
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(None),
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) if is_gone(&error) => Ok(Some(0)),
+                Err(error) => Err(error).context("cannot read"),
+            };
+        }
+    }
+
     /// Reads once into `scratch`, and passes all complete messages to `handle`. Returns whether there may be more to
     /// read.
     ///
@@ -96,12 +126,8 @@ impl Connection {
         if self.closed {
             return Ok(false);
         }
-        let length = match self.stream.as_io().read(scratch) {
-            Ok(length) => length,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(false),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Ok(true),
-            Err(error) if is_gone(&error) => 0,
-            Err(error) => return Err(error).context("cannot read"),
+        let Some(length) = self.read_bytes(scratch)? else {
+            return Ok(false);
         };
         if length == 0 {
             self.closed = true;
@@ -193,6 +219,14 @@ fn deliver(
     outgoing: &mut Vec<u8>,
     handle: &mut impl FnMut(Event<'_>, &mut Vec<u8>) -> Result<()>,
 ) -> Result<()> {
+    if answer_probe(message, outgoing)? {
+        return Ok(());
+    }
+    handle(Event::Message(message), outgoing)
+}
+
+/// Appends the reply if the message is the server's `echo`, and returns whether it is.
+pub fn answer_probe(message: &[u8], outgoing: &mut Vec<u8>) -> Result<bool> {
     // A probe is short. No other short message contains the quoted word.
     if message.len() < 100 && memmem::find(message, b"\"echo\"").is_some() {
         let probe: serde_json::Value = serde_json::from_slice(message)?;
@@ -200,21 +234,24 @@ fn deliver(
             let answer =
                 serde_json::json!({"id": probe["id"], "result": probe["params"], "error": null});
             outgoing.extend_from_slice(answer.to_string().as_bytes());
-            return Ok(());
+            return Ok(true);
         }
     }
-    handle(Event::Message(message), outgoing)
+    Ok(false)
 }
 
 fn head(piece: &[u8]) -> &[u8] {
     &piece[..piece.len().min(64)]
 }
 
-/// Returns whether the error means that the peer has closed the connection.
+/// Returns whether the error means that the peer has closed the connection, or has never taken it.
 fn is_gone(error: &io::Error) -> bool {
     matches!(
         error.kind(),
-        io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe
+        io::ErrorKind::ConnectionReset
+            | io::ErrorKind::ConnectionRefused
+            | io::ErrorKind::TimedOut
+            | io::ErrorKind::BrokenPipe
     )
 }
 

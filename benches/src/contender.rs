@@ -197,19 +197,7 @@ impl Server {
 
     /// Compacts the database's file, and returns when that is done.
     pub fn compact(&self) -> Result<()> {
-        let output = Command::new("ovs-appctl")
-            .arg("--target")
-            .arg(self.dir.path().join("db.ctl"))
-            .arg("ovsdb-server/compact")
-            .output()
-            .context("cannot run ovs-appctl: install Debian's package openvswitch-common")?;
-        if !output.status.success() {
-            bail!(
-                "compaction failed: {}",
-                String::from_utf8_lossy(&output.stderr)
-            );
-        }
-        Ok(())
+        appctl(&self.dir.path().join("db.ctl"), &["ovsdb-server/compact"]).map(drop)
     }
 
     /// Returns the process ID.
@@ -243,6 +231,21 @@ impl Server {
             .map(|name| end_of(&self.dir.path().join(name)))
             .concat()
     }
+}
+
+/// Sends a command to a control socket, and returns its output.
+pub fn appctl(socket: &Path, arguments: &[&str]) -> Result<String> {
+    let output = Command::new("ovs-appctl")
+        .arg("--target")
+        .arg(socket)
+        .args(arguments)
+        .output()
+        .context("cannot run ovs-appctl: install Debian's package openvswitch-common")?;
+    if !output.status.success() {
+        let said = String::from_utf8_lossy(&output.stderr);
+        bail!("ovs-appctl {} failed: {said}", arguments.join(" "));
+    }
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Returns the last ten lines of a text file.

@@ -27,6 +27,9 @@ pub struct Measurement {
     pub generator: f64,
     /// Number of connections that the server closed without a fault of the client.
     pub lost: u64,
+    /// Text for a line below the table.
+    pub remark: Option<String>,
+    unfinished: bool,
 }
 
 impl Measurement {
@@ -36,6 +39,24 @@ impl Measurement {
             value,
             ..Self::default()
         }
+    }
+
+    /// Creates a cost that is unknown, as the server did not finish in time. It counts as worse than any other in a
+    /// median, and its round has no ratio.
+    pub fn unfinished() -> Self {
+        Self {
+            unfinished: true,
+            ..Self::new(f64::INFINITY)
+        }
+    }
+
+    pub fn is_finished(&self) -> bool {
+        !self.unfinished
+    }
+
+    pub fn remark(mut self, text: impl Into<String>) -> Self {
+        self.remark = Some(text.into());
+        self
     }
 
     /// Sets the latencies from `histogram`, which has nanoseconds.
@@ -174,6 +195,7 @@ impl Figure {
             .iter()
             .zip(self.rounds.get(&ovn_ic_db)?);
         pairs
+            .filter(|(theirs, mine)| theirs.is_finished() && mine.is_finished())
             .map(|(theirs, mine)| Some(cost(theirs)? / cost(mine)?))
             .collect()
     }

@@ -20,12 +20,12 @@ mod table;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use contender::{Programs, Role};
-use figure::Figures;
+use figure::{Figures, Measurement};
 use options::Options;
 use scenario::{ALL, Run, SELF_CHECK, Scenario};
 
@@ -56,6 +56,11 @@ fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
         turns(options, &programs, scenario, options.rounds(), figures)?;
     }
     for figure in figures.iter() {
+        if !figure.all().all(Measurement::is_finished) {
+            // Under a full load this is a result. Under the quick one, something is broken.
+            ensure!(!options.quick, "{}: unfinished", figure.meaning.name);
+            continue;
+        }
         for measurement in figure.all() {
             if !measurement.value.is_finite() || measurement.value <= 0.0 {
                 bail!(
@@ -127,6 +132,7 @@ fn turns(
                 unix: options.unix,
                 span: options.span(),
                 sizes: options.sizes(),
+                zones: options.zone_sizes(),
                 figures,
             };
             (scenario.run)(&mut run).with_context(|| format!("{} with {names}", scenario.name))?;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::closed_loop::Span;
 
@@ -26,6 +27,24 @@ pub struct Options {
     /// Multiply the rows of all tables, and the number of monitors that receive each commit. This shows how cost grows.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     pub scale: u8,
+
+    /// Number of zones in the scenario `zones` (repeatable). The default is 100 and 1000.
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub zones: Vec<u16>,
+
+    /// Number of nodes in the scenario `zones` (repeatable).
+    #[arg(
+        long,
+        value_name = "N",
+        default_values = ["1", "3"],
+        value_parser = PossibleValuesParser::new(["1", "3"]).try_map(|nodes| nodes.parse::<usize>()),
+    )]
+    pub nodes: Vec<usize>,
+
+    /// Seconds that a server has for each step of the scenario `zones`. After them it is reported as unfinished.
+    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    pub deadline: u16,
+
     /// Run everything once, small and short. This tests the program; its figures do not show the speed.
     #[arg(long)]
     pub quick: bool,
@@ -72,7 +91,32 @@ pub struct Sizes {
     pub memory: usize,
 }
 
+/// Sizes of the scenario `zones`, which runs with each number of zones on each number of nodes.
+#[derive(Debug, Clone)]
+pub struct ZoneSizes {
+    pub zones: Vec<usize>,
+    pub nodes: Vec<usize>,
+    /// Number of single routes whose way to the last zone is timed.
+    pub new_routes: usize,
+    /// Time that a server has for each step.
+    pub deadline: Duration,
+}
+
 impl Options {
+    pub fn zone_sizes(&self) -> ZoneSizes {
+        let zones = match (self.zones.is_empty(), self.quick) {
+            (false, _) => self.zones.iter().copied().map(usize::from).collect(),
+            (true, true) => vec![10],
+            (true, false) => vec![100, 1000],
+        };
+        ZoneSizes {
+            zones,
+            nodes: self.nodes.clone(),
+            new_routes: if self.quick { 10 } else { 200 },
+            deadline: Duration::from_secs(self.deadline.into()),
+        }
+    }
+
     /// Returns the sizes for this run.
     pub fn sizes(&self) -> Sizes {
         if self.quick {

@@ -8,16 +8,21 @@ use nix::unistd::Pid;
 
 /// Returns the resident memory of a process in bytes (`Rss` in `/proc/PID/smaps_rollup`).
 pub fn resident(pid: u32) -> Result<u64> {
-    memory(pid, "Rss:")
+    memory(pid, "smaps_rollup", "Rss:")
 }
 
 /// Returns the resident memory without pages of files, such as the program, which the kernel can drop at any time.
 pub fn anonymous(pid: u32) -> Result<u64> {
-    memory(pid, "Anonymous:")
+    memory(pid, "smaps_rollup", "Anonymous:")
 }
 
-fn memory(pid: u32, field: &str) -> Result<u64> {
-    let path = format!("/proc/{pid}/smaps_rollup");
+/// Returns the most resident memory that a process has had, in bytes.
+pub fn peak_resident(pid: u32) -> Result<u64> {
+    memory(pid, "status", "VmHWM:")
+}
+
+fn memory(pid: u32, file: &str, field: &str) -> Result<u64> {
+    let path = format!("/proc/{pid}/{file}");
     let text = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
     let line = text
         .lines()
@@ -108,6 +113,7 @@ mod tests {
     fn memory_and_time_of_this_process_are_read() {
         let pid = std::process::id();
         assert!(resident(pid).unwrap() > 100_000);
+        assert!(peak_resident(pid).unwrap() > 100_000);
         assert!(cpu_time(pid).unwrap() < Duration::from_secs(3600));
     }
 }

@@ -10,7 +10,7 @@ use crate::contender::Endpoint;
 use crate::reply::{self, Expect};
 
 /// Bytes per read from a connection.
-const READ_BUFFER_SIZE: usize = 256 << 10;
+pub const READ_BUFFER_SIZE: usize = 256 << 10;
 
 /// Maximum time without any message from the server. After it the run fails.
 const MAX_SILENCE: Duration = Duration::from_secs(180);

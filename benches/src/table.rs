@@ -115,13 +115,14 @@ fn remark(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
                 name(figure, ovn_ic_db)
             ));
         }
-        let lost: u64 = figure
-            .rounds
-            .get(&role)
-            .into_iter()
-            .flatten()
-            .map(|measurement| measurement.lost)
-            .sum();
+        let rounds = figure.rounds.get(&role).map_or(&[][..], Vec::as_slice);
+        for (round, measurement) in (1..).zip(rounds) {
+            if let Some(text) = &measurement.remark {
+                let name = name(figure, ovn_ic_db);
+                remarks.push(format!("{name}: {program}, round {round}: {text}."));
+            }
+        }
+        let lost: u64 = rounds.iter().map(|measurement| measurement.lost).sum();
         if lost > 0 {
             remarks.push(format!(
                 "{}: {program} closed {lost} connections.",
@@ -171,6 +172,7 @@ fn as_text(lines: &[Vec<String>]) -> String {
 /// Formats a value with at least three significant digits.
 fn number(value: f64) -> String {
     match value {
+        f64::INFINITY => "unfinished".into(),
         _ if value >= 100.0 => format!("{value:.0}"),
         _ if value >= 10.0 => format!("{value:.1}"),
         _ => format!("{value:.3}"),
@@ -220,5 +222,24 @@ mod tests {
         );
         assert!(text.contains("ovsdb-server closed 2 connections"), "{text}");
         assert!(render(&figures, false).lines().count() > 2);
+    }
+
+    #[test]
+    fn unfinished_server_has_neither_value_nor_ratio() {
+        let mut figures = Figures::default();
+        let meaning = Meaning {
+            name: "cold start".into(),
+            unit: "s",
+            more_is_better: false,
+        };
+        let late = Measurement::unfinished().remark("too late");
+        figures.add(Role::OvsdbServer, meaning.clone(), late);
+        figures.add(Role::OvnIcDb, meaning, Measurement::new(12.0));
+        let text = render(&figures, true);
+        assert!(
+            text.contains("| cold start | s | unfinished | 12.0 | - | - |"),
+            "{text}"
+        );
+        assert!(text.contains("ovsdb-server, round 1: too late."), "{text}");
     }
 }

@@ -40,7 +40,7 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         let rows = run.sizes.updates;
         sides.push(ClusterRun {
             role,
-            cluster: Cluster::start(run.programs, role, &run.dir, rows, run.unix)?,
+            cluster: Cluster::start(run.programs, role, &run.dir, 3, rows, run.unix)?,
             tally: Tally::none()?,
             last: dataset::FIRST_SEQ,
         });

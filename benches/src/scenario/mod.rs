@@ -12,6 +12,7 @@ mod select;
 mod self_check;
 mod start_up;
 mod update;
+mod zones;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,7 +23,7 @@ use crate::closed_loop::{Shape, Span};
 use crate::contender::{Programs, Role, Server};
 use crate::dataset;
 use crate::figure::{Figures, Meaning, Measurement};
-use crate::options::Sizes;
+use crate::options::{Sizes, ZoneSizes};
 use crate::reply::Expect;
 use crate::swarm::Swarm;
 
@@ -57,6 +58,11 @@ pub const SELF_CHECK: Scenario = Scenario {
 
 /// All scenarios, in the order of the table.
 pub const ALL: &[Scenario] = &[
+    Scenario {
+        name: "zones",
+        groups: BOTH,
+        run: zones::run,
+    },
     Scenario {
         name: "update",
         groups: BOTH,
@@ -146,6 +152,7 @@ pub struct Run<'a> {
     pub span: Span,
     /// Sizes of data and loads.
     pub sizes: Sizes,
+    pub zones: ZoneSizes,
     /// The collected results.
     pub figures: &'a mut Figures,
 }

@@ -1,0 +1,235 @@
+//! The connections of all zones, served by one thread with one epoll.
+//!
+//! Unlike a [`crate::swarm::Swarm`], zones connect without waiting, to several servers, and again when they lose one.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::io::ErrorKind;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use mio::{Events, Interest, Poll, Token};
+
+use super::redial::{End, Redial};
+use super::requests;
+use super::skim::Skimmer;
+use super::zone::Zone;
+use crate::connection::Connection;
+use crate::contender::Endpoint;
+use crate::swarm::READ_BUFFER_SIZE;
+
+pub struct Fleet {
+    poll: Poll,
+    events: Events,
+    endpoints: Vec<Endpoint>,
+    clients: Vec<Client>,
+    /// The zones without a connection, by the time of their next try.
+    dials: BinaryHeap<Reverse<(Instant, usize)>>,
+    /// The zones that may have unread bytes.
+    readable: Vec<usize>,
+    scratch: Vec<u8>,
+    /// Number of routes that zones have written or want to write.
+    routes: usize,
+    /// Bytes that all zones have received.
+    pub received: u64,
+    /// Number of connections that a server closed after it had sent something.
+    pub lost: u64,
+}
+
+struct Client {
+    zone: Zone,
+    redial: Redial,
+    link: Option<Link>,
+}
+
+struct Link {
+    connection: Connection,
+    skimmer: Skimmer,
+    dialled: Instant,
+    last_heard: Option<Instant>,
+    /// Whether the zone is in [`Fleet::readable`].
+    listed: bool,
+    /// No further event follows the server's close, so reading must go on to the end even after a short read.
+    hung_up: bool,
+}
+
+impl Fleet {
+    /// Creates zones that connect and register themselves as soon as the fleet runs.
+    pub fn new(zones: usize, endpoints: Vec<Endpoint>) -> Result<Self> {
+        let client = |number| {
+            let mut zone = Zone::new();
+            zone.queue(requests::register(number));
+            Client {
+                zone,
+                redial: Redial::new(number, endpoints.len()),
+                link: None,
+            }
+        };
+        let now = Instant::now();
+        Ok(Self {
+            poll: Poll::new()?,
+            events: Events::with_capacity(1024),
+            clients: (0..zones).map(client).collect(),
+            endpoints,
+            dials: (0..zones).map(|number| Reverse((now, number))).collect(),
+            readable: Vec::new(),
+            scratch: vec![0; READ_BUFFER_SIZE],
+            routes: 0,
+            received: 0,
+            lost: 0,
+        })
+    }
+
+    /// Lets a zone write `count` new routes in one transaction, now or when it has a server.
+    pub fn advertise(&mut self, number: usize, count: usize) -> Result<()> {
+        let client = &mut self.clients[number];
+        let routes = self.routes..self.routes + count;
+        self.routes = routes.end;
+        client.zone.queue(requests::advertise(number, routes));
+        if let Some(link) = &mut client.link {
+            client.zone.write(link.connection.outgoing());
+            link.connection.flush()?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of zones that are connected and have all routes.
+    pub fn current(&self) -> usize {
+        let is_current = |client: &&Client| client.zone.is_current(self.routes);
+        self.clients.iter().filter(is_current).count()
+    }
+
+    /// Returns the server of the first zone. While the zones are current, it is the leader.
+    pub fn leader(&self) -> usize {
+        self.clients[0].redial.remote()
+    }
+
+    /// Runs until all zones are current, and returns whether they were before the deadline.
+    pub fn run_until_current(&mut self, deadline: Instant) -> Result<bool> {
+        loop {
+            let is_current = |client: &Client| client.zone.is_current(self.routes);
+            if self.clients.iter().all(is_current) {
+                return Ok(true);
+            }
+            if Instant::now() >= deadline {
+                return Ok(false);
+            }
+            self.turn(deadline)?;
+        }
+    }
+
+    pub fn run_for(&mut self, time: Duration) -> Result<()> {
+        let end = Instant::now() + time;
+        while Instant::now() < end {
+            self.turn(end)?;
+        }
+        Ok(())
+    }
+
+    /// Dials where it is time, waits for events until `latest`, and reads once for each zone that has bytes.
+    fn turn(&mut self, latest: Instant) -> Result<()> {
+        let mut wake = latest;
+        while let Some(&Reverse((due, number))) = self.dials.peek() {
+            if due > Instant::now() {
+                wake = wake.min(due);
+                break;
+            }
+            self.dials.pop();
+            self.dial(number)?;
+        }
+        let wait = match self.readable.is_empty() {
+            true => wake.saturating_duration_since(Instant::now()),
+            false => Duration::ZERO,
+        };
+        match self.poll.poll(&mut self.events, Some(wait)) {
+            Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
+            other => other.context("cannot poll")?,
+        }
+        for event in &self.events {
+            let number = event.token().0;
+            let Some(link) = &mut self.clients[number].link else {
+                continue;
+            };
+            link.connection.flush()?;
+            link.hung_up |= event.is_read_closed() || event.is_error();
+            if (event.is_readable() || link.hung_up) && !std::mem::replace(&mut link.listed, true) {
+                self.readable.push(number);
+            }
+        }
+        for number in std::mem::take(&mut self.readable) {
+            let end = self.read(number);
+            if let Some(end) = end.with_context(|| format!("zone {number}"))? {
+                self.hang_up(number, end);
+            }
+        }
+        Ok(())
+    }
+
+    fn dial(&mut self, number: usize) -> Result<()> {
+        let client = &mut self.clients[number];
+        let mut connection = match Connection::dial(&self.endpoints[client.redial.remote()]) {
+            Ok(connection) => connection,
+            Err(error) => {
+                use ErrorKind::{ConnectionRefused, NotFound, WouldBlock};
+                // These are how a Unix socket refuses. Anything else is a fault of this machine, not of the server.
+                if !matches!(error.kind(), ConnectionRefused | NotFound | WouldBlock) {
+                    return Err(error).context("cannot connect");
+                }
+                self.hang_up(number, End::Unsuitable);
+                return Ok(());
+            }
+        };
+        let interest = Interest::READABLE | Interest::WRITABLE;
+        let registry = self.poll.registry();
+        registry.register(&mut connection, Token(number), interest)?;
+        let first = requests::server_schema();
+        connection.outgoing().extend_from_slice(first.as_bytes());
+        client.link = Some(Link {
+            connection,
+            skimmer: Skimmer::default(),
+            dialled: Instant::now(),
+            last_heard: None,
+            listed: false,
+            hung_up: false,
+        });
+        Ok(())
+    }
+
+    /// Reads once, and returns how the connection has ended if it has.
+    fn read(&mut self, number: usize) -> Result<Option<End>> {
+        let Client { zone, link, .. } = &mut self.clients[number];
+        let link = link.as_mut().context("no connection")?;
+        link.listed = false;
+        let Some(length) = link.connection.read_bytes(&mut self.scratch)? else {
+            return Ok(None);
+        };
+        if length == 0 {
+            self.lost += u64::from(link.last_heard.is_some());
+            let closed = |last_heard| End::Closed(last_heard - link.dialled);
+            return Ok(Some(link.last_heard.map_or(End::Unsuitable, closed)));
+        }
+        self.received += length as u64;
+        link.last_heard = Some(Instant::now());
+        let mut piece = &self.scratch[..length];
+        while let Some(message) = link.skimmer.next(&mut piece) {
+            if let Some(end) = zone.receive(message, self.routes, link.connection.outgoing())? {
+                return Ok(Some(end));
+            }
+        }
+        link.connection.flush()?;
+        if length == self.scratch.len() || link.hung_up {
+            link.listed = true;
+            self.readable.push(number);
+        }
+        Ok(None)
+    }
+
+    /// Closes a zone's connection. The routes of a partly received message are lost with it.
+    fn hang_up(&mut self, number: usize, end: End) {
+        let client = &mut self.clients[number];
+        client.link = None;
+        client.zone.disconnect();
+        let due = Instant::now() + client.redial.after(end);
+        self.dials.push(Reverse((due, number)));
+    }
+}

@@ -1,0 +1,206 @@
+//! The work that zones cause: each monitors all of `OVN_IC_Southbound` and writes its routes, as `ovn-ic` does.
+//!
+//! Simulated: the requests with which Open vSwitch's client library connects, its monitor of `_Server`, leaving a
+//! server that does not lead, a shuffled list of remotes with the library's waits between tries, resuming from the last
+//! transaction, replies to probes, and one transaction in flight that is repeated if its connection is lost.
+//!
+//! Not simulated: the northbound database; the second connection to the southbound, with a lock, that new versions of
+//! `ovn-ic` have; the time that a zone needs to parse and apply rows; a network's delay. A zone also has no probes of
+//! its own and no limit for connecting, so it never gives up on a server for being slow.
+
+mod fleet;
+mod redial;
+mod requests;
+mod skim;
+mod zone;
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+
+use super::Run;
+use crate::cluster::Cluster;
+use crate::figure::{self, Measurement};
+use crate::process_stat::{Busy, peak_resident};
+use fleet::Fleet;
+
+const ROUTES_PER_ZONE: usize = 20;
+
+/// Number of zones that get a new route while they have no server. Without these, resuming would have nothing to send.
+const ROUTES_IN_OUTAGE: usize = 10;
+
+/// Time between two steps, in which a server finishes the work of the first.
+const REST: Duration = Duration::from_millis(500);
+
+/// Time between two new routes. In a real system they find the server idle.
+const PAUSE: Duration = Duration::from_millis(5);
+
+const MIB: f64 = (1 << 20) as f64;
+
+pub fn run(run: &mut Run<'_>) -> Result<()> {
+    let sizes = run.zones.clone();
+    for &zones in &sizes.zones {
+        for &nodes in &sizes.nodes {
+            let plural = if nodes == 1 { "" } else { "s" };
+            let name = format!("{zones} zones, {nodes} node{plural}");
+            eprintln!("  {name}");
+            measure(run, &name, zones, nodes).context(name)?;
+        }
+    }
+    Ok(())
+}
+
+/// Runs the three steps on the same servers. Each needs current zones, so none follows an unfinished one.
+fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<()> {
+    // The one row is the datapath of the transit switch.
+    let cluster = Cluster::start(run.programs, run.role, &run.dir, nodes, 1, run.unix)?;
+    let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
+    let mut trial = Trial {
+        fleet: Fleet::new(zones, endpoints.collect())?,
+        cluster,
+        zones,
+        deadline: run.zones.deadline,
+        dead: None,
+        peaks: vec![0; nodes],
+    };
+    let cold_start = trial.cold_start()?;
+    let new_route = match cold_start.is_finished() {
+        true => trial.new_routes(run.zones.new_routes)?,
+        false => Measurement::unfinished(),
+    };
+    let (recovery, bytes) = match new_route.is_finished() {
+        true => trial.death()?,
+        false => (Measurement::unfinished(), Measurement::unfinished()),
+    };
+    trial.note_peaks()?;
+    let mut memory = Measurement::new(trial.peaks.iter().sum::<u64>() as f64 / MIB);
+    if !recovery.is_finished() {
+        memory = memory.remark("until the first unfinished step, after which none ran");
+    }
+    let death = match nodes {
+        1 => "kill and restart",
+        _ => "the leader's death",
+    };
+    run.cost(format!("{name}: cold start"), "s", cold_start);
+    run.cost(format!("{name}: new route, p99"), "ms", new_route);
+    run.cost(format!("{name}: current after {death}"), "s", recovery);
+    run.cost(format!("{name}: received after {death}"), "MiB", bytes);
+    run.cost(format!("{name}: peak memory"), "MiB", memory);
+    Ok(())
+}
+
+struct Trial {
+    cluster: Cluster,
+    fleet: Fleet,
+    zones: usize,
+    deadline: Duration,
+    /// The member that was killed and not restarted.
+    dead: Option<usize>,
+    /// The most resident memory of each member, in bytes.
+    peaks: Vec<u64>,
+}
+
+impl Trial {
+    /// All zones start at once, at servers that have no zone yet.
+    fn cold_start(&mut self) -> Result<Measurement> {
+        let is_cluster = !self.cluster.is_standalone();
+        let first_term = is_cluster.then(|| self.cluster.term()).transpose()?;
+        for zone in 0..self.zones {
+            self.fleet.advertise(zone, ROUTES_PER_ZONE)?;
+        }
+        let measured = self.until_current()?.lost(self.fleet.lost);
+        let mut facts = Vec::from_iter(measured.remark.clone());
+        facts.extend(first_term.map(|first| match self.cluster.term() {
+            Ok(term) => format!("{} elections", term - first),
+            Err(error) => format!("elections unknown ({})", error.to_string().trim()),
+        }));
+        facts.push(format!(
+            "{:.0} MiB received, the load generator used {:.0} % of a CPU",
+            self.fleet.received as f64 / MIB,
+            measured.generator * 100.0
+        ));
+        Ok(measured.remark(facts.join(", ")))
+    }
+
+    /// The zones take turns to write one route, each when the last zone has the one before.
+    fn new_routes(&mut self, count: usize) -> Result<Measurement> {
+        self.fleet.run_for(REST)?;
+        let mut latency = figure::latencies()?;
+        let lost = self.fleet.lost;
+        let (busy, begun) = (Busy::start(&self.pids())?, Instant::now());
+        for route in 0..count {
+            let sent = Instant::now();
+            self.fleet.advertise(route * self.zones / count, 1)?;
+            if !self.fleet.run_until_current(begun + self.deadline)? {
+                let deadline = self.deadline;
+                let remark = format!("{route} of {count} routes reached all zones in {deadline:?}");
+                return Ok(Measurement::unfinished().remark(remark));
+            }
+            latency.saturating_record(sent.elapsed().as_nanos() as u64);
+            self.fleet.run_for(PAUSE)?;
+        }
+        let used = busy.used()?;
+        let p99 = latency.value_at_quantile(0.99) as f64 / 1e6;
+        Ok(Measurement::new(p99)
+            .latency(&latency)
+            .server_time(used.server.as_secs_f64() / count as f64)
+            .generator(used.generator_share(begun.elapsed()))
+            .lost(self.fleet.lost - lost))
+    }
+
+    /// Kills the leader, or kills and restarts the only server. Returns the time from the end of its process until all
+    /// zones are current, and what they have received meanwhile. The time includes the zones' waits between tries.
+    fn death(&mut self) -> Result<(Measurement, Measurement)> {
+        self.fleet.run_for(REST)?;
+        self.note_peaks()?;
+        let (leader, before) = (self.fleet.leader(), self.fleet.received);
+        self.cluster.kill(leader)?;
+        if self.cluster.is_standalone() {
+            self.cluster.restart(leader)?;
+        } else {
+            self.dead = Some(leader);
+        }
+        for zone in 0..self.zones.min(ROUTES_IN_OUTAGE) {
+            self.fleet.advertise(zone, 1)?;
+        }
+        let time = self.until_current()?;
+        let bytes = match time.is_finished() {
+            true => Measurement::new((self.fleet.received - before) as f64 / MIB),
+            false => Measurement::unfinished(),
+        };
+        Ok((time, bytes))
+    }
+
+    /// Measures the seconds until all zones are current.
+    fn until_current(&mut self) -> Result<Measurement> {
+        let (busy, begun) = (Busy::start(&self.pids())?, Instant::now());
+        let finished = self.fleet.run_until_current(begun + self.deadline)?;
+        let (elapsed, used) = (begun.elapsed(), busy.used()?);
+        let measured = if finished {
+            Measurement::new(elapsed.as_secs_f64()).server_time(used.server.as_secs_f64())
+        } else {
+            let (current, zones, deadline) = (self.fleet.current(), self.zones, self.deadline);
+            let remark = format!("{current} of {zones} zones had all routes after {deadline:?}");
+            Measurement::unfinished().remark(remark)
+        };
+        Ok(measured.generator(used.generator_share(elapsed)))
+    }
+
+    fn living(&self) -> impl Iterator<Item = (usize, u32)> + use<> {
+        let dead = self.dead;
+        let members = self.cluster.pids().into_iter().enumerate();
+        members.filter(move |(member, _)| Some(*member) != dead)
+    }
+
+    fn pids(&self) -> Vec<u32> {
+        self.living().map(|(_, pid)| pid).collect()
+    }
+
+    fn note_peaks(&mut self) -> Result<()> {
+        for (member, pid) in self.living() {
+            let peak = peak_resident(pid).with_context(|| format!("member {member} has exited"))?;
+            self.peaks[member] = self.peaks[member].max(peak);
+        }
+        Ok(())
+    }
+}

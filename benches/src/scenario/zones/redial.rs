@@ -1,0 +1,93 @@
+//! Which remote a zone tries next, and when. The waits are those of Open vSwitch's client library.
+
+use std::time::Duration;
+
+use crate::dataset::scramble;
+
+const SHORTEST: Duration = Duration::from_secs(1);
+const LONGEST: Duration = Duration::from_secs(8);
+
+/// How a connection ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum End {
+    /// The server refused the connection, or does not lead.
+    Unsuitable,
+    /// The server closed a connection on which it had sent for this long.
+    Closed(Duration),
+    /// The server announced that it leads no more, while the zone had its monitor.
+    Deposed,
+}
+
+#[derive(Debug)]
+pub struct Redial {
+    /// The remotes in this zone's own order, the current one first.
+    remotes: Vec<usize>,
+    /// Number of tries that follow without a wait. A successful connection does not renew them, so a zone that found
+    /// the leader last waits after the leader's death.
+    at_once: usize,
+    wait: Duration,
+}
+
+impl Redial {
+    pub fn new(zone: usize, remotes: usize) -> Self {
+        let mut order: Vec<usize> = (0..remotes).collect();
+        order.sort_by_key(|remote| scramble((zone * remotes + remote) as u64));
+        Self {
+            remotes: order,
+            at_once: remotes - 1,
+            wait: Duration::ZERO,
+        }
+    }
+
+    pub fn remote(&self) -> usize {
+        self.remotes[0]
+    }
+
+    /// Moves on to the next remote, and returns the time to wait before trying it.
+    pub fn after(&mut self, end: End) -> Duration {
+        self.remotes.rotate_left(1);
+        if end == End::Deposed {
+            self.at_once = self.remotes.len();
+        }
+        self.wait = match end {
+            _ if self.at_once > 0 => {
+                self.at_once -= 1;
+                Duration::ZERO
+            }
+            End::Closed(lasted) if lasted >= self.wait => SHORTEST,
+            _ => (self.wait * 2).clamp(SHORTEST, LONGEST),
+        };
+        self.wait
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waits<const N: usize>(redial: &mut Redial, ends: [End; N]) -> [u64; N] {
+        ends.map(|end| redial.after(end).as_secs())
+    }
+
+    #[test]
+    fn waits_double_after_each_remote_was_tried() {
+        let mut redial = Redial::new(0, 3);
+        assert_eq!(
+            waits(&mut redial, [End::Unsuitable; 7]),
+            [0, 0, 1, 2, 4, 8, 8]
+        );
+        let [short, long] = [7, 8].map(|seconds| End::Closed(Duration::from_secs(seconds)));
+        assert_eq!(waits(&mut redial, [short, long]), [8, 1]);
+    }
+
+    #[test]
+    fn deposed_leader_gives_a_try_for_each_remote() {
+        let mut redial = Redial::new(0, 3);
+        waits(&mut redial, [End::Unsuitable; 4]);
+        let first = redial.remote();
+        let ends = [End::Deposed, End::Unsuitable, End::Unsuitable];
+        assert_eq!(waits(&mut redial, ends), [0, 0, 0]);
+        assert_eq!(redial.remote(), first);
+        assert_eq!(waits(&mut redial, [End::Unsuitable]), [1]);
+    }
+}
