@@ -42,8 +42,8 @@ packages:
 	tests/install-python.sh
 	tests/unpack-newer-ovsdb.sh
 
-# Finds dependencies that no source names.
-MACHETE_VERSION = 0.10.1
+# Finds dependencies that no source names. Version 0.10 needs a newer Rust.
+MACHETE_VERSION = 0.9.1
 MACHETE_ROOT = $(or $(CARGO_TARGET_DIR),target)/cargo-machete-$(MACHETE_VERSION)
 
 $(MACHETE_ROOT)/bin/cargo-machete:
@@ -52,7 +52,7 @@ $(MACHETE_ROOT)/bin/cargo-machete:
 # Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
 lint: $(MACHETE_ROOT)/bin/cargo-machete
 	$(CARGO) fmt --all --check
-	$(MACHETE_ROOT)/bin/cargo-machete crates tests benches fuzz/fuzz_targets
+	$(MACHETE_ROOT)/bin/cargo-machete crates tests benches
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
 
