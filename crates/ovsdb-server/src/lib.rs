@@ -14,7 +14,6 @@ pub mod database_handles;
 pub mod dial;
 pub mod file_form;
 mod host_check;
-pub mod input;
 pub mod job;
 pub mod listener;
 pub mod local_members;

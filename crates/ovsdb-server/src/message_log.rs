@@ -2,8 +2,8 @@
 //!
 //! While this is off, a message only costs the check of a flag.
 
-use ovsdb::json::{Document, Json, Scanner};
-use ovsdb::message::Message;
+use ovsdb::json::{Document, Json};
+use ovsdb::jsonrpc::{Framer, Message};
 use tracing::{Level, Span};
 
 use crate::outbox::Outbox;
@@ -25,18 +25,11 @@ pub fn received(span: &Span, peer: &str, message: Json<'_>) {
 
 /// Logs the messages that were appended to an outbox since the last call. Must be called between messages.
 pub fn sent(span: &Span, peer: &str, outbox: &mut Outbox) {
-    let written = outbox.record_appended(is_on());
-    let mut rest = &written[..];
-    while !rest.is_empty() {
-        let mut scanner = Scanner::new();
-        let Ok(Some(length)) = scanner.scan(rest) else {
-            return;
-        };
-        let (text, remaining) = rest.split_at(length);
-        if let Some(document) = Document::from_scanned(&mut scanner, text) {
-            show(span, peer, "send", document.root());
-        }
-        rest = remaining;
+    let mut written = Framer::default();
+    written.push(&outbox.record_appended(is_on()));
+    while let Ok(Some((document, length))) = written.peek() {
+        show(span, peer, "send", document.root());
+        written.consume(length);
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ovsdb::Schema;
-use ovsdb::json::{Document, Scanner};
+use ovsdb::jsonrpc::Framer;
 use ovsdb_engine::Version;
 use ovsdb_server::commit_log::{CommitCallback, CommitLog, InMemoryLog, Proposal};
 use ovsdb_server::database::Database;
@@ -57,36 +57,25 @@ fn start_with(log: Box<dyn CommitLog>) -> Server {
 /// The messages that a client receives.
 struct Messages {
     stream: OwnedReadHalf,
-    scanner: Scanner,
-    input: Vec<u8>,
-    /// Offset of the next message in `input`.
-    start: usize,
+    input: Framer,
 }
 
 impl Messages {
     fn new(stream: OwnedReadHalf) -> Messages {
         Messages {
             stream,
-            scanner: Scanner::new(),
-            input: Vec::new(),
-            start: 0,
+            input: Framer::default(),
         }
     }
 
     /// Returns the next message with its members in alphabetical order.
     async fn next(&mut self) -> String {
         loop {
-            let rest = &self.input[self.start..];
-            if let Some(length) = self.scanner.scan(rest).expect("JSON") {
-                let text = &self.input[self.start..self.start + length];
-                let document = Document::from_scanned(&mut self.scanner, text).expect("JSON");
-                let text = document.root().canonical();
-                self.start += length;
-                return text;
+            if let Some(document) = self.input.take().expect("JSON") {
+                return document.root().canonical();
             }
-            self.input.drain(..self.start);
-            self.start = 0;
-            let read = self.stream.read_buf(&mut self.input);
+            let mut buffer = self.input.read_buffer();
+            let read = self.stream.read_buf(&mut buffer);
             let count = tokio::time::timeout(TIMEOUT, read).await.expect("in time");
             assert_ne!(count.expect("read"), 0, "the connection was closed");
         }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::Schema;
-use ovsdb::json::{Document, Scanner};
+use ovsdb::jsonrpc::Framer;
 use ovsdb_engine::Version;
 use ovsdb_server::commit_log::InMemoryLog;
 use ovsdb_server::listener::Listener;
@@ -102,8 +102,7 @@ fn answer(call: &MethodCall) -> MethodResult {
 
 struct Client {
     stream: UnixStream,
-    scanner: Scanner,
-    input: Vec<u8>,
+    input: Framer,
     /// The last sent text, for error messages.
     last_sent: String,
 }
@@ -195,8 +194,7 @@ impl TranscriptRunner {
             let stream = UnixStream::connect(socket).await.expect("connect");
             let client = Client {
                 stream,
-                scanner: Scanner::new(),
-                input: Vec::new(),
+                input: Framer::default(),
                 last_sent: String::new(),
             };
             self.clients.insert(name.to_owned(), client);
@@ -276,13 +274,11 @@ impl Client {
     /// Returns the next message with its members in alphabetical order, or `None` at the end of the connection.
     async fn next(&mut self) -> Option<String> {
         loop {
-            if let Some(length) = self.scanner.scan(&self.input).expect("JSON") {
-                let rest = self.input.split_off(length);
-                let text = std::mem::replace(&mut self.input, rest);
-                let document = Document::from_scanned(&mut self.scanner, text).expect("JSON");
+            if let Some(document) = self.input.take().expect("JSON") {
                 return Some(document.root().canonical());
             }
-            let read = self.stream.read_buf(&mut self.input);
+            let mut buffer = self.input.read_buffer();
+            let read = self.stream.read_buf(&mut buffer);
             let read = tokio::time::timeout(TIMEOUT, read).await;
             match read.unwrap_or_else(|_| panic!("timeout: no message after {}", self.last_sent)) {
                 Ok(0) | Err(_) => return None,

@@ -1,7 +1,7 @@
 //! Splits a stream into JSON-RPC messages, as sessions, control sockets and members do.
 
-use ovsdb::json::{Document, Json, Scanner};
-use ovsdb::message::Message;
+use ovsdb::json::{Document, Json};
+use ovsdb::jsonrpc::{Framer, Message};
 
 /// Splits the stream twice, at once and in pieces, and checks that the messages are the same. The first byte is the
 /// size of the pieces.
@@ -16,23 +16,20 @@ pub fn run(data: &[u8]) {
 /// Returns descriptions of the messages in a stream, and the error after them if there is one.
 fn messages(stream: &[u8], size: usize) -> Vec<String> {
     let mut found = Vec::new();
-    let mut scanner = Scanner::new();
-    let mut input = Vec::new();
+    let mut framer = Framer::default();
     for piece in stream.chunks(size) {
-        input.extend_from_slice(piece);
+        framer.push(piece);
         loop {
-            let length = match scanner.scan(&input) {
-                Ok(Some(length)) => length,
+            match framer.take() {
+                Ok(Some(document)) => found.push(describe(document.root())),
                 Ok(None) => break,
                 Err(error) => {
                     found.push(error.to_string());
                     return found;
                 }
-            };
-            let text: Vec<u8> = input.drain(..length).collect();
-            let document = Document::from_scanned(&mut scanner, text).expect("scanned");
-            found.push(describe(document.root()));
+            }
         }
+        framer.tidy();
     }
     found
 }

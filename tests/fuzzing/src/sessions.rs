@@ -3,7 +3,7 @@
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use ovsdb::json::Scanner;
+use ovsdb::jsonrpc::Framer;
 use ovsdb_server::commit_log::InMemoryLog;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
@@ -45,14 +45,13 @@ pub fn run(data: &[u8]) {
             .await
             .expect("the session ends")
     });
-    let mut scanner = Scanner::new();
-    let mut rest = &received[..];
-    while let Some(length) = scanner.scan(rest).expect("the server sends JSON") {
-        rest = &rest[length..];
-        scanner = Scanner::new();
+    let mut framer = Framer::default();
+    framer.push(&received);
+    while let Some((_, length)) = framer.peek().expect("the server sends JSON") {
+        framer.consume(length);
     }
     assert!(
-        rest.is_empty(),
+        framer.unhandled() == 0,
         "the last message of the server is incomplete"
     );
 }

@@ -6,8 +6,8 @@ use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
 use bytes::Bytes;
-use ovsdb::json::{Document, Scanner};
-use ovsdb::message::Message;
+use ovsdb::json::Document;
+use ovsdb::jsonrpc::{Framer, Message};
 use ovsdb::{Schema, Uuid};
 use ovsdb_compat::replication::relay::Relay;
 use ovsdb_compat::replication::standby::{ExcludedTables, Phase, Replication};
@@ -151,12 +151,10 @@ impl Harness {
 
     /// Checks and records the requests that the relay or standby has sent. Returns their methods.
     fn take_requests(&mut self) -> Vec<String> {
-        let sent = self.protocol.take_sent();
+        let mut sent = Framer::default();
+        sent.push(&self.protocol.take_sent());
         let mut methods = Vec::new();
-        let mut rest = &sent[..];
-        let mut scanner = Scanner::new();
-        while let Some(length) = scanner.scan(rest).expect("JSON") {
-            let document = Document::parse(&rest[..length]).expect("JSON");
+        while let Some(document) = sent.take().expect("JSON") {
             let message = Message::parse(document.root()).expect("a message");
             let Message::Request { method, id, .. } = message else {
                 panic!("a relay or standby only sends requests");
@@ -171,10 +169,8 @@ impl Harness {
                 _ => self.last_request = number,
             }
             methods.push(method.to_string());
-            rest = &rest[length..];
-            scanner = Scanner::new();
         }
-        assert!(rest.is_empty(), "the last message is incomplete");
+        assert_eq!(sent.unhandled(), 0, "the last message is incomplete");
         methods
     }
 

@@ -17,12 +17,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 use ovsdb_util::counters::Counter;
 
 use format::{ReplyFormat, requested_format};
 
-pub use serving::{MAX_REQUEST, serve};
+pub use serving::serve;
 
 /// The output of a command: the text of the result or of the error.
 pub type CommandOutput = Result<String, String>;

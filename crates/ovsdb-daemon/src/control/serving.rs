@@ -4,7 +4,10 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ovsdb::json::{Document, Scanner};
+use bytes::Bytes;
+use ovsdb::json::Document;
+use ovsdb::jsonrpc::Framer;
+use ovsdb::jsonrpc::limits::MAX_CONTROL_REQUEST;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::message_log;
@@ -16,8 +19,6 @@ use tracing::{Instrument as _, Span};
 use crate::control::Commands;
 use crate::control::format::ReplyFormat;
 
-/// Maximum size of a request and its index, in bytes. The connection of a client that exceeds it is closed.
-pub const MAX_REQUEST: usize = 1 << 20;
 /// Maximum time to finish commands and replies when the server stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -62,13 +63,12 @@ async fn serve_client(
     commands: Arc<Commands>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let mut scanner = Scanner::new();
-    let mut input = Vec::new();
+    let mut input = Framer::default();
     let mut format = ReplyFormat::default();
     loop {
         let request = tokio::select! {
             biased;
-            request = next_text(&mut stream, &mut scanner, &mut input) => request,
+            request = next_text(&mut stream, &mut input) => request,
             _ = stopped.wait_for(|stopped| *stopped) => return,
         };
         let reply = match request {
@@ -97,22 +97,16 @@ async fn serve_client(
 /// Reads the next JSON text. Returns `None` if the client has closed the connection.
 async fn next_text(
     stream: &mut Stream,
-    scanner: &mut Scanner,
-    input: &mut Vec<u8>,
-) -> Result<Option<Document<Vec<u8>>>, String> {
+    input: &mut Framer,
+) -> Result<Option<Document<Bytes>>, String> {
     loop {
-        if let Some(length) = scanner.scan(input).map_err(|e| e.to_string())? {
-            let rest = input.split_off(length);
-            let text = std::mem::replace(input, rest);
-            return match Document::from_scanned(scanner, text) {
-                Some(document) => Ok(Some(document)),
-                None => Err("request cannot be read".to_owned()),
-            };
+        if let Some(document) = input.take().map_err(|e| e.to_string())? {
+            return Ok(Some(document));
         }
-        if input.len() + scanner.memory() >= MAX_REQUEST {
-            return Err(format!("request longer than {MAX_REQUEST} bytes"));
+        if input.memory() >= MAX_CONTROL_REQUEST {
+            return Err(format!("request longer than {MAX_CONTROL_REQUEST} bytes"));
         }
-        match stream.read_buf(input).await {
+        match stream.read_buf(&mut input.read_buffer()).await {
             Ok(0) => return Ok(None),
             Ok(_) => {}
             Err(error) => return Err(error.to_string()),
@@ -219,7 +213,7 @@ mod tests {
         for garbage in [
             b"hello".to_vec(),
             b"{}".to_vec(),
-            [b"[\"".to_vec(), vec![b'x'; MAX_REQUEST]].concat(),
+            [b"[\"".to_vec(), vec![b'x'; MAX_CONTROL_REQUEST]].concat(),
         ] {
             let mut client = UnixStream::connect(running.path()).await.unwrap();
             let _ = client.write_all(&garbage).await;

@@ -3,8 +3,10 @@
 use std::io;
 use std::time::Duration;
 
-use ovsdb::json::{Document, Json, Scanner, write};
-use ovsdb::message::Message;
+use bytes::Bytes;
+use ovsdb::json::{Document, Json, write};
+use ovsdb::jsonrpc::limits::DEFAULT_MAX_REPLY;
+use ovsdb::jsonrpc::{Framer, Message};
 use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
@@ -16,15 +18,12 @@ use crate::tls::HandshakeError;
 
 /// Timeout of a TLS handshake. Most callers use a shorter timeout for the whole request.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Default maximum length of a received message, in bytes. See [`Client::set_max_message`].
-const DEFAULT_MAX_MESSAGE: usize = 64 << 20;
 
 /// A connection to an OVSDB server. It has no timeouts: callers set them.
 #[derive(Debug)]
 pub struct Client {
     stream: Stream,
-    scanner: Scanner,
-    input: Vec<u8>,
+    input: Framer,
     last_id: i64,
     max_message: usize,
     progress: ProgressCallback,
@@ -88,10 +87,9 @@ impl Client {
         };
         Ok(Client {
             stream,
-            scanner: Scanner::new(),
-            input: Vec::new(),
+            input: Framer::default(),
             last_id: 0,
-            max_message: DEFAULT_MAX_MESSAGE,
+            max_message: DEFAULT_MAX_REPLY,
             progress: ProgressCallback(Box::new(|_| {})),
         })
     }
@@ -140,24 +138,20 @@ impl Client {
         }
     }
 
-    async fn receive(&mut self) -> Result<Document<Vec<u8>>, CallError> {
+    async fn receive(&mut self) -> Result<Document<Bytes>, CallError> {
         let invalid = |what: &dyn std::fmt::Display| CallError::Protocol(what.to_string());
         loop {
-            let end = self.scanner.scan(&self.input).map_err(|e| invalid(&e))?;
-            if let Some(length) = end {
-                let rest = self.input.split_off(length);
-                let text = std::mem::replace(&mut self.input, rest);
-                let document = Document::from_scanned(&mut self.scanner, text);
-                return document.ok_or_else(|| invalid(&"a message cannot be read"));
+            if let Some(document) = self.input.take().map_err(|e| invalid(&e))? {
+                return Ok(document);
             }
-            if self.input.len() >= self.max_message {
+            if self.input.unhandled() >= self.max_message {
                 let limit = self.max_message;
                 return Err(invalid(&format!("message longer than {limit} bytes")));
             }
-            if self.stream.read_buf(&mut self.input).await? == 0 {
+            if self.stream.read_buf(&mut self.input.read_buffer()).await? == 0 {
                 return Err(CallError::Closed);
             }
-            (self.progress.0)(self.input.len());
+            (self.progress.0)(self.input.unhandled());
         }
     }
 }

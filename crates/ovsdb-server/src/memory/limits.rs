@@ -1,5 +1,6 @@
 //! The limits of a message, a request, a session and all sessions, which follow from one setting.
 
+use ovsdb::jsonrpc::limits::MAX_CLIENT_MESSAGE;
 use ovsdb_util::counters::CounterLabel;
 
 /// Default limit of all sessions with small databases, in bytes. With the program itself, and with what the allocator
@@ -12,9 +13,6 @@ pub const MIN_LIMIT: usize = 16 << 20;
 const DATABASE_FACTOR: usize = 4;
 /// Part of a cgroup's limit that is left to the program and to the buffers of its sockets, in bytes.
 const PROGRAM_MEMORY: usize = 128 << 20;
-/// Maximum memory of one message whatever the limit, in bytes. It covers the text and an index of its values, which is
-/// larger than the text if the values are short.
-const MAX_MESSAGE: usize = 256 << 20;
 
 /// What the limits depend on, besides the size of the databases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,7 +55,7 @@ impl Limit {
     pub(super) fn part_of(self, total: usize) -> usize {
         match self {
             // A session must have room for a message and for a copy of it, such as its parsed form or its echo.
-            Limit::Message => MAX_MESSAGE.min(total / 5 * 2),
+            Limit::Message => MAX_CLIENT_MESSAGE.min(total / 5 * 2),
             Limit::Results => total / 2,
             // A session that stays within its limit does not displace the ordinary ones.
             Limit::Session => total - total / 16,

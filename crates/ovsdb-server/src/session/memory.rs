@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use ovsdb::json::Json;
+use ovsdb::jsonrpc::Framer;
 
 use super::exit::SessionExit;
 use super::{HIGH_WATER, Session};
 use crate::counters::SessionEnd;
-use crate::input::Input;
 use crate::memory::{Account, Limit, Reservation, Share};
 use crate::outbox::Outbox;
 
@@ -106,7 +106,7 @@ impl Session {
     /// may already be using the memory.
     pub(super) fn free_memory(&mut self) {
         self.account().close();
-        (self.input, self.outbox) = (Input::default(), Outbox::default());
+        (self.input, self.outbox) = (Framer::default(), Outbox::default());
         self.monitors = Default::default();
         self.memory = SessionMemory::new(self.account());
     }

@@ -24,6 +24,7 @@ use std::time::Instant;
 
 use ovsdb::Schema;
 use ovsdb::json::Json;
+use ovsdb::jsonrpc::Framer;
 use ovsdb_engine::RbacRole;
 use ovsdb_net::probe::Probe;
 use ovsdb_net::stream::{Connection, Stream};
@@ -32,7 +33,6 @@ use tokio::io::Interest;
 
 use crate::counters::ErrorKind;
 use crate::host_check::{self, HostCheck};
-use crate::input::Input;
 use crate::locks::SessionId;
 use crate::mailbox::{Mailbox, SessionEvent};
 use crate::message_log;
@@ -76,7 +76,7 @@ struct Session {
     mailbox: Arc<Mailbox>,
     stream: Stream,
     peer: String,
-    input: Input,
+    input: Framer,
     memory: SessionMemory,
     /// A job that is submitted as soon as the memory of its large message is free.
     deferred_job: Option<Submission>,
@@ -147,7 +147,7 @@ pub(crate) async fn run(
         registration: service.session_registry.enter(id, &peer),
         stream,
         peer,
-        input: Input::default(),
+        input: Framer::default(),
         memory: SessionMemory::new(&mailbox.account),
         deferred_job: None,
         stalled: false,

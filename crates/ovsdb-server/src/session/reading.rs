@@ -5,7 +5,7 @@ use std::io;
 use std::time::Instant;
 
 use ovsdb::json::Json;
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 use ovsdb_util::blocking::{TimeSlice, block_if_large};
 
 use super::exit::SessionExit;
@@ -49,12 +49,12 @@ impl Session {
         if self.input.unhandled() == 0 || !self.can_handle_request() {
             return 0;
         }
-        self.stalled = false;
+        let was_stalled = std::mem::take(&mut self.stalled);
         let mut input = std::mem::take(&mut self.input);
         let mut handled = 0;
         while self.wants_input() && (handled == 0 || !time_slice.is_over()) {
-            let (available, new) = (input.unhandled(), input.is_new());
-            let next = match input.next_message() {
+            let available = input.unhandled();
+            let next = match input.peek() {
                 Ok(next) => next,
                 Err(error) => {
                     self.fail(format!("error parsing stream: {error}"));
@@ -68,13 +68,13 @@ impl Session {
             if length >= LARGE_MESSAGE && !self.count_message(document.root()) {
                 break;
             }
-            if new {
+            // A stalled request was logged when it was first read.
+            if handled > 0 || !was_stalled {
                 message_log::received(&self.service.span, &self.peer, document.root());
             }
             let outcome = self.handle(document.root(), length, last).await;
             drop(document);
             if outcome == Handled::Later {
-                input.put_back();
                 self.stalled = true;
                 break;
             }

@@ -16,16 +16,12 @@ pub struct Document<T> {
 
 impl<T: AsRef<[u8]>> Document<T> {
     /// Creates a document from a text whose end `scanner` has found, and resets the scanner for the next text.
-    ///
-    /// Returns `None` if the scanner is not at the end of a text of this length.
-    pub fn from_scanned(scanner: &mut Scanner, text: T) -> Option<Self> {
-        if scanner.scan(text.as_ref()) != Ok(Some(text.as_ref().len())) {
-            return None;
-        }
-        Some(Document {
+    pub(crate) fn from_scanned(scanner: &mut Scanner, text: T) -> Self {
+        debug_assert_eq!(scanner.scan(text.as_ref()), Ok(Some(text.as_ref().len())));
+        Document {
             tokens: scanner.take_tokens(),
             text,
-        })
+        }
     }
 
     /// Parses a text that consists of one array or object and white space.
@@ -51,6 +47,11 @@ impl<T: AsRef<[u8]>> Document<T> {
             tokens: scanner.take_tokens(),
             text,
         })
+    }
+
+    /// Returns the whole text, with any white space around the value.
+    pub fn text(&self) -> &T {
+        &self.text
     }
 
     /// Returns the outermost value.

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use ovsdb::json::Scanner;
+use ovsdb::jsonrpc::Framer;
 use ovsdb_file::testing::SimulatedDisk;
 use ovsdb_raft::entry::{Index, ServerId, Term};
 use ovsdb_raft::wire::message::{AppendReply, AppendResult, VoteReply};
@@ -30,7 +29,7 @@ pub struct Promises {
 #[derive(Default)]
 struct State {
     /// The incomplete message of each direction of a connection.
-    streams: BTreeMap<u64, (Scanner, Vec<u8>)>,
+    streams: BTreeMap<u64, Framer>,
     logs: BTreeMap<usize, SyncedLog>,
     /// Members that run `ovsdb-server`.
     legacy: BTreeMap<usize, Arc<Mutex<LegacyRaft>>>,
@@ -243,16 +242,15 @@ impl Promises {
 impl Observer for Promises {
     fn sent(&self, connection: u64, from: usize, to: usize, bytes: &[u8]) {
         let mut state = self.state.lock();
-        let (mut scanner, mut text) = state.streams.remove(&connection).unwrap_or_default();
-        text.extend_from_slice(bytes);
-        while let Ok(Some(end)) = scanner.scan(&text) {
-            let rest = text.split_off(end);
-            let message = Bytes::from(std::mem::replace(&mut text, rest));
-            scanner = Scanner::new();
-            let readable = String::from_utf8_lossy(&message);
+        let mut framer = state.streams.remove(&connection).unwrap_or_default();
+        framer.tidy();
+        framer.push(bytes);
+        while let Ok(Some(document)) = framer.take() {
+            let message = document.text();
+            let readable = String::from_utf8_lossy(message);
             self.trace
                 .note(format_args!("{from} > {to} {readable:.MAX_TRACED_CHARS$}"));
-            match Message::parse(&message) {
+            match Message::parse(message) {
                 Ok(message) => {
                     self.check_message(&mut state, from, &message);
                     self.check_repeats(&mut state, connection, to, &message);
@@ -262,6 +260,6 @@ impl Observer for Promises {
                 Err(error) => self.trace.note(format_args!("invalid message: {error}")),
             }
         }
-        state.streams.insert(connection, (scanner, text));
+        state.streams.insert(connection, framer);
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ovsdb::Uuid;
-use ovsdb::json::Scanner;
+use ovsdb::jsonrpc::Framer;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::wire::message::{AddServerRequest, HelloRequest};
 use ovsdb_raft::wire::transport::Network;
@@ -313,12 +313,14 @@ async fn transfer(
         }
     };
     let reading = async {
-        let (mut scanner, mut text) = (Scanner::new(), Vec::new());
-        while read.read_buf(&mut text).await.is_ok_and(|count| count > 0) {
-            while let Ok(Some(end)) = scanner.scan(&text) {
-                let rest = text.split_off(end);
-                let message = Bytes::from(std::mem::replace(&mut text, rest));
-                scanner = Scanner::new();
+        let mut framer = Framer::default();
+        while read
+            .read_buf(&mut framer.read_buffer())
+            .await
+            .is_ok_and(|count| count > 0)
+        {
+            while let Ok(Some(document)) = framer.take() {
+                let message = document.text().clone();
                 if events.send(Event::Message(number, message)).is_err() {
                     return;
                 }

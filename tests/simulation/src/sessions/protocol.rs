@@ -1,6 +1,6 @@
 //! The JSON-RPC messages of simulated clients (RFC 7047; ovsdb-server(7)).
 
-use ovsdb::json::Scanner;
+use ovsdb::jsonrpc::Framer;
 use serde_json::{Value, json};
 
 /// The name of the only lock.
@@ -53,24 +53,21 @@ pub fn change(number: u64, requests: &Value) -> String {
 
 /// Splits the data of a connection into messages.
 #[derive(Default)]
-pub struct Reader {
-    scanner: Scanner,
-    text: Vec<u8>,
-}
+pub struct Reader(Framer);
 
 impl Reader {
     /// Adds received data.
     pub fn push(&mut self, bytes: &[u8]) {
-        self.text.extend_from_slice(bytes);
+        self.0.tidy();
+        self.0.push(bytes);
     }
 
     /// Returns the next complete message, or `None` if there is none.
     pub fn next(&mut self) -> Option<Incoming> {
-        let end = self.scanner.scan(&self.text).ok()??;
-        let rest = self.text.split_off(end);
-        let message = std::mem::replace(&mut self.text, rest);
-        self.scanner = Scanner::new();
-        Some(parse(serde_json::from_slice(&message).unwrap_or_default()))
+        let message = self.0.take().ok()??;
+        Some(parse(
+            serde_json::from_slice(message.text()).unwrap_or_default(),
+        ))
     }
 }
 

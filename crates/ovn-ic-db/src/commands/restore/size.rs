@@ -4,15 +4,13 @@ use std::time::Duration;
 
 use anyhow::bail;
 use ovsdb::json::Scanner;
+use ovsdb::jsonrpc::limits::MAX_CLIENT_MESSAGE;
 use ovsdb_net::client::{CallError, quoted};
 use ovsdb_server::memory::MIN_LIMIT;
 use ovsdb_server::report::{self, DatabaseStatus};
 
 use crate::client::ServerConnection;
 
-/// Maximum memory of a message and its JSON index in an ovn-ic-db server that reports no limit, in bytes. A server closes
-/// the connection if a message needs more.
-const DEFAULT_MESSAGE_LIMIT: usize = 256 << 20;
 /// A limit that no server goes below, in bytes.
 const LOWEST_MESSAGE_LIMIT: usize = MIN_LIMIT / 4;
 /// Upper bound of the memory that a message and its JSON index need, as a multiple of the message's length.
@@ -41,7 +39,7 @@ pub async fn check(
         _ => None,
     };
     let reported = reported.and_then(|report| usize::try_from(report.message_limit?).ok());
-    if fits(params, reported.unwrap_or(DEFAULT_MESSAGE_LIMIT)) {
+    if fits(params, reported.unwrap_or(MAX_CLIENT_MESSAGE)) {
         return Ok(());
     }
     bail!(

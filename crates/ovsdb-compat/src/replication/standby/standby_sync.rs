@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use ovsdb::json::{Json, write};
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 use ovsdb::{Error, Schema, Tag, Uuid, atom};
 use ovsdb_engine::updates::{self, UpdateEncoding};
 use ovsdb_engine::{Changes, Version};

@@ -3,10 +3,9 @@
 use std::io;
 use std::time::Instant;
 
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::{Framer, Message};
 use ovsdb_net::probe::{Action, Probe};
 use ovsdb_net::stream::Stream;
-use ovsdb_server::input::Input;
 use ovsdb_server::message_log;
 use ovsdb_util::blocking::block_if_large;
 use tokio::io::Interest;
@@ -66,7 +65,7 @@ pub(super) struct UpstreamConnection<'a, T> {
     out: Outgoing,
     /// Number of bytes that the server's messages have caused to be queued, since the queue was last empty.
     reply_bytes: usize,
-    input: Input,
+    input: Framer,
     pub(super) probe: Probe,
     buffer: Vec<u8>,
     max_message: usize,
@@ -93,7 +92,7 @@ impl<'a, T: UpstreamProtocol> UpstreamConnection<'a, T> {
             protocol,
             out: Outgoing::default(),
             reply_bytes: 0,
-            input: Input::default(),
+            input: Framer::default(),
             probe: Probe::new(interval, now),
             buffer: vec![0; READ_SIZE],
             max_message: settings.max_message,
@@ -197,7 +196,7 @@ impl<'a, T: UpstreamProtocol> UpstreamConnection<'a, T> {
 
     fn handle_messages(&mut self) -> Result<(), DisconnectReason> {
         while self.protocol.can_receive() {
-            let next = match self.input.next_message() {
+            let next = match self.input.peek() {
                 Ok(next) => next,
                 Err(error) => {
                     return Err(DisconnectReason::InvalidInput(format!(

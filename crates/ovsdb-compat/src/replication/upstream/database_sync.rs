@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 use ovsdb::{Error, Schema, Uuid};
 
 use super::monitor_messages::{

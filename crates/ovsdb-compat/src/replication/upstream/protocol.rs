@@ -1,6 +1,6 @@
 //! The interface between a connection to another server and the JSON-RPC exchange on it.
 
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 
 use ovsdb_server::outbox::Outbox;
 

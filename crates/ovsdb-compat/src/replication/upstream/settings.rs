@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ovsdb::jsonrpc::limits::MAX_PEER_MESSAGE;
 use ovsdb_net::tls::SharedTls;
 
 use super::SourceRemotes;
@@ -10,8 +11,6 @@ use super::SourceRemotes;
 const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(8);
 /// Default of [`UpstreamConfig::probe`].
 const DEFAULT_PROBE_INTERVAL: Duration = Duration::from_secs(60);
-/// Default of [`UpstreamConfig::max_message`], in bytes. A message can contain a whole database.
-const DEFAULT_MAX_MESSAGE: usize = 2 << 30;
 
 /// How to connect to another server.
 #[derive(Debug, Clone)]
@@ -38,7 +37,7 @@ impl UpstreamConfig {
             max_backoff: DEFAULT_MAX_BACKOFF,
             probe: Some(DEFAULT_PROBE_INTERVAL),
             keys: SharedTls::none(),
-            max_message: DEFAULT_MAX_MESSAGE,
+            max_message: MAX_PEER_MESSAGE,
         }
     }
 }

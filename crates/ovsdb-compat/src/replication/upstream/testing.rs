@@ -1,7 +1,7 @@
 //! Access for tests and fuzzers to the protocol with another server, without a connection.
 
 use ovsdb::json::Json;
-use ovsdb::message::Message;
+use ovsdb::jsonrpc::Message;
 
 use super::{DisconnectAction, Outgoing, UpstreamProtocol};
 

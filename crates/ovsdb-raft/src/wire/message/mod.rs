@@ -209,8 +209,8 @@ impl Message {
     pub fn parse(text: &Bytes) -> Result<Message, MessageError> {
         let document =
             Document::parse(text.clone()).map_err(|error| MessageError(error.to_string()))?;
-        match ovsdb::message::Message::parse(document.root()).map_err(MessageError)? {
-            ovsdb::message::Message::Notification { method, params } => {
+        match ovsdb::jsonrpc::Message::parse(document.root()).map_err(MessageError)? {
+            ovsdb::jsonrpc::Message::Notification { method, params } => {
                 Message::from_notification(&method, params, text)
             }
             _ => Err(MessageError::new("expecting notification")),

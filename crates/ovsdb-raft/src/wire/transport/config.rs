@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb::jsonrpc::limits::{MAX_FIRST_PEER_MESSAGE, MAX_PEER_MESSAGE};
 use ovsdb_net::tls::SharedTls;
 
 use super::network::Network;
@@ -57,9 +58,9 @@ pub struct TransportConfig {
 impl Default for TransportConfig {
     fn default() -> Self {
         TransportConfig {
-            max_message: 2 << 30,
+            max_message: MAX_PEER_MESSAGE,
             max_nonmember_bytes: 256 << 20,
-            max_first_message: 64 << 10,
+            max_first_message: MAX_FIRST_PEER_MESSAGE,
             first_message_timeout: Duration::from_secs(10),
             max_accepted: ovsdb_util::descriptors::shares().raft,
             max_queued_messages: 4096,

@@ -97,7 +97,7 @@ impl ConnectionTask {
     }
 
     async fn read(&self, mut read: impl AsyncRead + Unpin) -> CloseReason {
-        let mut reader = MessageReader::new();
+        let mut reader = MessageReader::default();
         let mut receipts = ReceiptTimer::default();
         loop {
             match read.read_buf(&mut reader.read_buffer()).await {
@@ -154,12 +154,9 @@ impl ConnectionTask {
     }
 
     async fn handle(&self, received: ReceivedMessage) -> Result<(), CloseReason> {
-        use ovsdb::message::Message as Rpc;
-        let ReceivedMessage {
-            text,
-            document,
-            held,
-        } = received;
+        use ovsdb::jsonrpc::Message as Rpc;
+        let ReceivedMessage { document, held } = received;
+        let text = document.text();
         let invalid =
             |error: String| CloseReason::Refused(PeerRejection::InvalidMessage(error).into());
         match Rpc::parse(document.root()).map_err(invalid)? {
@@ -168,7 +165,7 @@ impl ConnectionTask {
                     let (db, address) = (self.shared.db(), self.shared.address_of(self.id));
                     traffic::log_received(&db, &address, &method, params.source());
                 }
-                let parse = || Message::from_notification(&method, params, &text);
+                let parse = || Message::from_notification(&method, params, text);
                 let message = block_if_large(text.len(), parse).map_err(|error| {
                     let method: String = method.chars().take(40).collect();
                     invalid(format!("{}: {error}", method.escape_debug()))

@@ -1,27 +1,20 @@
-//! Splitting the received bytes into messages.
+//! Taking received messages within the limits of their length and memory.
 
+use bytes::Bytes;
 use bytes::buf::Limit;
-use bytes::{BufMut, Bytes, BytesMut};
-use ovsdb::json::{Document, Scanner};
+use ovsdb::json::{Document, SyntaxError};
+use ovsdb::jsonrpc::Framer;
 
 use super::budget::{MemoryBudget, MemoryReservation, MessageMemory};
 use super::identity::PeerRejection;
 
-/// Minimum length in bytes of a message that keeps its part of the read buffer. Shorter ones are copied, so that a
-/// stored log entry does not keep a large buffer in memory.
-const MIN_ZERO_COPY_BYTES: usize = 16 << 10;
-/// Maximum number of bytes per read.
-const READ_SIZE: usize = 64 << 10;
 /// Number of bytes of an incomplete message on each connection that do not count towards the memory budget.
 const UNBUDGETED_BYTES: usize = 1 << 20;
 
 /// Buffer of received bytes, from which complete messages are taken.
-///
-/// Each byte is scanned only once, however many reads a message takes.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct MessageReader {
-    bytes: BytesMut,
-    scanner: Scanner,
+    framer: Framer,
     /// Memory of the incomplete message, or `None` while it is short.
     reservation: Option<MemoryReservation>,
 }
@@ -36,29 +29,18 @@ pub(super) struct ReadLimits<'a> {
 
 /// Complete message.
 pub(super) struct ReceivedMessage {
-    pub(super) text: Bytes,
     pub(super) document: Document<Bytes>,
     pub(super) held: MessageMemory,
 }
 
 impl MessageReader {
-    pub(super) fn new() -> Self {
-        MessageReader {
-            bytes: BytesMut::new(),
-            scanner: Scanner::new(),
-            reservation: None,
-        }
-    }
-
-    /// Returns the buffer to read into. One read is limited to [`READ_SIZE`], so that other tasks can run in between.
-    pub(super) fn read_buffer(&mut self) -> Limit<&mut BytesMut> {
-        self.bytes.reserve(READ_SIZE);
-        (&mut self.bytes).limit(READ_SIZE)
+    pub(super) fn read_buffer(&mut self) -> Limit<&mut Vec<u8>> {
+        self.framer.read_buffer()
     }
 
     /// Returns whether the buffer contains an incomplete message.
     pub(super) fn has_partial_message(&self) -> bool {
-        !self.scanner.is_empty()
+        self.framer.has_partial_message()
     }
 
     /// Takes the next message. Returns `None` if it is not complete yet.
@@ -66,15 +48,13 @@ impl MessageReader {
         &mut self,
         limits: &ReadLimits<'_>,
     ) -> Result<Option<ReceivedMessage>, Box<PeerRejection>> {
-        let end = self
-            .scanner
-            .scan(&self.bytes)
-            .map_err(|error| PeerRejection::InvalidJson(error.to_string()))?;
-        let length = end.unwrap_or(self.bytes.len());
+        let invalid = |error: SyntaxError| PeerRejection::InvalidJson(error.to_string());
+        let end = self.framer.scan().map_err(invalid)?;
+        let length = end.unwrap_or(self.framer.unhandled());
         if length > limits.max_length {
             return Err(PeerRejection::TooLong(limits.max_length).into());
         }
-        let memory = length + self.scanner.memory();
+        let memory = length + self.framer.index_memory();
         let over_limit = || Box::new(PeerRejection::MemoryLimit(limits.budget.limit()));
         if !self.reserve(memory.saturating_sub(UNBUDGETED_BYTES), limits.budget) {
             return Err(over_limit());
@@ -84,7 +64,7 @@ impl MessageReader {
         }
         let mut held = MessageMemory::default();
         let reservation = self.reservation.take();
-        if length >= MIN_ZERO_COPY_BYTES {
+        if length >= Framer::MIN_ZERO_COPY_BYTES {
             let mut reservation = reservation.unwrap_or_else(|| limits.budget.reservation());
             // The index is freed soon, but the parsed message takes about as much memory.
             if !reservation.resize(memory) {
@@ -92,25 +72,8 @@ impl MessageReader {
             }
             held = MessageMemory::new(reservation);
         }
-        let text = self.take_text(length);
-        let document = Document::from_scanned(&mut self.scanner, text.clone());
-        Ok(document.map(|document| ReceivedMessage {
-            text,
-            document,
-            held,
-        }))
-    }
-
-    fn take_text(&mut self, length: usize) -> Bytes {
-        if length < MIN_ZERO_COPY_BYTES {
-            let text = Bytes::copy_from_slice(&self.bytes[..length]);
-            bytes::Buf::advance(&mut self.bytes, length);
-            return text;
-        }
-        let rest = BytesMut::from(&self.bytes[length..]);
-        let mut text = std::mem::replace(&mut self.bytes, rest);
-        text.truncate(length);
-        text.freeze()
+        let document = self.framer.take().map_err(invalid)?;
+        Ok(document.map(|document| ReceivedMessage { document, held }))
     }
 
     /// Changes the reservation for the incomplete message to `bytes_needed`. Returns false if that exceeds the budget.
@@ -134,7 +97,7 @@ mod tests {
     use super::*;
 
     fn push(reader: &mut MessageReader, bytes: &[u8]) {
-        reader.bytes.extend_from_slice(bytes);
+        reader.framer.push(bytes);
     }
 
     fn next(
@@ -146,30 +109,10 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_complete_however_reads_split_them() {
-        let long = format!("[\"{}\"]", "x".repeat(MIN_ZERO_COPY_BYTES));
-        let stream = format!("{{\"a\":1}}\n[2]{long} {{}}");
-        let budget = MemoryBudget::new(1 << 20);
-        for step in [1, 3, 7, 1000, stream.len()] {
-            let mut reader = MessageReader::new();
-            let mut texts = Vec::new();
-            for bytes in stream.as_bytes().chunks(step) {
-                push(&mut reader, bytes);
-                while let Some(received) = next(&mut reader, 1 << 20, &budget).expect("JSON") {
-                    let text = received.text.trim_ascii();
-                    texts.push(String::from_utf8_lossy(text).into_owned());
-                }
-            }
-            assert_eq!(texts, ["{\"a\":1}", "[2]", &long, "{}"], "{step}");
-            assert!(!reader.has_partial_message());
-        }
-    }
-
-    #[test]
     fn too_long_message_or_invalid_json_is_rejected() {
         let budget = MemoryBudget::new(0);
         let rejected = |bytes: &[u8]| {
-            let mut reader = MessageReader::new();
+            let mut reader = MessageReader::default();
             push(&mut reader, bytes);
             next(&mut reader, 99, &budget)
                 .err()
@@ -185,10 +128,10 @@ mod tests {
         let budget = MemoryBudget::new(UNBUDGETED_BYTES + 100);
         let mut part = vec![b' '; UNBUDGETED_BYTES + 60];
         part[0] = b'[';
-        let mut one = MessageReader::new();
+        let mut one = MessageReader::default();
         push(&mut one, &part);
         assert!(next(&mut one, usize::MAX, &budget).is_ok());
-        let mut two = MessageReader::new();
+        let mut two = MessageReader::default();
         push(&mut two, &[&part[..], &part[1..]].concat());
         let rejected = next(&mut two, usize::MAX, &budget);
         assert_eq!(
@@ -207,7 +150,7 @@ mod tests {
     #[test]
     fn index_of_json_values_counts_towards_the_budget() {
         let budget = MemoryBudget::new(UNBUDGETED_BYTES);
-        let mut reader = MessageReader::new();
+        let mut reader = MessageReader::default();
         push(&mut reader, b"[");
         let rejected = (0..UNBUDGETED_BYTES / 1000).find(|_| {
             push(&mut reader, &b"1,".repeat(500));

@@ -1,4 +1,4 @@
-//! JSON-RPC messages (RFC 7047 section 4, JSON-RPC 1.0).
+//! Telling requests, notifications and replies apart.
 
 use std::borrow::Cow;
 
