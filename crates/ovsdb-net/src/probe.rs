@@ -11,7 +11,7 @@ pub const DEFAULT_INTERVAL: Duration = Duration::from_secs(5);
 /// The action at a deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
-    /// Send the request `{"id":"echo","method":"echo","params":[]}`.
+    /// Send the request of [`ovsdb::jsonrpc::envelope::probe`].
     SendEcho,
     /// Close the connection because the peer has not replied.
     Disconnect,

@@ -5,6 +5,7 @@ use std::io::{self, IoSlice};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ovsdb::jsonrpc::envelope::Output;
 use ovsdb_net::stream::Stream;
 
 use crate::memory::{Account, Reservation, Share, SharedBuffer};
@@ -50,6 +51,12 @@ pub struct Outbox {
     own_bytes: usize,
     /// Memory of the tail and of these segments. `None` if the peer is not a client.
     memory: Option<Reservation>,
+}
+
+impl Output for Outbox {
+    fn put(&mut self, bytes: &[u8]) {
+        self.copy(bytes);
+    }
 }
 
 impl Outbox {

@@ -17,7 +17,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
-use ovsdb::jsonrpc::Message;
+use ovsdb::jsonrpc::{Message, envelope};
 use ovsdb_util::counters::Counter;
 
 use format::{ReplyFormat, requested_format};
@@ -189,28 +189,19 @@ impl Commands {
             Err(body) => ("error", body),
         };
         tracing::debug!("replying with {outcome}, id={}: {body:?}", text(id));
-        let mut out = b"{\"id\":".to_vec();
-        out.extend_from_slice(id.source());
+        let mut out = Vec::new();
         match answer {
-            Ok(text) => {
-                out.extend_from_slice(b",\"result\":");
-                match format {
-                    ReplyFormat::Text => {
-                        write::string(&mut out, &ovsdb_util::text::lines(&line(text)))
-                    }
-                    ReplyFormat::Json => {
-                        out.extend_from_slice(b"{\"reply\":");
-                        write::string(&mut out, &text);
-                        out.extend_from_slice(b",\"reply-format\":\"plain\"}");
-                    }
+            Ok(text) => envelope::reply(&mut out, id.source(), |out| match format {
+                ReplyFormat::Text => write::string(out, &ovsdb_util::text::lines(&line(text))),
+                ReplyFormat::Json => {
+                    out.extend_from_slice(b"{\"reply\":");
+                    write::string(out, &text);
+                    out.extend_from_slice(b",\"reply-format\":\"plain\"}");
                 }
-                out.extend_from_slice(b",\"error\":null}");
-            }
-            Err(text) => {
-                out.extend_from_slice(b",\"result\":null,\"error\":");
-                write::string(&mut out, &ovsdb_util::text::lines(&line(text)));
-                out.push(b'}');
-            }
+            }),
+            Err(text) => envelope::error_reply(&mut out, id.source(), |out| {
+                write::string(out, &ovsdb_util::text::lines(&line(text)));
+            }),
         }
         Ok(out)
     }

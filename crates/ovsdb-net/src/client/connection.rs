@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ovsdb::json::{Document, Json, write};
+use ovsdb::jsonrpc::envelope::Output as _;
 use ovsdb::jsonrpc::limits::DEFAULT_MAX_REPLY;
-use ovsdb::jsonrpc::{Framer, Message};
+use ovsdb::jsonrpc::{Framer, Message, envelope};
 use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
@@ -111,14 +112,21 @@ impl Client {
     pub async fn call(&mut self, method: &str, params: &str) -> Result<Vec<u8>, CallError> {
         self.last_id += 1;
         let id = self.last_id;
-        let request = format!(r#"{{"method":"{method}","params":{params},"id":{id}}}"#);
-        self.stream.write_all(request.as_bytes()).await?;
+        let mut request = Vec::new();
+        envelope::request(
+            &mut request,
+            id.to_string().as_bytes(),
+            method,
+            params.as_bytes(),
+        );
+        self.stream.write_all(&request).await?;
         loop {
             let document = self.receive().await?;
             let message = Message::parse(document.root()).map_err(CallError::Protocol)?;
             match message {
                 Message::Request { method, params, id } if method == "echo" => {
-                    let reply = echo_reply(params, id);
+                    let mut reply = Vec::new();
+                    envelope::reply(&mut reply, id.source(), |out| out.put(params.source()));
                     self.stream.write_all(&reply).await?;
                 }
                 Message::Reply {
@@ -158,15 +166,6 @@ impl Client {
 
 fn no_keys() -> io::Error {
     io::Error::other("no TLS files are loaded")
-}
-
-fn echo_reply(params: Json<'_>, id: Json<'_>) -> Vec<u8> {
-    let mut out = b"{\"id\":".to_vec();
-    out.extend_from_slice(id.source());
-    out.extend_from_slice(b",\"result\":");
-    out.extend_from_slice(params.source());
-    out.extend_from_slice(b",\"error\":null}");
-    out
 }
 
 /// Converts the `error` member of a reply. The text is `details (error)` for an OVSDB error object, and the JSON text
@@ -223,7 +222,7 @@ mod tests {
         let result = result.await.expect("an end");
         drop(client);
         let request = server.await.expect("no panic");
-        assert_eq!(request, br#"{"method":"m","params":[1],"id":1}"#);
+        assert_eq!(request, br#"{"id":1,"method":"m","params":[1]}"#);
         result
     }
 

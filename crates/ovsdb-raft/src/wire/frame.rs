@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes};
+use ovsdb::jsonrpc::envelope::Output;
 
 /// Minimum length of a shared chunk in bytes. Shorter ones are copied, which is cheaper than writing them one by one.
 const MIN_SHARED_BYTES: usize = 4 << 10;
@@ -87,6 +88,12 @@ impl FrameWriter {
     fn push(&mut self, chunk: Bytes) {
         self.frame.length += chunk.len();
         self.frame.chunks.push(chunk);
+    }
+}
+
+impl Output for FrameWriter {
+    fn put(&mut self, bytes: &[u8]) {
+        self.tail.extend_from_slice(bytes);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use ovsdb::jsonrpc::envelope;
 use ovsdb_net::probe::Action;
 
 use super::Session;
@@ -42,10 +43,7 @@ impl Session {
         }
         match self.probe.on_deadline(now) {
             Action::Nothing => {}
-            Action::SendEcho => {
-                self.outbox
-                    .copy(b"{\"id\":\"echo\",\"method\":\"echo\",\"params\":[]}");
-            }
+            Action::SendEcho => envelope::probe(&mut self.outbox),
             Action::Disconnect => {
                 let why = "no response to inactivity probe";
                 return Err(SessionExit::Because(

@@ -4,10 +4,11 @@
 //! in the order in which the lock table has changed.
 
 use ovsdb::json::{Json, write};
+use ovsdb::jsonrpc::envelope;
 use ovsdb::members::is_id;
 use ovsdb::{Error, Tag};
 
-use super::{Request, Session, envelope};
+use super::{Request, Session};
 use crate::locks::{LockError, Locking};
 use crate::mailbox::SessionEvent;
 
@@ -91,6 +92,6 @@ impl Session {
         let mut param = Vec::new();
         write::string(&mut param, name);
         self.flush_monitors();
-        envelope::notification(&mut self.outbox, method, &param);
+        envelope::notification(&mut self.outbox, method, |out| out.copy(&param));
     }
 }

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use ovsdb::json::{Json, write};
+use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Tag};
 use ovsdb_engine::monitor::UpdateFormat;
 
-use super::{Handled, Request, Session, envelope};
+use super::{Handled, Request, Session};
 use crate::counters::ErrorKind;
 use crate::report;
 use crate::server_database;
@@ -129,17 +130,21 @@ impl Session {
     pub(super) fn error(&mut self, id: &[u8], error: &Error) {
         self.flush_monitors();
         self.count_error(ErrorKind::Ovsdb(error.tag));
-        envelope::error(&mut self.outbox, id, error);
+        envelope::error_reply(&mut self.outbox, id, |out| {
+            out.write(|out| error.write_json(out));
+        });
     }
 
     pub(super) fn error_text(&mut self, id: &[u8], text: &str) {
         self.flush_monitors();
         self.count_error(ErrorKind::Other);
-        envelope::error_text(&mut self.outbox, id, text);
+        envelope::error_reply(&mut self.outbox, id, |out| {
+            out.write(|out| write::string(out, text));
+        });
     }
 
     pub(super) fn result(&mut self, id: &[u8], json: &[u8]) {
         self.flush_monitors();
-        envelope::result(&mut self.outbox, id, json);
+        envelope::reply(&mut self.outbox, id, |out| out.copy(json));
     }
 }

@@ -3,7 +3,6 @@
 mod blocked;
 mod connection_log;
 mod deadlines;
-mod envelope;
 mod events;
 mod exit;
 mod locks;

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ovsdb::json::{Json, JsonKind, write};
+use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid, atom};
 use ovsdb_engine::monitor::UpdateFormat;
 use ovsdb_engine::{Changes, Monitor};
 use ovsdb_util::blocking::block_if_many_rows;
 
 use super::events::has_other_schemas;
-use super::{Request, Session, envelope};
+use super::{Request, Session};
 use crate::database::Committed;
 use crate::job::JobKey;
 use crate::memory::{Account, Reservation, Share, SharedBuffer, metered};
@@ -93,17 +94,15 @@ fn notify(
     transaction: Uuid,
     updates: &SharedBuffer,
 ) {
-    outbox.copy(b"{\"id\":null,\"method\":\"");
-    outbox.copy(format.method().as_bytes());
-    outbox.copy(b"\",\"params\":[");
-    outbox.copy(id);
-    outbox.copy(b",");
-    if format == UpdateFormat::Update3 {
-        outbox.write(|out| write::uuid(out, &transaction));
+    envelope::notification(outbox, format.method(), |outbox| {
+        outbox.copy(id);
         outbox.copy(b",");
-    }
-    outbox.share_counted(updates);
-    outbox.copy(b"]}");
+        if format == UpdateFormat::Update3 {
+            outbox.write(|out| write::uuid(out, &transaction));
+            outbox.copy(b",");
+        }
+        outbox.share_counted(updates);
+    });
 }
 
 impl Session {
@@ -170,7 +169,7 @@ impl Session {
         self.monitors.all.retain(|monitor| {
             let stale = monitor.is_stale(&monitor.served.database.committed());
             if stale {
-                envelope::notification(outbox, "monitor_canceled", &monitor.id);
+                envelope::notification(outbox, "monitor_canceled", |out| out.copy(&monitor.id));
             }
             !stale
         });
@@ -240,7 +239,7 @@ impl Session {
         updates: &SharedBuffer,
     ) {
         self.flush_monitors();
-        envelope::result_with(&mut self.outbox, request_id, |outbox| {
+        envelope::reply(&mut self.outbox, request_id, |outbox| {
             if monitor.format() != UpdateFormat::Update3 {
                 return outbox.share_counted(updates);
             }

@@ -5,13 +5,14 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use ovsdb::json::Json;
+use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{ExecutionContext, Meter, Outcome, Transaction, convert};
 use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
 
 use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
-use super::{HIGH_WATER, Handled, Request, Session, envelope};
+use super::{HIGH_WATER, Handled, Request, Session};
 use crate::counters::{ErrorKind, Executed, TransactionEnd, error_of};
 use crate::job::{Job, JobKey};
 use crate::mailbox::MailboxCallbacks;
@@ -81,7 +82,9 @@ impl Session {
             let read = || self.read_only(transaction, memory, &commit.version);
             let (results, failure) = block_if_many_rows(rows, read);
             self.flush_monitors();
-            envelope::own_result(&mut self.outbox, request.id.source(), results);
+            envelope::reply(&mut self.outbox, request.id.source(), |out| {
+                out.give(results)
+            });
             let end = match failure.map(ErrorKind::Ovsdb) {
                 None => TransactionEnd::Read,
                 error => self.end_of(error),
@@ -320,14 +323,19 @@ impl Session {
     fn send_answer(&mut self, id: &[u8], answer: ReplyBody) {
         // A client must see the updates that its transaction caused before the reply.
         self.flush_monitors();
+        let outbox = &mut self.outbox;
         match answer {
-            ReplyBody::Results(results) => envelope::own_result(&mut self.outbox, id, results),
+            ReplyBody::Results(results) => envelope::reply(outbox, id, |out| out.give(results)),
             ReplyBody::SharedResult(json) => {
-                envelope::result_with(&mut self.outbox, id, |outbox| outbox.share(&json));
+                envelope::reply(outbox, id, |out| out.share(&json));
             }
-            ReplyBody::Error(error) => envelope::error(&mut self.outbox, id, &error),
-            ReplyBody::RawError(error) => envelope::raw_error(&mut self.outbox, id, error),
-            ReplyBody::Canceled => envelope::error_text(&mut self.outbox, id, "canceled"),
+            ReplyBody::Error(error) => {
+                envelope::error_reply(outbox, id, |out| out.write(|out| error.write_json(out)))
+            }
+            ReplyBody::RawError(error) => envelope::error_reply(outbox, id, |out| out.give(error)),
+            ReplyBody::Canceled => {
+                envelope::error_reply(outbox, id, |out| out.copy(b"\"canceled\""))
+            }
             ReplyBody::None => {}
         }
     }

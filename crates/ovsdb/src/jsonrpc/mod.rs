@@ -3,6 +3,7 @@
 //! A [`Framer`] splits received bytes into JSON texts, [`Message`] tells what each one is, and [`envelope`] writes
 //! messages. Nothing here reads or writes a socket.
 
+pub mod envelope;
 mod framer;
 pub mod limits;
 mod message;

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Instant;
 
-use ovsdb::jsonrpc::{Framer, Message};
+use ovsdb::jsonrpc::{Framer, Message, envelope};
 use ovsdb_net::probe::{Action, Probe};
 use ovsdb_net::stream::Stream;
 use ovsdb_server::message_log;
@@ -225,11 +225,7 @@ impl<'a, T: UpstreamProtocol> UpstreamConnection<'a, T> {
             let unsent = self.out.len();
             match &message {
                 Message::Request { method, params, id } if *method == "echo" => {
-                    self.out.copy(b"{\"id\":");
-                    self.out.copy(id.source());
-                    self.out.copy(b",\"result\":");
-                    self.out.copy(params.source());
-                    self.out.copy(b",\"error\":null}");
+                    envelope::reply(&mut self.out, id.source(), |out| out.copy(params.source()));
                 }
                 Message::Reply { id, .. } if id.is_string("echo") => {}
                 message => {
@@ -262,8 +258,7 @@ impl<'a, T: UpstreamProtocol> UpstreamConnection<'a, T> {
         match self.probe.on_deadline(now) {
             Action::Nothing => Ok(()),
             Action::SendEcho => {
-                self.out
-                    .copy(b"{\"id\":\"echo\",\"method\":\"echo\",\"params\":[]}");
+                envelope::probe(&mut self.out);
                 Ok(())
             }
             Action::Disconnect => Err(DisconnectReason::ProbeTimeout),

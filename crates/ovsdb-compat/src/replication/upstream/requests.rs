@@ -1,6 +1,7 @@
 //! JSON-RPC requests to another server, and their IDs.
 
 use ovsdb::json::{Json, write};
+use ovsdb::jsonrpc::envelope;
 
 use super::Outgoing;
 
@@ -14,13 +15,7 @@ impl Requests {
     /// Sends a request and returns its ID.
     pub(crate) fn send(&mut self, out: &mut Outgoing, method: &str, params: &[u8]) -> u64 {
         self.last_id += 1;
-        out.copy(b"{\"id\":");
-        out.copy(self.last_id.to_string().as_bytes());
-        out.copy(b",\"method\":");
-        out.write(|out| write::string(out, method));
-        out.copy(b",\"params\":");
-        out.copy(params);
-        out.copy(b"}");
+        envelope::request(out, self.last_id.to_string().as_bytes(), method, params);
         self.last_id
     }
 }

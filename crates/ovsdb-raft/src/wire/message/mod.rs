@@ -16,6 +16,7 @@ mod vote;
 
 use bytes::Bytes;
 use ovsdb::json::{Document, Json};
+use ovsdb::jsonrpc::envelope;
 
 pub use append::{AppendReply, AppendRequest, AppendResult};
 pub use command::{CommandStatus, ExecuteCommandReply, ExecuteCommandRequest};
@@ -255,21 +256,21 @@ impl Message {
 /// Encodes a message.
 pub fn frame(head: &Head, body: &Body) -> Frame {
     let mut out = FrameWriter::default();
-    let bytes = out.bytes();
-    bytes.extend_from_slice(b"{\"id\":null,\"method\":\"");
-    bytes.extend_from_slice(body.method().as_bytes());
-    bytes.extend_from_slice(b"\",\"params\":[{\"from\":");
-    ovsdb::json::write::uuid(bytes, &head.from);
-    if let Some(cluster) = &head.cluster {
-        json_members::uuid(bytes, "cluster", cluster);
-    }
-    if let Some(to) = &head.to {
-        json_members::uuid(bytes, "to", to);
-    }
-    if let Some(comment) = &head.comment {
-        json_members::string(bytes, "comment", comment);
-    }
-    body.write(&mut out);
-    out.bytes().extend_from_slice(b"}]}");
+    envelope::notification(&mut out, body.method(), |out| {
+        let bytes = out.bytes();
+        bytes.extend_from_slice(b"{\"from\":");
+        ovsdb::json::write::uuid(bytes, &head.from);
+        if let Some(cluster) = &head.cluster {
+            json_members::uuid(bytes, "cluster", cluster);
+        }
+        if let Some(to) = &head.to {
+            json_members::uuid(bytes, "to", to);
+        }
+        if let Some(comment) = &head.comment {
+            json_members::string(bytes, "comment", comment);
+        }
+        body.write(out);
+        out.bytes().push(b'}');
+    });
     out.finish()
 }

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Buf;
+use ovsdb::jsonrpc::envelope::{self, Output as _, PROBE_ID};
 use ovsdb_util::blocking::block_if_large;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -25,8 +26,6 @@ use crate::wire::frame::{Frame, FrameWriter, SendBuffer};
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum interval between checks for inactivity, so that a change of the probe interval takes effect soon.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// JSON-RPC ID of inactivity probes.
-const PROBE_ID: &[u8] = b"\"echo\"";
 
 /// State of a connection that its reader, writer and probe share.
 pub(super) struct ConnectionTask {
@@ -363,20 +362,12 @@ pub(super) fn receipt() -> Frame {
 
 fn echo_request() -> Frame {
     let mut out = FrameWriter::default();
-    let bytes = out.bytes();
-    bytes.extend_from_slice(b"{\"id\":");
-    bytes.extend_from_slice(PROBE_ID);
-    bytes.extend_from_slice(b",\"method\":\"echo\",\"params\":[]}");
+    envelope::probe(&mut out);
     out.finish()
 }
 
 fn echo_reply(params: &[u8], id: &[u8]) -> Frame {
     let mut out = FrameWriter::default();
-    let bytes = out.bytes();
-    bytes.extend_from_slice(b"{\"id\":");
-    bytes.extend_from_slice(id);
-    bytes.extend_from_slice(b",\"result\":");
-    bytes.extend_from_slice(params);
-    bytes.extend_from_slice(b",\"error\":null}");
+    envelope::reply(&mut out, id, |out| out.put(params));
     out.finish()
 }
