@@ -2,6 +2,7 @@
 //! OVSDB server.
 
 pub mod address;
+pub mod backoff;
 pub mod client;
 pub mod connect;
 pub mod in_memory_stream;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ovsdb_net::address::Address;
+use ovsdb_net::backoff::Backoff;
 use ovsdb_net::connect::ConnectTimeouts;
 use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
@@ -94,7 +95,7 @@ pub(crate) async fn maintain_session(
     target: ActiveRemote,
     remote_state: Arc<Mutex<RemoteState>>,
 ) {
-    let mut pause = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF);
     let mut last_logged = None;
     loop {
         remote_state.lock().state = State::Connecting;
@@ -114,8 +115,8 @@ pub(crate) async fn maintain_session(
                 }
                 // The task only fails if it panics, which is handled like any other end.
                 let _ = session.await;
-                if began.elapsed() >= pause {
-                    pause = MIN_BACKOFF;
+                if began.elapsed() >= backoff.peek_delay(max_backoff) {
+                    backoff.reset();
                 }
                 "End of file".to_owned()
             }
@@ -142,8 +143,6 @@ pub(crate) async fn maintain_session(
             remote_state.last_error = Some(failure);
             remote_state.session = None;
         }
-        let wait = pause.min(max_backoff);
-        tokio::time::sleep(wait).await;
-        pause = (wait * 2).min(max_backoff).max(MIN_BACKOFF);
+        tokio::time::sleep(backoff.next_delay(max_backoff)).await;
     }
 }

@@ -1,15 +1,17 @@
-//! The backoff between connection attempts, as a state machine without a clock.
+//! When to try the next remote, as a state machine without a clock.
 
 use std::time::Duration;
+
+use ovsdb_net::backoff::Backoff;
 
 /// Wait after the first failure, and minimum timeout of a connection attempt.
 const MIN_WAIT: Duration = Duration::from_secs(1);
 
-/// An exponential backoff. It starts after each remote has been tried once.
+/// Tries each remote once without a wait, and backs off after that.
 #[derive(Debug)]
 pub(super) struct Reconnect {
     max_wait: Duration,
-    wait: Duration,
+    backoff: Backoff,
     /// Number of attempts until the backoff starts. Only the last of them is followed by a wait.
     attempts_before_wait: usize,
 }
@@ -18,14 +20,14 @@ impl Reconnect {
     pub(super) fn new(max_wait: Duration, remotes: usize) -> Reconnect {
         Reconnect {
             max_wait: max_wait.max(MIN_WAIT),
-            wait: Duration::ZERO,
+            backoff: Backoff::new(MIN_WAIT),
             attempts_before_wait: remotes,
         }
     }
 
     /// Returns the timeout of the next connection attempt.
     pub(super) fn connect_timeout(&self) -> Duration {
-        self.wait.max(MIN_WAIT)
+        self.backoff.last_delay().max(MIN_WAIT)
     }
 
     /// Lets each remote be tried again without waiting, after a disconnection that is not a failure.
@@ -46,18 +48,18 @@ impl Reconnect {
     fn next_wait(&mut self, active: Option<Duration>) -> Duration {
         if self.attempts_before_wait > 1 {
             self.attempts_before_wait -= 1;
-            self.wait = Duration::ZERO;
-        } else if active.is_some_and(|active| active >= self.wait) || self.wait < MIN_WAIT {
-            self.wait = MIN_WAIT;
-        } else {
-            self.wait = (self.wait * 2).min(self.max_wait);
+            self.backoff.reset();
+            return Duration::ZERO;
         }
-        self.wait
+        if active.is_some_and(|active| active >= self.backoff.last_delay()) {
+            self.backoff.reset();
+        }
+        self.backoff.next_delay(self.max_wait)
     }
 
     /// Returns whether further failures are not logged, as the wait has reached its maximum.
     pub(super) fn is_log_suppressed(&self) -> bool {
-        self.wait >= self.max_wait
+        self.backoff.last_delay() >= self.max_wait
     }
 }
 

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::backoff::Backoff;
 use ovsdb_net::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
 use tokio::io::DuplexStream;
 use tokio::time::Instant;
 
-use super::backoff::Backoff;
 use super::connection_table::DialTarget;
 use super::connection_task::ConnectionTask;
 use super::event::{CloseReason, ConnectionEvent};

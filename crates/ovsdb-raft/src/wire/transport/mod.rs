@@ -10,7 +10,6 @@
 
 mod accept;
 mod activity;
-mod backoff;
 mod budget;
 mod config;
 mod connection_table;
