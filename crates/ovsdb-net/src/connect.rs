@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
 use crate::address::{Address, Transport};
+use crate::stream::Stream;
 use crate::tls::Tls;
 use crate::unix;
 
@@ -22,6 +23,16 @@ pub enum RawConnection {
     Unix(UnixStream),
     /// TCP with TLS.
     Tls(Box<TlsStream<TcpStream>>),
+}
+
+impl From<RawConnection> for Stream {
+    fn from(connection: RawConnection) -> Stream {
+        match connection {
+            RawConnection::Plain(stream) => Stream::Tcp(stream),
+            RawConnection::Unix(stream) => Stream::Unix(stream),
+            RawConnection::Tls(stream) => Stream::Tls(Box::new((*stream).into())),
+        }
+    }
 }
 
 /// Reason why a connection attempt failed.

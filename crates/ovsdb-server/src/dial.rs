@@ -5,8 +5,8 @@ use std::io;
 use std::path::Path;
 
 use ovsdb_net::address::{Address, AddressError};
-use ovsdb_net::connect::{ConnectTimeouts, RawConnection, connect};
-use ovsdb_net::stream::{Connection, Stream};
+use ovsdb_net::connect::{ConnectTimeouts, connect};
+use ovsdb_net::stream::Connection;
 use ovsdb_net::tls::SharedTls;
 
 /// Default port.
@@ -33,13 +33,8 @@ pub async fn dial(
 ) -> io::Result<Connection> {
     let tls = keys.current();
     let made = connect(address, directory, tls.as_ref(), timeouts).await;
-    let stream = match made.map_err(|failure| failure.error)? {
-        RawConnection::Plain(stream) => Stream::Tcp(stream),
-        RawConnection::Unix(stream) => Stream::Unix(stream),
-        RawConnection::Tls(stream) => Stream::Tls(Box::new((*stream).into())),
-    };
     Ok(Connection {
-        stream,
+        stream: made.map_err(|failure| failure.error)?.into(),
         peer: address.to_string(),
     })
 }

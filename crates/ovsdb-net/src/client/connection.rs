@@ -1,6 +1,7 @@
 //! A client connection that sends one request at a time.
 
 use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,15 +11,17 @@ use ovsdb::jsonrpc::limits::DEFAULT_MAX_REPLY;
 use ovsdb::jsonrpc::{Framer, Message, envelope};
 use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpStream, UnixStream};
 
-use crate::address::{Address, Transport};
+use crate::address::Address;
 use crate::client::keys;
+use crate::connect::{ConnectTimeouts, connect};
 use crate::stream::Stream;
-use crate::tls::HandshakeError;
 
-/// Timeout of a TLS handshake. Most callers use a shorter timeout for the whole request.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Callers limit the time of a whole request, and most of them to less than that of a handshake.
+const TIMEOUTS: ConnectTimeouts = ConnectTimeouts {
+    connect: Duration::MAX,
+    handshake: Duration::from_secs(30),
+};
 
 /// A connection to an OVSDB server. It has no timeouts: callers set them.
 #[derive(Debug)]
@@ -65,27 +68,8 @@ impl Client {
     /// # Errors
     /// If the connection or the TLS handshake fails, or if no TLS files are loaded for an `ssl:` address.
     pub async fn connect(remote: &Address) -> io::Result<Client> {
-        let stream = match remote {
-            Address::Unix(path) => Stream::Unix(UnixStream::connect(path).await?),
-            Address::Network {
-                transport,
-                host,
-                port,
-            } => {
-                let host = host.to_resolve();
-                let stream = TcpStream::connect((host.as_str(), *port)).await?;
-                stream.set_nodelay(true)?;
-                match transport {
-                    Transport::Tcp => Stream::Tcp(stream),
-                    Transport::Ssl => {
-                        let tls = keys::get().ok_or_else(no_keys)?;
-                        let stream = tls.connect(&host, stream, HANDSHAKE_TIMEOUT).await;
-                        let stream = stream.map_err(HandshakeError::into_io)?;
-                        Stream::Tls(Box::new(stream.into()))
-                    }
-                }
-            }
-        };
+        let connected = connect(remote, Path::new(""), keys::get(), TIMEOUTS).await;
+        let stream = connected.map_err(|failure| failure.error)?.into();
         Ok(Client {
             stream,
             input: Framer::default(),
@@ -162,10 +146,6 @@ impl Client {
             (self.progress.0)(self.input.unhandled());
         }
     }
-}
-
-fn no_keys() -> io::Error {
-    io::Error::other("no TLS files are loaded")
 }
 
 /// Converts the `error` member of a reply. The text is `details (error)` for an OVSDB error object, and the JSON text
