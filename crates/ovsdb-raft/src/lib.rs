@@ -7,6 +7,7 @@ pub mod admin;
 pub mod database_snapshot;
 pub mod entry;
 pub mod failure_test;
+mod fields;
 pub mod file;
 pub mod node;
 pub mod raft;

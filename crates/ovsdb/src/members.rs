@@ -5,8 +5,11 @@ use std::fmt::Display;
 
 use smallvec::SmallVec;
 
-use crate::error::{Error, shortened};
+use crate::error::{Error, Tag, shortened};
 use crate::json::{Json, JsonKind};
+
+/// Maximum length of an unknown name in an error that does not quote values, in characters.
+const MAX_UNQUOTED_NAME: usize = 40;
 
 /// A set of kinds of values that a member may have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,9 +59,10 @@ pub fn is_id(text: &str) -> bool {
 /// were not read.
 pub struct Members<'a> {
     json: Json<'a>,
-    what: &'a dyn Display,
+    /// The object's name in error texts, or `None` if they must not quote values.
+    what: Option<&'a dyn Display>,
     /// Names of the members that were requested, present or not.
-    requested: RefCell<SmallVec<[&'static str; 8]>>,
+    requested: RefCell<SmallVec<[&'static str; 12]>>,
     error: RefCell<Option<Error>>,
     /// Number of requested members that the object has.
     present: Cell<usize>,
@@ -67,6 +71,16 @@ pub struct Members<'a> {
 impl<'a> Members<'a> {
     /// Creates a parser. `what` is the object's name in error texts.
     pub fn new(json: Json<'a>, what: &'a dyn Display) -> Self {
+        Members::with(json, Some(what))
+    }
+
+    /// Creates a parser whose errors do not quote values, for a peer's message that can hold a whole database. Their
+    /// details are a short clause for a log line, such as "type mismatch for member 'term'".
+    pub fn without_quoting(json: Json<'a>) -> Self {
+        Members::with(json, None)
+    }
+
+    fn with(json: Json<'a>, what: Option<&'a dyn Display>) -> Self {
         let members = Members {
             json,
             what,
@@ -76,8 +90,8 @@ impl<'a> Members<'a> {
         };
         if json.kind() != JsonKind::Object {
             // Like `ovsdb-server`, quote only objects.
-            let details = format!("Parsing {} failed: Object expected.", members.what);
-            *members.error.borrow_mut() = Some(Error::new(crate::Tag::SyntaxError, details));
+            let details = members.details("Object expected.".to_owned());
+            *members.error.borrow_mut() = Some(Error::new(Tag::SyntaxError, details));
         }
         members
     }
@@ -107,8 +121,30 @@ impl<'a> Members<'a> {
     pub fn fail(&self, message: String) {
         let mut error = self.error.borrow_mut();
         if error.is_none() {
-            let details = format!("Parsing {} failed: {}", self.what, shortened(message));
-            *error = Some(Error::syntax(self.json, details));
+            *error = Some(self.error_in(self.json, self.details(message)));
+        }
+    }
+
+    fn details(&self, mut message: String) -> String {
+        if let Some(what) = self.what {
+            return format!("Parsing {what} failed: {}", shortened(message));
+        }
+        if let Some(first) = message.get_mut(..1) {
+            first.make_ascii_lowercase();
+        }
+        message.trim_end_matches('.').to_owned()
+    }
+
+    /// Returns false for a parser of [`Members::without_quoting`].
+    pub fn quotes_values(&self) -> bool {
+        self.what.is_some()
+    }
+
+    /// Returns a syntax error about the object or a value in it, without recording it.
+    pub fn error_in(&self, json: Json<'_>, details: impl Into<String>) -> Error {
+        match self.quotes_values() {
+            true => Error::syntax(json, details),
+            false => Error::new(Tag::SyntaxError, details),
         }
     }
 
@@ -142,6 +178,11 @@ impl<'a> Members<'a> {
         unknown.dedup();
         match unknown.as_slice() {
             [] => {}
+            [name, ..] if !self.quotes_values() => {
+                let name: String = name.chars().take(MAX_UNQUOTED_NAME).collect();
+                let name = name.escape_debug();
+                self.fail(format!("Member '{name}' is present but not allowed here."));
+            }
             [name] => self.fail(format!("Member '{name}' is present but not allowed here.")),
             [name, others @ ..] => self.fail(format!(
                 "Member '{name}' and {} other member{} are present but not allowed here.",
@@ -165,6 +206,20 @@ mod tests {
         members.required("a", Kinds::INTEGER);
         members.optional("b", Kinds::ID.or(Kinds::ARRAY));
         members.finish().map_err(|e| e.details.unwrap_or_default())
+    }
+
+    #[test]
+    fn error_without_quoting_has_no_values_and_short_names() {
+        let text = format!(r#"{{"\n{}":"secret"}}"#, "x".repeat(100));
+        let document = Document::parse(text).expect("JSON");
+        let details = format!(
+            "member '\\n{}' is present but not allowed here",
+            "x".repeat(MAX_UNQUOTED_NAME - 1)
+        );
+        assert_eq!(
+            Members::without_quoting(document.root()).finish(),
+            Err(Error::new(Tag::SyntaxError, details))
+        );
     }
 
     #[test]

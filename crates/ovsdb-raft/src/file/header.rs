@@ -1,12 +1,13 @@
 //! The first record of a clustered file: the server's identity, and the snapshot that its log starts from.
 
 use bytes::Bytes;
-use ovsdb::json::{Json, write};
+use ovsdb::json::Json;
+use ovsdb::json::write::ObjectWriter;
 use ovsdb::members::{Kinds, Members};
 use ovsdb::{Error, Uuid};
 
-use super::fields::{self, Object};
 use crate::entry::{Index, ServerId, Servers, Term};
+use crate::fields;
 
 /// Identity of the server that a file belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +76,7 @@ impl Header {
         // If there are several errors, the first one is to be reported.
         members.check()?;
         let local_address = match members.required("local_address", Kinds::STRING) {
-            Some(json) => fields::parse_address(json)?,
+            Some(json) => fields::parse_address(&members, json)?,
             None => String::new(),
         };
         members.check()?;
@@ -114,13 +115,7 @@ impl Header {
         match &self.origin {
             LogStart::Joining { remote_addresses } => {
                 let mut object = open_object(out, &self.identity);
-                let list = object.member("remote_addresses");
-                let mut separator = b'[';
-                for address in remote_addresses {
-                    list.push(std::mem::replace(&mut separator, b','));
-                    write::string(list, address);
-                }
-                list.push(b']');
+                fields::write_addresses(object.member("remote_addresses"), remote_addresses);
                 object.close();
             }
             LogStart::Snapshot(Snapshot { meta, data }) => {
@@ -138,19 +133,19 @@ pub fn write_snapshot(
     data: impl FnOnce(&mut Vec<u8>),
 ) {
     let mut object = open_object(out, identity);
-    object.number("prev_term", meta.term);
-    object.number("prev_index", meta.index);
+    object.unsigned("prev_term", meta.term);
+    object.unsigned("prev_index", meta.index);
     object.uuid("prev_eid", &meta.eid);
     if let Some(timer) = meta.election_timer {
-        object.number("prev_election_timer", timer);
+        object.unsigned("prev_election_timer", timer);
     }
-    object.servers("prev_servers", &meta.servers);
+    fields::write_servers(object.member("prev_servers"), &meta.servers);
     data(object.member("prev_data"));
     object.close();
 }
 
-fn open_object<'a>(out: &'a mut Vec<u8>, identity: &Identity) -> Object<'a> {
-    let mut object = Object::open(out);
+fn open_object<'a>(out: &'a mut Vec<u8>, identity: &Identity) -> ObjectWriter<'a> {
+    let mut object = ObjectWriter::open(out);
     object.uuid("server_id", &identity.server_id);
     if let Some(cluster_id) = &identity.cluster_id {
         object.uuid("cluster_id", cluster_id);
@@ -165,15 +160,8 @@ fn parse_remotes(
     json: Json<'_>,
     local_address: &str,
 ) -> Result<Vec<String>, Error> {
-    if json.is_empty() {
-        return Err(Error::syntax(
-            json,
-            "at least one remote address is required",
-        ));
-    }
     let mut remotes = Vec::with_capacity(json.len());
-    for address in json.elements() {
-        let address = fields::parse_address(address)?;
+    for address in fields::parse_addresses(members, json)? {
         if address != local_address && !remotes.contains(&address) {
             remotes.push(address);
         }
@@ -187,10 +175,7 @@ fn parse_remotes(
 }
 
 fn parse_snapshot(members: &Members<'_>) -> Result<Snapshot, Error> {
-    let servers = members
-        .required("prev_servers", Kinds::OBJECT)
-        .map(fields::parse_servers)
-        .transpose()?;
+    let servers = fields::required_servers(members, "prev_servers")?;
     let index = fields::required_number(members, "prev_index");
     let term = fields::required_number(members, "prev_term");
     let eid = fields::required_uuid(members, "prev_eid");
@@ -204,7 +189,7 @@ fn parse_snapshot(members: &Members<'_>) -> Result<Snapshot, Error> {
             index,
             term,
             eid,
-            servers: servers.unwrap_or_default(),
+            servers,
             election_timer: (timer != 0).then_some(timer),
         },
         data: data.map_or_else(Bytes::new, |json| Bytes::copy_from_slice(json.source())),

@@ -9,7 +9,6 @@
 
 pub mod create;
 pub mod entries;
-pub(crate) mod fields;
 pub mod header;
 pub mod record;
 pub mod replay;

@@ -1,11 +1,13 @@
 //! The records after the header of a clustered file.
 
+use bytes::Bytes;
 use ovsdb::Error;
 use ovsdb::json::Json;
+use ovsdb::json::write::ObjectWriter;
 use ovsdb::members::Members;
 
-use super::fields::{self, Object};
 use crate::entry::{Entry, Index, ServerId, Term};
+use crate::fields;
 
 /// Note of a server that has finished leaving its cluster.
 pub const LEFT: &str = "left";
@@ -69,22 +71,22 @@ impl Record {
 
     /// Appends the record as JSON.
     pub fn write(&self, out: &mut Vec<u8>) {
-        let mut object = Object::open(out);
+        let mut object = ObjectWriter::open(out);
         if let Some(comment) = &self.comment {
             object.string("comment", comment);
         }
         match &self.body {
             RecordBody::Entry(entry) => write_entry_members(&mut object, entry),
-            RecordBody::Term(term) => object.number("term", *term),
+            RecordBody::Term(term) => object.unsigned("term", *term),
             RecordBody::Vote { term, server } => {
-                object.number("term", *term);
+                object.unsigned("term", *term);
                 object.uuid("vote", server);
             }
             RecordBody::Leader { term, server } => {
-                object.number("term", *term);
+                object.unsigned("term", *term);
                 object.uuid("leader", server);
             }
-            RecordBody::CommitIndex(index) => object.number("commit_index", *index),
+            RecordBody::CommitIndex(index) => object.unsigned("commit_index", *index),
             RecordBody::Note(note) => object.string("note", note),
         }
         object.close();
@@ -93,15 +95,17 @@ impl Record {
 
 /// Appends the record of an entry as JSON.
 pub fn write_entry(out: &mut Vec<u8>, entry: &Entry) {
-    let mut object = Object::open(out);
+    let mut object = ObjectWriter::open(out);
     write_entry_members(&mut object, entry);
     object.close();
 }
 
-fn write_entry_members(object: &mut Object<'_>, entry: &Entry) {
-    object.number("term", entry.term);
-    object.number("index", entry.index);
-    object.payload(&entry.payload);
+fn write_entry_members(object: &mut ObjectWriter<'_>, entry: &Entry) {
+    object.unsigned("term", entry.term);
+    object.unsigned("index", entry.index);
+    fields::write_payload(object, &entry.payload, |out, data| {
+        out.extend_from_slice(data);
+    });
 }
 
 /// Parses the content of a record, whose kind depends on the JSON members that are present. As in Open vSwitch, a
@@ -136,6 +140,6 @@ fn parse_body(members: &Members<'_>) -> Result<RecordBody, Error> {
     Ok(RecordBody::Entry(Entry {
         term,
         index,
-        payload: fields::parse_payload(members)?,
+        payload: fields::parse_payload(members, Bytes::copy_from_slice)?,
     }))
 }

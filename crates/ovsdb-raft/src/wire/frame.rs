@@ -50,11 +50,6 @@ pub struct FrameWriter {
 }
 
 impl FrameWriter {
-    /// Returns the buffer for bytes that are not shared.
-    pub fn bytes(&mut self) -> &mut Vec<u8> {
-        &mut self.tail
-    }
-
     /// Appends bytes without copying them, unless they are short.
     pub fn share(&mut self, bytes: &Bytes) {
         if bytes.len() < MIN_SHARED_BYTES {
@@ -88,6 +83,12 @@ impl FrameWriter {
     fn push(&mut self, chunk: Bytes) {
         self.frame.length += chunk.len();
         self.frame.chunks.push(chunk);
+    }
+}
+
+impl AsMut<Vec<u8>> for FrameWriter {
+    fn as_mut(&mut self) -> &mut Vec<u8> {
+        &mut self.tail
     }
 }
 
@@ -150,10 +151,10 @@ mod tests {
     fn only_long_bytes_are_shared() {
         let large = Bytes::from(vec![b'x'; MIN_SHARED_BYTES]);
         let mut writer = FrameWriter::default();
-        writer.bytes().push(b'[');
+        writer.as_mut().push(b'[');
         writer.share(&Bytes::from_static(b"small,"));
         writer.share(&large);
-        writer.bytes().push(b']');
+        writer.as_mut().push(b']');
         let frame = writer.finish();
         assert_eq!(frame.len(), MIN_SHARED_BYTES + 8);
         assert_eq!(frame.chunks().len(), 3);
@@ -166,9 +167,9 @@ mod tests {
     fn partial_writes_preserve_order() {
         let mut writer = FrameWriter::default();
         let large: Vec<u8> = (0..MIN_SHARED_BYTES * 2).map(|i| i as u8).collect();
-        writer.bytes().extend_from_slice(b"head");
+        writer.as_mut().extend_from_slice(b"head");
         writer.share(&Bytes::from(large));
-        writer.bytes().extend_from_slice(b"tail");
+        writer.as_mut().extend_from_slice(b"tail");
         let frame = writer.finish();
         let mut buffer = SendBuffer::default();
         buffer.push(frame.clone());

@@ -96,34 +96,56 @@ pub fn array<T>(
     out.push(b']');
 }
 
-/// A writer that appends a JSON object member by member.
-pub struct ObjectWriter<'a> {
-    out: &'a mut Vec<u8>,
+/// A writer that appends a JSON object member by member, to a vector or to something that ends with one.
+pub struct ObjectWriter<'a, O = Vec<u8>> {
+    out: &'a mut O,
     is_empty: bool,
 }
 
-impl<'a> ObjectWriter<'a> {
+impl<'a, O: AsMut<Vec<u8>>> ObjectWriter<'a, O> {
     /// Begins the object.
-    pub fn open(out: &'a mut Vec<u8>) -> Self {
-        out.push(b'{');
+    pub fn open(out: &'a mut O) -> Self {
+        out.as_mut().push(b'{');
         let is_empty = true;
         ObjectWriter { out, is_empty }
     }
 
     /// Begins a member. The caller appends its value to the returned buffer.
     #[inline]
-    pub fn member(&mut self, name: &str) -> &mut Vec<u8> {
+    pub fn member(&mut self, name: &str) -> &mut O {
+        let out = self.out.as_mut();
         if !std::mem::replace(&mut self.is_empty, false) {
-            self.out.push(b',');
+            out.push(b',');
         }
-        string(self.out, name);
-        self.out.push(b':');
+        string(out, name);
+        out.push(b':');
         self.out
+    }
+
+    /// Appends a member with an unsigned integer. OVSDB's JSON integers are signed, so values from 2^63 on are written
+    /// as negative ones.
+    pub fn unsigned(&mut self, name: &str, value: u64) {
+        integer(self.member(name).as_mut(), value.cast_signed());
+    }
+
+    /// Appends a member with `true` or `false`.
+    pub fn boolean(&mut self, name: &str, value: bool) {
+        boolean(self.member(name).as_mut(), value);
+    }
+
+    /// Appends a member with a quoted string.
+    pub fn string(&mut self, name: &str, value: &str) {
+        string(self.member(name).as_mut(), value);
+    }
+
+    /// Appends a member with a UUID as a plain string, not as `["uuid", ...]`.
+    pub fn uuid(&mut self, name: &str, value: &Uuid) {
+        uuid(self.member(name).as_mut(), value);
     }
 
     /// Ends the object.
     pub fn close(self) {
-        self.out.push(b'}');
+        self.out.as_mut().push(b'}');
     }
 }
 

@@ -1,11 +1,13 @@
 //! Log replication and heartbeats.
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
+use bytes::Bytes;
+use ovsdb::Error;
+use ovsdb::members::{Kinds, Members};
+
+use super::MessageWriter;
 use super::log::EntryBatch;
 use crate::entry::{Index, Term};
-use crate::wire::frame::FrameWriter;
+use crate::fields;
 
 /// Entries that the leader sends to a follower. Without entries it is a heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,26 +25,27 @@ pub struct AppendRequest {
 }
 
 impl AppendRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        let prev_log_index = fields.number("prev_log_index")?;
-        let array = fields.array("log")?;
+    pub(super) fn parse(members: &Members<'_>, text: &Bytes) -> Result<Self, Error> {
+        let prev_log_index = fields::required_number(members, "prev_log_index");
+        let log = match members.required("log", Kinds::ARRAY) {
+            Some(array) => EntryBatch::parse(array, text, prev_log_index)?,
+            None => EntryBatch::default(),
+        };
         Ok(AppendRequest {
-            term: fields.number("term")?,
+            term: fields::required_number(members, "term"),
             prev_log_index,
-            prev_log_term: fields.number("prev_log_term")?,
-            leader_commit: fields.number("leader_commit")?,
-            log: EntryBatch::parse(array, fields.text(), prev_log_index)?,
+            prev_log_term: fields::required_number(members, "prev_log_term"),
+            leader_commit: fields::required_number(members, "leader_commit"),
+            log,
         })
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::number(bytes, "prev_log_index", self.prev_log_index);
-        json_members::number(bytes, "prev_log_term", self.prev_log_term);
-        json_members::number(bytes, "leader_commit", self.leader_commit);
-        json_members::name(bytes, "log");
-        self.log.write(out);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.unsigned("prev_log_index", self.prev_log_index);
+        object.unsigned("prev_log_term", self.prev_log_term);
+        object.unsigned("leader_commit", self.leader_commit);
+        self.log.write(object.member("log"));
     }
 }
 
@@ -92,24 +95,23 @@ pub struct AppendReply {
 }
 
 impl AppendReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
+    pub(super) fn parse(members: &Members<'_>) -> Result<Self, Error> {
         Ok(AppendReply {
-            term: fields.number("term")?,
-            log_end: fields.number("log_end")?,
-            prev_log_index: fields.number("prev_log_index")?,
-            prev_log_term: fields.number("prev_log_term")?,
-            n_entries: fields.number("n_entries")?,
-            result: fields.word("result", AppendResult::find)?,
+            term: fields::required_number(members, "term"),
+            log_end: fields::required_number(members, "log_end"),
+            prev_log_index: fields::required_number(members, "prev_log_index"),
+            prev_log_term: fields::required_number(members, "prev_log_term"),
+            n_entries: fields::required_number(members, "n_entries"),
+            result: fields::required_word(members, "result", AppendResult::find)?,
         })
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::number(bytes, "log_end", self.log_end);
-        json_members::number(bytes, "prev_log_index", self.prev_log_index);
-        json_members::number(bytes, "prev_log_term", self.prev_log_term);
-        json_members::number(bytes, "n_entries", self.n_entries);
-        json_members::string(bytes, "result", self.result.as_str());
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.unsigned("log_end", self.log_end);
+        object.unsigned("prev_log_index", self.prev_log_index);
+        object.unsigned("prev_log_term", self.prev_log_term);
+        object.unsigned("n_entries", self.n_entries);
+        object.string("result", self.result.as_str());
     }
 }

@@ -1,13 +1,12 @@
 //! Transactions that a follower has executed and that the leader appends to the log.
 
 use bytes::Bytes;
-use ovsdb::Uuid;
+use ovsdb::members::Members;
+use ovsdb::{Error, Uuid};
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
+use super::MessageWriter;
 use crate::entry::Index;
-use crate::wire::frame::FrameWriter;
+use crate::fields;
 
 /// Transaction that a follower forwards to the leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,20 +20,18 @@ pub struct ExecuteCommandRequest {
 }
 
 impl ExecuteCommandRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(ExecuteCommandRequest {
-            data: fields.data("data")?,
-            prereq: fields.uuid("prereq")?,
-            result: fields.uuid("result")?,
-        })
+    pub(super) fn parse(members: &Members<'_>, text: &Bytes) -> Self {
+        ExecuteCommandRequest {
+            data: fields::required_data(members, "data", text),
+            prereq: fields::required_uuid(members, "prereq"),
+            result: fields::required_uuid(members, "result"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::uuid(bytes, "prereq", &self.prereq);
-        json_members::uuid(bytes, "result", &self.result);
-        json_members::name(bytes, "data");
-        out.share(&self.data);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.uuid("prereq", &self.prereq);
+        object.uuid("result", &self.result);
+        object.member("data").share(&self.data);
     }
 }
 
@@ -102,20 +99,19 @@ pub struct ExecuteCommandReply {
 }
 
 impl ExecuteCommandReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
+    pub(super) fn parse(members: &Members<'_>) -> Result<Self, Error> {
         Ok(ExecuteCommandReply {
-            result: fields.uuid("result")?,
-            status: fields.word("status", CommandStatus::find)?,
-            commit_index: fields.number_or_zero("commit_index")?,
+            result: fields::required_uuid(members, "result"),
+            status: fields::required_word(members, "status", CommandStatus::find)?,
+            commit_index: fields::optional_number(members, "commit_index"),
         })
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::uuid(bytes, "result", &self.result);
-        json_members::string(bytes, "status", self.status.as_str());
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.uuid("result", &self.result);
+        object.string("status", self.status.as_str());
         if self.commit_index != 0 {
-            json_members::number(bytes, "commit_index", self.commit_index);
+            object.unsigned("commit_index", self.commit_index);
         }
     }
 }

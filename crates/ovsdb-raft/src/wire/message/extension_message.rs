@@ -4,11 +4,10 @@
 //! receives an unknown method.
 
 use bytes::Bytes;
+use ovsdb::members::Members;
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
-use crate::wire::frame::FrameWriter;
+use super::MessageWriter;
+use crate::fields;
 
 /// JSON-RPC method of all extension messages.
 pub(super) const METHOD: &str = "ovn_ic_db";
@@ -23,17 +22,15 @@ pub struct ExtensionMessage {
 }
 
 impl ExtensionMessage {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(ExtensionMessage {
-            kind: fields.string("kind")?,
-            data: fields.data("data")?,
-        })
+    pub(super) fn parse(members: &Members<'_>, text: &Bytes) -> Self {
+        ExtensionMessage {
+            kind: fields::required_string(members, "kind"),
+            data: fields::required_data(members, "data", text),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::string(bytes, "kind", &self.kind);
-        json_members::name(bytes, "data");
-        out.share(&self.data);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.string("kind", &self.kind);
+        object.member("data").share(&self.data);
     }
 }

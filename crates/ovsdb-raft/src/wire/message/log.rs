@@ -4,12 +4,13 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use ovsdb::json::{Json, write};
+use ovsdb::json::Json;
+use ovsdb::json::write::ObjectWriter;
+use ovsdb::{Error, Tag};
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
-use crate::entry::{Entry, Index, Payload};
+use super::members_of;
+use crate::entry::{Entry, Index};
+use crate::fields;
 use crate::wire::frame::{Frame, FrameWriter};
 
 /// Consecutive log entries.
@@ -51,7 +52,7 @@ impl EntryBatch {
             let mut out = FrameWriter::default();
             for (position, entry) in self.0.entries.iter().enumerate() {
                 if position > 0 {
-                    out.bytes().push(b',');
+                    out.as_mut().push(b',');
                 }
                 write_entry(&mut out, entry);
             }
@@ -60,9 +61,9 @@ impl EntryBatch {
     }
 
     pub(super) fn write(&self, out: &mut FrameWriter) {
-        out.bytes().push(b'[');
+        out.as_mut().push(b'[');
         out.share_frame(self.text());
-        out.bytes().push(b']');
+        out.as_mut().push(b']');
     }
 
     /// Parses the entries that follow the index `previous`.
@@ -70,11 +71,11 @@ impl EntryBatch {
         array: Json<'_>,
         text: &Bytes,
         previous: Index,
-    ) -> Result<EntryBatch, MessageError> {
+    ) -> Result<EntryBatch, Error> {
         if array.is_empty() {
             return Ok(EntryBatch::default());
         }
-        let out_of_range = || MessageError::new("log index out of range");
+        let out_of_range = || Error::new(Tag::SyntaxError, "log index out of range");
         let first = previous.checked_add(1).ok_or_else(out_of_range)?;
         first
             .checked_add(array.len() as u64)
@@ -104,41 +105,18 @@ impl PartialEq for EntryBatch {
 impl Eq for EntryBatch {}
 
 fn write_entry(out: &mut FrameWriter, entry: &Entry) {
-    let bytes = out.bytes();
-    bytes.extend_from_slice(b"{\"term\":");
-    write::integer(bytes, entry.term.cast_signed());
-    match &entry.payload {
-        Payload::Empty => {}
-        Payload::Data { eid, data } => {
-            json_members::uuid(bytes, "eid", eid);
-            json_members::name(bytes, "data");
-            out.share(data);
-        }
-        Payload::Servers(servers) => json_members::servers(bytes, "servers", servers),
-        Payload::ElectionTimer(timer) => json_members::number(bytes, "election_timer", *timer),
-    }
-    out.bytes().push(b'}');
+    let mut object = ObjectWriter::open(out);
+    object.unsigned("term", entry.term);
+    fields::write_payload(&mut object, &entry.payload, FrameWriter::share);
+    object.close();
 }
 
 /// Parses an entry. Its index is not part of the text but follows from the request's `prev_log_index`.
-fn parse_entry(json: Json<'_>, text: &Bytes, index: Index) -> Result<Entry, MessageError> {
-    let mut fields = Fields::new(json, text)?;
-    let term = fields.number("term")?;
-    let data = fields.optional_data("data")?;
-    let eid = match data {
-        Some(_) => Some(fields.uuid("eid")?),
-        None => None,
-    };
-    let servers = fields.optional_servers("servers")?;
-    let timer = fields.number_or_zero("election_timer")?;
-    fields.finish()?;
-    let payload = match (data.zip(eid), servers, timer) {
-        (None, None, 0) => Payload::Empty,
-        (Some((data, eid)), None, 0) => Payload::Data { eid, data },
-        (None, Some(servers), 0) => Payload::Servers(servers),
-        (None, None, timer) => Payload::ElectionTimer(timer),
-        _ => return Err(MessageError::new("log entry of more than one kind")),
-    };
+fn parse_entry(json: Json<'_>, text: &Bytes, index: Index) -> Result<Entry, Error> {
+    let members = members_of(json)?;
+    let term = fields::required_number(&members, "term");
+    let payload = fields::parse_payload(&members, |data| fields::share_slice(text, data))?;
+    members.finish()?;
     Ok(Entry {
         term,
         index,

@@ -1,10 +1,11 @@
 //! Messages for greeting, adding and removing members.
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
+use ovsdb::Error;
+use ovsdb::members::{Kinds, Members};
+
+use super::MessageWriter;
 use crate::entry::ServerId;
-use crate::wire::frame::FrameWriter;
+use crate::fields;
 
 /// First message on a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,14 +15,14 @@ pub struct HelloRequest {
 }
 
 impl HelloRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(HelloRequest {
-            address: fields.string("address")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        HelloRequest {
+            address: fields::required_string(members, "address"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        json_members::string(out.bytes(), "address", &self.address);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.string("address", &self.address);
     }
 }
 
@@ -33,14 +34,14 @@ pub struct AddServerRequest {
 }
 
 impl AddServerRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(AddServerRequest {
-            address: fields.string("address")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        AddServerRequest {
+            address: fields::required_string(members, "address"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        json_members::string(out.bytes(), "address", &self.address);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.string("address", &self.address);
     }
 }
 
@@ -54,25 +55,21 @@ pub struct AddServerReply {
 }
 
 impl AddServerReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
+    pub(super) fn parse(members: &Members<'_>) -> Result<Self, Error> {
+        let addresses = members.optional("remote_addresses", Kinds::ARRAY);
+        let addresses = addresses.map(|json| fields::parse_addresses(members, json));
         Ok(AddServerReply {
-            success: fields.boolean("success")?,
-            remote_addresses: fields.optional_addresses("remote_addresses")?,
+            success: fields::required_boolean(members, "success"),
+            remote_addresses: addresses.transpose()?.unwrap_or_default(),
         })
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::boolean(bytes, "success", self.success);
-        if self.remote_addresses.is_empty() {
-            return;
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.boolean("success", self.success);
+        if !self.remote_addresses.is_empty() {
+            let out = object.member("remote_addresses").as_mut();
+            fields::write_addresses(out, &self.remote_addresses);
         }
-        json_members::name(bytes, "remote_addresses");
-        for (position, address) in self.remote_addresses.iter().enumerate() {
-            bytes.push(if position == 0 { b'[' } else { b',' });
-            ovsdb::json::write::string(bytes, address);
-        }
-        bytes.push(b']');
     }
 }
 
@@ -84,14 +81,14 @@ pub struct RemoveServerRequest {
 }
 
 impl RemoveServerRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(RemoveServerRequest {
-            server_id: fields.uuid("server_id")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        RemoveServerRequest {
+            server_id: fields::required_uuid(members, "server_id"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        json_members::uuid(out.bytes(), "server_id", &self.server_id);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.uuid("server_id", &self.server_id);
     }
 }
 
@@ -105,18 +102,17 @@ pub struct RemoveServerReply {
 }
 
 impl RemoveServerReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(RemoveServerReply {
-            success: fields.boolean("success")?,
-            target_server: fields.optional_uuid("target_server")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        RemoveServerReply {
+            success: fields::required_boolean(members, "success"),
+            target_server: fields::optional_uuid(members, "target_server"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::boolean(bytes, "success", self.success);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.boolean("success", self.success);
         if let Some(target) = &self.target_server {
-            json_members::uuid(bytes, "target_server", target);
+            object.uuid("target_server", target);
         }
     }
 }

@@ -7,16 +7,17 @@
 mod append;
 mod command;
 mod extension_message;
-mod fields;
-mod json_members;
 mod log;
 mod membership;
 mod snapshot;
 mod vote;
 
 use bytes::Bytes;
-use ovsdb::json::{Document, Json};
+use ovsdb::json::write::ObjectWriter;
+use ovsdb::json::{Document, Json, JsonKind};
 use ovsdb::jsonrpc::envelope;
+use ovsdb::members::Members;
+use ovsdb::{Error, Tag};
 
 pub use append::{AppendReply, AppendRequest, AppendResult};
 pub use command::{CommandStatus, ExecuteCommandReply, ExecuteCommandRequest};
@@ -28,10 +29,16 @@ pub use membership::{
 pub use snapshot::{InstallSnapshotReply, InstallSnapshotRequest};
 pub use vote::{BecomeLeader, VoteReply, VoteRequest};
 
-use self::fields::Fields;
 use super::ClusterId;
 use super::frame::{Frame, FrameWriter};
 use crate::entry::{ServerId, Term};
+use crate::fields;
+
+/// Maximum number of members in an object, more than any message has. It bounds the work that an unknown peer can cause.
+const MAX_MEMBERS: usize = 32;
+
+/// Writer of the object that is a message's parameter.
+type MessageWriter<'a> = ObjectWriter<'a, FrameWriter>;
 
 /// Reason why a text is not a valid message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -41,6 +48,12 @@ pub struct MessageError(pub(crate) String);
 impl MessageError {
     fn new(text: &str) -> Self {
         MessageError(text.to_owned())
+    }
+}
+
+impl From<Error> for MessageError {
+    fn from(error: Error) -> Self {
+        MessageError(error.details.unwrap_or_default())
     }
 }
 
@@ -144,54 +157,54 @@ impl Body {
         matches!(self, Body::AppendRequest(m) if m.log.is_empty())
     }
 
-    fn parse(method: &str, fields: &mut Fields<'_>) -> Result<Body, MessageError> {
+    fn parse(method: &str, members: &Members<'_>, text: &Bytes) -> Result<Body, Error> {
         Ok(match method {
-            "hello_request" => Body::HelloRequest(HelloRequest::parse(fields)?),
-            "append_request" => Body::AppendRequest(AppendRequest::parse(fields)?),
-            "append_reply" => Body::AppendReply(AppendReply::parse(fields)?),
-            "vote_request" => Body::VoteRequest(VoteRequest::parse(fields)?),
-            "vote_reply" => Body::VoteReply(VoteReply::parse(fields)?),
-            "add_server_request" => Body::AddServerRequest(AddServerRequest::parse(fields)?),
-            "add_server_reply" => Body::AddServerReply(AddServerReply::parse(fields)?),
+            "hello_request" => Body::HelloRequest(HelloRequest::parse(members)),
+            "append_request" => Body::AppendRequest(AppendRequest::parse(members, text)?),
+            "append_reply" => Body::AppendReply(AppendReply::parse(members)?),
+            "vote_request" => Body::VoteRequest(VoteRequest::parse(members)),
+            "vote_reply" => Body::VoteReply(VoteReply::parse(members)),
+            "add_server_request" => Body::AddServerRequest(AddServerRequest::parse(members)),
+            "add_server_reply" => Body::AddServerReply(AddServerReply::parse(members)?),
             "remove_server_request" => {
-                Body::RemoveServerRequest(RemoveServerRequest::parse(fields)?)
+                Body::RemoveServerRequest(RemoveServerRequest::parse(members))
             }
-            "remove_server_reply" => Body::RemoveServerReply(RemoveServerReply::parse(fields)?),
+            "remove_server_reply" => Body::RemoveServerReply(RemoveServerReply::parse(members)),
             "install_snapshot_request" => {
-                Body::InstallSnapshotRequest(InstallSnapshotRequest::parse(fields)?)
+                Body::InstallSnapshotRequest(InstallSnapshotRequest::parse(members, text)?)
             }
             "install_snapshot_reply" => {
-                Body::InstallSnapshotReply(InstallSnapshotReply::parse(fields)?)
+                Body::InstallSnapshotReply(InstallSnapshotReply::parse(members))
             }
-            "become_leader" => Body::BecomeLeader(BecomeLeader::parse(fields)?),
+            "become_leader" => Body::BecomeLeader(BecomeLeader::parse(members)),
             "execute_command_request" => {
-                Body::ExecuteCommandRequest(ExecuteCommandRequest::parse(fields)?)
+                Body::ExecuteCommandRequest(ExecuteCommandRequest::parse(members, text))
             }
             "execute_command_reply" => {
-                Body::ExecuteCommandReply(ExecuteCommandReply::parse(fields)?)
+                Body::ExecuteCommandReply(ExecuteCommandReply::parse(members)?)
             }
-            extension_message::METHOD => Body::Extension(ExtensionMessage::parse(fields)?),
-            _ => return Err(MessageError::new("unknown method")),
+            extension_message::METHOD => Body::Extension(ExtensionMessage::parse(members, text)),
+            _ => return Err(Error::new(Tag::SyntaxError, "unknown method")),
         })
     }
 
-    fn write(&self, out: &mut FrameWriter) {
+    fn write(&self, object: &mut MessageWriter<'_>) {
         match self {
-            Body::HelloRequest(m) => m.write(out),
-            Body::AppendRequest(m) => m.write(out),
-            Body::AppendReply(m) => m.write(out),
-            Body::VoteRequest(m) => m.write(out),
-            Body::VoteReply(m) => m.write(out),
-            Body::AddServerRequest(m) => m.write(out),
-            Body::AddServerReply(m) => m.write(out),
-            Body::RemoveServerRequest(m) => m.write(out),
-            Body::RemoveServerReply(m) => m.write(out),
-            Body::InstallSnapshotRequest(m) => m.write(out),
-            Body::InstallSnapshotReply(m) => m.write(out),
-            Body::BecomeLeader(m) => m.write(out),
-            Body::ExecuteCommandRequest(m) => m.write(out),
-            Body::ExecuteCommandReply(m) => m.write(out),
-            Body::Extension(m) => m.write(out),
+            Body::HelloRequest(m) => m.write(object),
+            Body::AppendRequest(m) => m.write(object),
+            Body::AppendReply(m) => m.write(object),
+            Body::VoteRequest(m) => m.write(object),
+            Body::VoteReply(m) => m.write(object),
+            Body::AddServerRequest(m) => m.write(object),
+            Body::AddServerReply(m) => m.write(object),
+            Body::RemoveServerRequest(m) => m.write(object),
+            Body::RemoveServerReply(m) => m.write(object),
+            Body::InstallSnapshotRequest(m) => m.write(object),
+            Body::InstallSnapshotReply(m) => m.write(object),
+            Body::BecomeLeader(m) => m.write(object),
+            Body::ExecuteCommandRequest(m) => m.write(object),
+            Body::ExecuteCommandReply(m) => m.write(object),
+            Body::Extension(m) => m.write(object),
         }
     }
 
@@ -228,22 +241,20 @@ impl Message {
             Some(object) if params.len() == 1 => object,
             _ => return Err(MessageError::new("one parameter expected")),
         };
-        let mut fields = Fields::new(object, text)?;
-        let body = Body::parse(method, &mut fields)?;
-        let head = Head {
-            cluster: fields.optional_uuid("cluster")?,
-            from: fields.uuid("from")?,
-            to: fields.optional_uuid("to")?,
-            comment: fields.optional_string("comment")?,
-        };
+        let members = members_of(object)?;
+        let body = Body::parse(method, &members, text)?;
         let (needs_cluster, needs_receiver) = body.required_ids();
-        if needs_cluster && head.cluster.is_none() {
-            return Err(MessageError::new("required 'cluster' member is missing"));
-        }
-        if needs_receiver && head.to.is_none() {
-            return Err(MessageError::new("required 'to' member is missing"));
-        }
-        fields.finish()?;
+        let id = |name, is_required| match is_required {
+            true => Some(fields::required_uuid(&members, name)),
+            false => fields::optional_uuid(&members, name),
+        };
+        let head = Head {
+            from: fields::required_uuid(&members, "from"),
+            cluster: id("cluster", needs_cluster),
+            to: id("to", needs_receiver),
+            comment: fields::optional_string(&members, "comment"),
+        };
+        members.finish()?;
         Ok(Message { head, body })
     }
 
@@ -253,24 +264,32 @@ impl Message {
     }
 }
 
+fn members_of(json: Json<'_>) -> Result<Members<'_>, Error> {
+    if json.kind() == JsonKind::Object && json.len() > MAX_MEMBERS {
+        return Err(Error::new(Tag::SyntaxError, "too many members"));
+    }
+    let members = Members::without_quoting(json);
+    members.check()?;
+    Ok(members)
+}
+
 /// Encodes a message.
 pub fn frame(head: &Head, body: &Body) -> Frame {
     let mut out = FrameWriter::default();
     envelope::notification(&mut out, body.method(), |out| {
-        let bytes = out.bytes();
-        bytes.extend_from_slice(b"{\"from\":");
-        ovsdb::json::write::uuid(bytes, &head.from);
+        let mut object = ObjectWriter::open(out);
+        object.uuid("from", &head.from);
         if let Some(cluster) = &head.cluster {
-            json_members::uuid(bytes, "cluster", cluster);
+            object.uuid("cluster", cluster);
         }
         if let Some(to) = &head.to {
-            json_members::uuid(bytes, "to", to);
+            object.uuid("to", to);
         }
         if let Some(comment) = &head.comment {
-            json_members::string(bytes, "comment", comment);
+            object.string("comment", comment);
         }
-        body.write(out);
-        out.bytes().push(b'}');
+        body.write(&mut object);
+        object.close();
     });
     out.finish()
 }

@@ -1,13 +1,12 @@
 //! Snapshots for followers that need entries which the leader has already compacted.
 
 use bytes::Bytes;
-use ovsdb::Uuid;
+use ovsdb::members::Members;
+use ovsdb::{Error, Uuid};
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
+use super::MessageWriter;
 use crate::entry::{Index, Servers, Term};
-use crate::wire::frame::FrameWriter;
+use crate::fields;
 
 /// Snapshot that the leader sends to a follower. It is always a single message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,28 +28,26 @@ pub struct InstallSnapshotRequest {
 }
 
 impl InstallSnapshotRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
+    pub(super) fn parse(members: &Members<'_>, text: &Bytes) -> Result<Self, Error> {
         Ok(InstallSnapshotRequest {
-            term: fields.number("term")?,
-            last_index: fields.number("last_index")?,
-            last_term: fields.number("last_term")?,
-            last_servers: fields.servers("last_servers")?,
-            last_eid: fields.uuid("last_eid")?,
-            election_timer: fields.number("election_timer")?,
-            data: fields.data("data")?,
+            term: fields::required_number(members, "term"),
+            last_index: fields::required_number(members, "last_index"),
+            last_term: fields::required_number(members, "last_term"),
+            last_servers: fields::required_servers(members, "last_servers")?,
+            last_eid: fields::required_uuid(members, "last_eid"),
+            election_timer: fields::required_number(members, "election_timer"),
+            data: fields::required_data(members, "data", text),
         })
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::number(bytes, "last_index", self.last_index);
-        json_members::number(bytes, "last_term", self.last_term);
-        json_members::servers(bytes, "last_servers", &self.last_servers);
-        json_members::uuid(bytes, "last_eid", &self.last_eid);
-        json_members::number(bytes, "election_timer", self.election_timer);
-        json_members::name(bytes, "data");
-        out.share(&self.data);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.unsigned("last_index", self.last_index);
+        object.unsigned("last_term", self.last_term);
+        fields::write_servers(object.member("last_servers").as_mut(), &self.last_servers);
+        object.uuid("last_eid", &self.last_eid);
+        object.unsigned("election_timer", self.election_timer);
+        object.member("data").share(&self.data);
     }
 }
 
@@ -66,18 +63,17 @@ pub struct InstallSnapshotReply {
 }
 
 impl InstallSnapshotReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(InstallSnapshotReply {
-            term: fields.number("term")?,
-            last_index: fields.number("last_index")?,
-            last_term: fields.number("last_term")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        InstallSnapshotReply {
+            term: fields::required_number(members, "term"),
+            last_index: fields::required_number(members, "last_index"),
+            last_term: fields::required_number(members, "last_term"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::number(bytes, "last_index", self.last_index);
-        json_members::number(bytes, "last_term", self.last_term);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.unsigned("last_index", self.last_index);
+        object.unsigned("last_term", self.last_term);
     }
 }

@@ -1,10 +1,10 @@
 //! Elections and leadership transfers.
 
-use super::MessageError;
-use super::fields::Fields;
-use super::json_members;
+use ovsdb::members::Members;
+
+use super::MessageWriter;
 use crate::entry::{Index, ServerId, Term};
-use crate::wire::frame::FrameWriter;
+use crate::fields;
 
 /// Request of a candidate for a vote or a pre-vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,23 +22,26 @@ pub struct VoteRequest {
 }
 
 impl VoteRequest {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(VoteRequest {
-            term: fields.number("term")?,
-            last_log_index: fields.number("last_log_index")?,
-            last_log_term: fields.number("last_log_term")?,
-            leadership_transfer: fields.boolean_or_false("leadership_transfer")?,
-            is_prevote: fields.boolean_or_false("is_prevote")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        VoteRequest {
+            term: fields::required_number(members, "term"),
+            last_log_index: fields::required_number(members, "last_log_index"),
+            last_log_term: fields::required_number(members, "last_log_term"),
+            leadership_transfer: fields::optional_boolean(members, "leadership_transfer"),
+            is_prevote: fields::optional_boolean(members, "is_prevote"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::number(bytes, "last_log_index", self.last_log_index);
-        json_members::number(bytes, "last_log_term", self.last_log_term);
-        json_members::flag(bytes, "leadership_transfer", self.leadership_transfer);
-        json_members::flag(bytes, "is_prevote", self.is_prevote);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.unsigned("last_log_index", self.last_log_index);
+        object.unsigned("last_log_term", self.last_log_term);
+        if self.leadership_transfer {
+            object.boolean("leadership_transfer", true);
+        }
+        if self.is_prevote {
+            object.boolean("is_prevote", true);
+        }
     }
 }
 
@@ -54,19 +57,20 @@ pub struct VoteReply {
 }
 
 impl VoteReply {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(VoteReply {
-            term: fields.number("term")?,
-            vote: fields.uuid("vote")?,
-            is_prevote: fields.boolean_or_false("is_prevote")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        VoteReply {
+            term: fields::required_number(members, "term"),
+            vote: fields::required_uuid(members, "vote"),
+            is_prevote: fields::optional_boolean(members, "is_prevote"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        let bytes = out.bytes();
-        json_members::number(bytes, "term", self.term);
-        json_members::uuid(bytes, "vote", &self.vote);
-        json_members::flag(bytes, "is_prevote", self.is_prevote);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
+        object.uuid("vote", &self.vote);
+        if self.is_prevote {
+            object.boolean("is_prevote", true);
+        }
     }
 }
 
@@ -78,13 +82,13 @@ pub struct BecomeLeader {
 }
 
 impl BecomeLeader {
-    pub(super) fn parse(fields: &mut Fields<'_>) -> Result<Self, MessageError> {
-        Ok(BecomeLeader {
-            term: fields.number("term")?,
-        })
+    pub(super) fn parse(members: &Members<'_>) -> Self {
+        BecomeLeader {
+            term: fields::required_number(members, "term"),
+        }
     }
 
-    pub(super) fn write(&self, out: &mut FrameWriter) {
-        json_members::number(out.bytes(), "term", self.term);
+    pub(super) fn write(&self, object: &mut MessageWriter<'_>) {
+        object.unsigned("term", self.term);
     }
 }

@@ -182,7 +182,7 @@ mod tests {
 
     fn frame(text: &str) -> Frame {
         let mut writer = FrameWriter::default();
-        writer.bytes().extend_from_slice(text.as_bytes());
+        writer.as_mut().extend_from_slice(text.as_bytes());
         writer.finish()
     }
 
