@@ -4,7 +4,8 @@ use std::net::IpAddr;
 
 use super::SettingError;
 use crate::transit_switches::plan::{DesiredSwitches, Families, MAX_SWITCHES};
-use ovsdb_daemon::settings::{Sources, addresses, subnets};
+use ic_view::contents::parse_subnet;
+use ovsdb_daemon::settings::{Given, Sources, addresses};
 
 /// Reads `TS_NUM`, `TS_NAME` and the related variables.
 pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches, SettingError> {
@@ -61,4 +62,23 @@ pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches,
         explicit: cidr.is_some(),
         subnet: cidr.unwrap_or_else(|| by_protocol.subnet(0)),
     })
+}
+
+/// Reads one subnet, or one of each address family. Returns them in the notation of the databases, with a comma and no
+/// space between them.
+fn subnets(given: &Given) -> Result<String, SettingError> {
+    let mut seen = [false; 2];
+    let parts = given.value.split(|c: char| c == ',' || c.is_whitespace());
+    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    for part in &parts {
+        let subnet = parse_subnet(part).map_err(|reason| given.reject(reason))?;
+        let family = &mut seen[usize::from(subnet.addr().is_ipv6())];
+        if std::mem::replace(family, true) {
+            return Err(given.reject("has two subnets of one family"));
+        }
+    }
+    match parts.is_empty() {
+        true => Err(given.reject("has no subnet")),
+        false => Ok(parts.join(",")),
+    }
 }

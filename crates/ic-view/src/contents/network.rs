@@ -3,18 +3,41 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+
+const LINK_LOCAL: [IpNet; 2] = [
+    IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16)),
+    IpNet::V6(Ipv6Net::new_assert(
+        Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0),
+        10,
+    )),
+];
+
+/// Parses `ADDRESS/LENGTH`. The address may have bits after the prefix.
+///
+/// The address is not left to `IpNet::from_str`, which accepts leading zeros that other programs take for octal.
+///
+/// # Errors
+/// A text that names the invalid part.
+pub fn parse_subnet(text: &str) -> Result<IpNet, String> {
+    let (address, length) = text
+        .split_once('/')
+        .ok_or_else(|| format!("{text} is not a subnet (ADDRESS/LENGTH)"))?;
+    let address = address
+        .parse()
+        .map_err(|_| format!("{address} is not an IP address"))?;
+    let subnet = length.parse().map(|length| IpNet::new(address, length));
+    match subnet {
+        Ok(Ok(subnet)) => Ok(subnet),
+        _ => Err(format!("{length} is not a prefix length")),
+    }
+}
+
 /// A network. In their order, each one is directly followed by those that lie within it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Network {
-    /// An IP network.
-    Prefix {
-        /// Whether it is an IPv6 network.
-        is_v6: bool,
-        /// The address from the highest bit on, for IPv4 too. Bits after the prefix are 0.
-        bits: u128,
-        /// The length of the prefix.
-        length: u8,
-    },
+    /// An IP network. Bits after the prefix are 0, which the order depends on.
+    Prefix(IpNet),
     /// What cannot be read, as it was written.
     Text(Box<str>),
 }
@@ -22,127 +45,61 @@ pub enum Network {
 impl Network {
     /// Reads a network such as `10.16.0.1/16`, or an address.
     pub fn new(text: &str) -> Network {
-        Network::parse(text).unwrap_or_else(|| Network::Text(text.into()))
-    }
-
-    fn parse(text: &str) -> Option<Network> {
-        let (address, length) = match text.split_once('/') {
-            Some((address, length)) => (address, Some(length.parse().ok()?)),
-            None => (text, None),
+        let prefix = match text.contains('/') {
+            true => parse_subnet(text).ok(),
+            false => text.parse::<IpAddr>().ok().map(IpNet::from),
         };
-        let (is_v6, bits, max_length) = match address.parse().ok()? {
-            IpAddr::V4(address) => (false, u128::from(u32::from(address)) << 96, 32),
-            IpAddr::V6(address) => (true, u128::from(address), 128),
-        };
-        let length = length.unwrap_or(max_length);
-        (length <= max_length).then(|| Network::prefix(is_v6, bits, length))
-    }
-
-    fn prefix(is_v6: bool, bits: u128, length: u8) -> Network {
-        let bits = bits & !host_bits(length);
-        Network::Prefix {
-            is_v6,
-            bits,
-            length,
+        match prefix {
+            Some(prefix) => Network::Prefix(prefix.trunc()),
+            None => Network::Text(text.into()),
         }
     }
 
     /// Returns whether the other network lies within this one or is the same.
     pub fn contains(&self, other: &Network) -> bool {
-        self.common(other).as_ref() == Some(self)
+        match (self, other) {
+            (Network::Prefix(outer), Network::Prefix(inner)) => outer.contains(inner),
+            _ => self == other,
+        }
     }
 
     /// Returns the smallest network that contains both.
     pub fn common(&self, other: &Network) -> Option<Network> {
-        match (self, other) {
-            (
-                &Network::Prefix {
-                    is_v6,
-                    bits,
-                    length,
-                },
-                &Network::Prefix {
-                    is_v6: other_is_v6,
-                    bits: other_bits,
-                    length: other_length,
-                },
-            ) => {
-                let equal_bits = u8::try_from((bits ^ other_bits).leading_zeros()).unwrap_or(128);
-                let length = length.min(other_length).min(equal_bits);
-                (is_v6 == other_is_v6).then(|| Network::prefix(is_v6, bits, length))
-            }
-            _ => (self == other).then(|| self.clone()),
-        }
+        std::iter::successors(Some(self.clone()), Network::parent)
+            .find(|outer| outer.contains(other))
     }
 
     /// Returns the network that is one bit shorter. `None` if there is none.
     pub fn parent(&self) -> Option<Network> {
-        match *self {
-            Network::Prefix {
-                is_v6,
-                bits,
-                length,
-            } => Some(Network::prefix(is_v6, bits, length.checked_sub(1)?)),
+        match self {
+            Network::Prefix(prefix) => prefix.supernet().map(Network::Prefix),
             Network::Text(_) => None,
         }
     }
 
-    /// Returns a value that follows everything within this network, and precedes everything after it.
+    /// Returns the last network in the order that lies within this one.
     pub fn end(&self) -> Network {
-        match *self {
-            Network::Prefix {
-                is_v6,
-                bits,
-                length,
-            } => Network::Prefix {
-                is_v6,
-                bits: bits | host_bits(length),
-                length: u8::MAX,
-            },
+        match self {
+            Network::Prefix(prefix) => Network::Prefix(prefix.broadcast().into()),
             Network::Text(_) => self.clone(),
         }
     }
 
     /// Returns whether this is the network of default routes, which contains all others.
     pub fn is_default(&self) -> bool {
-        matches!(self, Network::Prefix { length: 0, .. })
+        matches!(self, Network::Prefix(prefix) if prefix.prefix_len() == 0)
     }
 
     /// Returns whether this is a part of 169.254.0.0/16 or fe80::/10. No `ovn-ic` learns such routes.
     pub fn is_link_local(&self) -> bool {
-        match *self {
-            Network::Prefix {
-                is_v6: false,
-                bits,
-                length,
-            } => length >= 16 && bits >> 112 == 0xa9fe,
-            Network::Prefix {
-                is_v6: true,
-                bits,
-                length,
-            } => length >= 10 && bits >> 118 == 0xfe80 >> 6,
-            Network::Text(_) => false,
-        }
+        matches!(self, Network::Prefix(prefix) if LINK_LOCAL.iter().any(|all| all.contains(prefix)))
     }
-}
-
-/// Returns a mask of the bits after a prefix.
-fn host_bits(length: u8) -> u128 {
-    u128::MAX.checked_shr(length.into()).unwrap_or(0)
 }
 
 impl fmt::Display for Network {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Network::Prefix {
-                is_v6: true,
-                bits,
-                length,
-            } => write!(out, "{}/{length}", Ipv6Addr::from(*bits)),
-            Network::Prefix { bits, length, .. } => {
-                let [a, b, c, d, ..] = bits.to_be_bytes();
-                write!(out, "{}/{length}", Ipv4Addr::new(a, b, c, d))
-            }
+            Network::Prefix(prefix) => write!(out, "{prefix}"),
             Network::Text(text) => out.write_str(text),
         }
     }
@@ -216,6 +173,7 @@ mod tests {
             ("::/0", "::/0"),
             ("10.16.0.0/33", "10.16.0.0/33"),
             ("10.16.0.0/x", "10.16.0.0/x"),
+            ("010.16.0.1/16", "010.16.0.1/16"),
             ("", ""),
         ] {
             assert_eq!(Network::new(written).to_string(), expected);
@@ -237,6 +195,27 @@ mod tests {
         assert!(!contains("::/0", "10.0.0.0/8"));
         assert!(contains("x", "x"));
         assert!(!contains("x", "10.0.0.0/8"));
+    }
+
+    #[test]
+    fn networks_within_another_are_ordered_up_to_its_end() {
+        let ordered = [
+            "10.0.0.0/8",
+            "10.0.0.0/9",
+            "10.128.0.0/9",
+            "10.255.255.255",
+            "11.0.0.0/8",
+            "::/0",
+            "x",
+        ];
+        let networks = ordered.map(Network::new);
+        assert!(networks.is_sorted());
+        assert_eq!(networks[0].end(), networks[3]);
+        assert_eq!(
+            networks[1].common(&networks[3]).as_ref(),
+            Some(&networks[0])
+        );
+        assert_eq!(networks[0].common(&networks[5]), None);
     }
 
     #[test]

@@ -276,31 +276,3 @@ pub fn log_shape(sources: &Sources<'_>, flag: &Option<String>) -> Result<Shape, 
         }
     }
 }
-
-/// Reads one subnet, or one of each address family. Returns them in the notation of the databases, with a comma and no
-/// space between them.
-pub fn subnets(given: &Given) -> Result<String, SettingError> {
-    let mut seen = [false; 2];
-    let parts = given.value.split(|c: char| c == ',' || c.is_whitespace());
-    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
-    for part in &parts {
-        let (address, length) = part
-            .split_once('/')
-            .ok_or_else(|| given.reject(format!("{part} is not a subnet (ADDRESS/LENGTH)")))?;
-        let address: IpAddr = address
-            .parse()
-            .map_err(|_| given.reject(format!("{address} is not an IP address")))?;
-        let max = if address.is_ipv4() { 32 } else { 128 };
-        if !length.parse::<u8>().is_ok_and(|length| length <= max) {
-            return Err(given.reject(format!("{length} is not a prefix length")));
-        }
-        let family = &mut seen[usize::from(address.is_ipv6())];
-        if std::mem::replace(family, true) {
-            return Err(given.reject("has two subnets of one family"));
-        }
-    }
-    match parts.is_empty() {
-        true => Err(given.reject("has no subnet")),
-        false => Ok(parts.join(",")),
-    }
-}
