@@ -17,7 +17,6 @@ pub mod repair;
 pub mod run;
 mod service_manager;
 pub mod settings;
-pub mod shell_word;
 mod standalone;
 mod start_screen;
 pub mod transit_switches;

@@ -100,12 +100,7 @@ pub fn column_argument(column: &str, value: &str) -> String {
 
 /// Returns a name as the last argument of a shell command. What a user has chosen is never a command or a flag.
 pub fn shell_argument(name: &str) -> String {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/=@%+,".contains(&byte);
-    let word = if !name.is_empty() && name.bytes().all(is_plain) {
-        name.to_owned()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
-    };
+    let word = ovsdb_util::text::shell_word(name);
     if name.starts_with('-') {
         format!("-- {word}")
     } else {

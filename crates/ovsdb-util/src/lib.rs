@@ -6,5 +6,7 @@ pub mod counters;
 pub mod descriptors;
 mod log_rate_limiter;
 pub mod text;
+mod token_bucket;
 
 pub use log_rate_limiter::LogRateLimiter;
+pub use token_bucket::TokenBucket;

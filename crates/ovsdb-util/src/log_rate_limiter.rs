@@ -3,16 +3,16 @@
 use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
+use crate::TokenBucket;
+
 /// Default number of lines that can be logged at once. Further ones are counted instead.
 const DEFAULT_BURST: u32 = 10;
 /// Default interval after which one more line can be logged.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Token bucket that decides which lines are logged.
+/// Decides which lines are logged, and counts the others.
 #[derive(Debug)]
 pub struct LogRateLimiter {
-    burst: u32,
-    interval: Duration,
     state: Mutex<State>,
 }
 
@@ -24,8 +24,7 @@ impl Default for LogRateLimiter {
 
 #[derive(Debug)]
 struct State {
-    allowed: u32,
-    since: Instant,
+    bucket: TokenBucket,
     suppressed: u64,
 }
 
@@ -38,11 +37,8 @@ impl LogRateLimiter {
     /// Creates a limiter that allows `burst` lines at once and one more after each `interval`.
     pub fn with(burst: u32, interval: Duration) -> Self {
         LogRateLimiter {
-            burst,
-            interval,
             state: Mutex::new(State {
-                allowed: burst,
-                since: Instant::now(),
+                bucket: TokenBucket::new(burst, interval, Instant::now()),
                 suppressed: 0,
             }),
         }
@@ -56,30 +52,17 @@ impl LogRateLimiter {
     /// Same as [`LogRateLimiter::allow`] at a given time.
     pub fn allow_at(&self, now: Instant) -> Option<u64> {
         let mut state = self.state.lock();
-        let periods = self.periods(&state, now);
-        if periods > 0 {
-            state.allowed = state.allowed.saturating_add(periods).min(self.burst);
-            state.since = now;
-        }
-        if state.allowed == 0 {
+        if !state.bucket.take(now) {
             state.suppressed += 1;
             return None;
         }
-        state.allowed -= 1;
         Some(std::mem::take(&mut state.suppressed))
     }
 
     /// Returns whether the limiter is in its initial state, so that it can be replaced by a new one.
     pub fn is_idle_at(&self, now: Instant) -> bool {
         let state = self.state.lock();
-        let allowed = state.allowed.saturating_add(self.periods(&state, now));
-        state.suppressed == 0 && allowed >= self.burst
-    }
-
-    fn periods(&self, state: &State, now: Instant) -> u32 {
-        let passed = now.saturating_duration_since(state.since).as_millis();
-        let periods = passed.checked_div(self.interval.as_millis()).unwrap_or(0);
-        u32::try_from(periods).unwrap_or(u32::MAX)
+        state.suppressed == 0 && state.bucket.is_full(now)
     }
 }
 

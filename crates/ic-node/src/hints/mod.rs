@@ -14,10 +14,10 @@ use ovsdb_daemon::pid_file::PidFileError;
 use ovsdb_file::{Holder, LogError};
 use ovsdb_raft::node::StartError;
 use ovsdb_server::standalone::OpenError;
+use ovsdb_util::text::shell_word;
 use rustix::io::Errno;
 
 use crate::repair;
-use crate::shell_word::shell_word;
 use ownership::ownership_hint;
 
 pub use addresses::{with_http_hint, with_port_hint, with_socket_hint};

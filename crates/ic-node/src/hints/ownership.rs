@@ -5,9 +5,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use ovsdb_util::text::shell_word;
 use rustix::process::{getegid, geteuid};
-
-use crate::shell_word::shell_word;
 
 /// Returns the hint for a file that this process may not open or create.
 pub(super) fn ownership_hint(file: &Path) -> String {

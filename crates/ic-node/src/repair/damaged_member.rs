@@ -14,6 +14,7 @@ use ovsdb_raft::file::{Address, FileMembership, Replayed};
 use ovsdb_raft::status::{FileDamage, MemberState, ReadableLog};
 use ovsdb_raft::wire::ClusterId;
 use ovsdb_server::report::{self, DatabaseStatus};
+use ovsdb_util::text::shell_word;
 use tokio::time::{sleep, timeout};
 
 use super::turn::{self, NodeFile, Turn};
@@ -23,7 +24,6 @@ use crate::member::file::{DamagedFile, is_clustered};
 use crate::member::membership_query::query_membership;
 use crate::member::other_clusters::ConflictContext;
 use crate::settings::ClusterSettings;
-use crate::shell_word::shell_word;
 
 /// Pause between two looks at the request and the other nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

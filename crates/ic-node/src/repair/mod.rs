@@ -10,9 +10,10 @@ mod turn;
 
 use std::path::Path;
 
+use ovsdb_util::text::shell_word;
+
 use crate::inspection::{Recovered, readable_log};
 use crate::member::file::is_clustered;
-use crate::shell_word::shell_word;
 
 pub use cut::{cut, cut_member_file};
 pub use damaged_member::{DamagedMember, request_path};

@@ -8,11 +8,11 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ic_schemas::IcDatabase;
+use ovsdb_util::text::shell_word;
 
 use crate::directories::Directories;
 use crate::member::file;
 use crate::settings::Settings;
-use crate::shell_word::shell_word;
 
 /// The facts on the screen.
 #[derive(Debug)]

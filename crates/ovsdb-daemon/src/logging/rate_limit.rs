@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use ovsdb_util::TokenBucket;
 use parking_lot::Mutex;
 use tracing::callsite::Identifier;
 use tracing::{Level, Metadata};
@@ -35,12 +36,9 @@ pub(crate) struct LineRateLimit {
     buckets: Mutex<HashMap<Identifier, Bucket>>,
 }
 
-/// The token bucket of one call site.
+/// The limit of one call site, and the lines that it has dropped.
 struct Bucket {
-    /// The number of lines that can be written now.
-    tokens: u32,
-    /// The time of the last refill.
-    refilled: Instant,
+    tokens: TokenBucket,
     /// The number of lines dropped since the last one that was written.
     dropped: u64,
     first_dropped: Instant,
@@ -89,8 +87,7 @@ impl LineRateLimit {
 impl Bucket {
     fn new(now: Instant) -> Bucket {
         Bucket {
-            tokens: MAX_BURST,
-            refilled: now,
+            tokens: TokenBucket::new(MAX_BURST, REFILL_INTERVAL, now),
             dropped: 0,
             first_dropped: now,
             last_dropped: now,
@@ -98,14 +95,7 @@ impl Bucket {
     }
 
     fn check(&mut self, now: Instant) -> RateDecision {
-        let passed = now.saturating_duration_since(self.refilled);
-        let periods = passed.as_millis() / REFILL_INTERVAL.as_millis();
-        if periods > 0 {
-            let periods = u32::try_from(periods).unwrap_or(u32::MAX);
-            self.tokens = self.tokens.saturating_add(periods).min(MAX_BURST);
-            self.refilled = now;
-        }
-        if self.tokens == 0 {
+        if !self.tokens.take(now) {
             if self.dropped == 0 {
                 self.first_dropped = now;
             }
@@ -113,7 +103,6 @@ impl Bucket {
             self.dropped += 1;
             return RateDecision::Drop;
         }
-        self.tokens -= 1;
         let seconds = |since: Instant| now.saturating_duration_since(since).as_secs();
         let (first, last) = (seconds(self.first_dropped), seconds(self.last_dropped));
         match std::mem::take(&mut self.dropped) {

@@ -12,9 +12,9 @@ use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
 use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
+use ovsdb_util::text::shell_word;
 
 use crate::settings::ClusterSettings;
-use crate::shell_word::shell_word;
 use ic_schemas::IcDatabase;
 
 /// The file of one database. It is locked, and has not been changed.

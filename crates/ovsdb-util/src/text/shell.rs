@@ -1,12 +1,12 @@
-//! Quoting of file names in shell commands that messages suggest.
+//! Quoting of names in shell commands that messages suggest.
 
+use std::ffi::OsStr;
 use std::fmt::Write as _;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 
-/// Quotes a path as one word of a `bash` command line, if it needs quotes.
-pub fn shell_word(path: &Path) -> String {
-    let bytes = path.as_os_str().as_bytes();
+/// Quotes a name or path as one word of a `bash` command line, if it needs quotes.
+pub fn shell_word(name: impl AsRef<OsStr>) -> String {
+    let bytes = name.as_ref().as_bytes();
     let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-+:,@%=".contains(byte);
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.is_empty() && bytes.iter().all(is_plain) => text.to_owned(),
@@ -34,14 +34,13 @@ pub fn shell_word(path: &Path) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsStr;
     use std::process::Command;
 
     use super::*;
 
     #[test]
     fn bash_reads_quoted_paths_unchanged() -> std::io::Result<()> {
-        assert_eq!(shell_word(Path::new("/etc/ovn/a.db")), "/etc/ovn/a.db");
+        assert_eq!(shell_word("/etc/ovn/a.db"), "/etc/ovn/a.db");
         for name in [
             &b"/etc/ovn/a.db"[..],
             b"/a b/it's $HOME `x`.db",
@@ -50,7 +49,7 @@ mod tests {
             b"/two\nlines",
             b"",
         ] {
-            let word = shell_word(Path::new(OsStr::from_bytes(name)));
+            let word = shell_word(OsStr::from_bytes(name));
             let script = format!("printf %s {word}");
             let output = Command::new("bash").args(["-c", &script]).output()?;
             assert_eq!(output.stdout, name, "{word}");
