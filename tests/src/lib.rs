@@ -5,7 +5,6 @@
 //! fails and names the Debian package. It is not skipped, as a skipped test proves nothing.
 
 pub mod browser;
-pub mod client;
 pub mod cluster;
 pub mod container;
 pub mod differential;
@@ -18,3 +17,5 @@ pub mod prometheus;
 pub mod relay;
 pub mod witness;
 pub mod world;
+
+pub use ovsdb_testkit::client;

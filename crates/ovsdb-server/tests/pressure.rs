@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ovsdb::Schema;
-use ovsdb::jsonrpc::Framer;
 use ovsdb_engine::Version;
 use ovsdb_server::commit_log::{CommitCallback, CommitLog, InMemoryLog, Proposal};
 use ovsdb_server::database::Database;
@@ -14,8 +13,8 @@ use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
+use ovsdb_testkit::MessageReader;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::unix::OwnedReadHalf;
 use tokio::net::{TcpStream, UnixStream};
 
 const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","tables":{
@@ -54,34 +53,6 @@ fn start_with(log: Box<dyn CommitLog>) -> Server {
     }
 }
 
-/// The messages that a client receives.
-struct Messages {
-    stream: OwnedReadHalf,
-    input: Framer,
-}
-
-impl Messages {
-    fn new(stream: OwnedReadHalf) -> Messages {
-        Messages {
-            stream,
-            input: Framer::default(),
-        }
-    }
-
-    /// Returns the next message with its members in alphabetical order.
-    async fn next(&mut self) -> String {
-        loop {
-            if let Some(document) = self.input.take().expect("JSON") {
-                return document.root().canonical();
-            }
-            let mut buffer = self.input.read_buffer();
-            let read = self.stream.read_buf(&mut buffer);
-            let count = tokio::time::timeout(TIMEOUT, read).await.expect("in time");
-            assert_ne!(count.expect("read"), 0, "the connection was closed");
-        }
-    }
-}
-
 fn insert(n: usize, text: &str) -> String {
     format!(
         r#"{{"method":"transact","params":["D",{{"op":"insert","table":"T","row":{{"n":{n},"text":"{text}"}}}}],"id":{n}}}"#
@@ -112,7 +83,7 @@ async fn pipelined_requests_get_replies_in_order() {
         writer.write_all(requests.as_bytes()).await.expect("write");
         writer
     });
-    let mut messages = Messages::new(reader);
+    let mut messages = MessageReader::new(reader);
     assert!(messages.next().await.contains(r#""id":"monitor""#));
     let mut received = 0;
     for n in 0..COUNT {
@@ -149,7 +120,7 @@ async fn echo_reply_follows_updates_of_acknowledged_transactions() {
     let connect = async || {
         let stream = UnixStream::connect(&server.socket).await.expect("connect");
         let (reader, writer) = stream.into_split();
-        (Messages::new(reader), writer)
+        (MessageReader::new(reader), writer)
     };
     // More monitors, which make sending the updates slower.
     let (mut others, mut others_writer) = connect().await;
@@ -212,7 +183,7 @@ async fn echo_gets_reply_although_cluster_has_no_leader() {
     let server = start_with(Box::new(ReplicatedLog));
     let stream = UnixStream::connect(&server.socket).await.expect("connect");
     let (reader, mut writer) = stream.into_split();
-    let mut messages = Messages::new(reader);
+    let mut messages = MessageReader::new(reader);
     let select = r#"{"method":"transact","params":["D",{"op":"select","table":"T","where":[],"columns":["n"]}],"id":"read"}"#;
     let requests = [
         MONITOR,
@@ -261,12 +232,12 @@ async fn slow_reader_gets_merged_updates() {
         .write_all(MONITOR.as_bytes())
         .await
         .expect("write");
-    let mut late = Messages::new(late_reader);
+    let mut late = MessageReader::new(late_reader);
     late.next().await;
 
     let writer = UnixStream::connect(&server.socket).await.expect("connect");
     let (reader, mut writer) = writer.into_split();
-    let mut replies = Messages::new(reader);
+    let mut replies = MessageReader::new(reader);
     let text = "y".repeat(2000);
     for n in 0..COUNT {
         writer
@@ -375,7 +346,7 @@ async fn acknowledged_writes_survive_concurrent_conversions() {
             let aware = r#"{"method":"set_db_change_aware","params":[true],"id":"aware"}"#;
             writer.write_all(aware.as_bytes()).await.expect("write");
             writer.write_all(MONITOR.as_bytes()).await.expect("write");
-            let mut messages = Messages::new(reader);
+            let mut messages = MessageReader::new(reader);
             assert!(messages.next().await.contains(r#""id":"aware""#));
             ready.wait().await;
             let mut acknowledged = 0;
@@ -400,7 +371,7 @@ async fn acknowledged_writes_survive_concurrent_conversions() {
     }
     let stream = UnixStream::connect(&server.socket).await.expect("connect");
     let (reader, mut writer) = stream.into_split();
-    let mut messages = Messages::new(reader);
+    let mut messages = MessageReader::new(reader);
     let aware = r#"{"method":"set_db_change_aware","params":[true],"id":"aware"}"#;
     writer.write_all(aware.as_bytes()).await.expect("write");
     messages.next().await;
@@ -432,7 +403,7 @@ async fn late_schema_notification_keeps_newer_sessions() {
     let server = start();
     let stream = UnixStream::connect(&server.socket).await.expect("connect");
     let (reader, mut writer) = stream.into_split();
-    let mut messages = Messages::new(reader);
+    let mut messages = MessageReader::new(reader);
     for _ in 0..3 {
         writer.write_all(ECHO).await.expect("write");
         assert!(messages.next().await.contains(r#""id":0"#));
@@ -464,7 +435,7 @@ async fn client_with_endless_requests_does_not_delay_others() {
     });
     let stream = UnixStream::connect(&server.socket).await.expect("connect");
     let (reader, mut writer) = stream.into_split();
-    let mut messages = Messages::new(reader);
+    let mut messages = MessageReader::new(reader);
     let mut max_latency = Duration::ZERO;
     let start = std::time::Instant::now();
     while start.elapsed() < Duration::from_secs(2) {
@@ -497,7 +468,7 @@ async fn many_sessions_use_overflow_runtime() {
         while clients.len() < count {
             let stream = UnixStream::connect(&server.socket).await.expect("connect");
             let (reader, writer) = stream.into_split();
-            clients.push((Messages::new(reader), writer));
+            clients.push((MessageReader::new(reader), writer));
         }
         for (n, (messages, writer)) in clients.iter_mut().enumerate() {
             let request = insert(n, "x");
@@ -538,7 +509,7 @@ async fn request_behind_large_reply_is_answered() {
         .await
         .expect("connect")
         .into_split();
-    let mut inserted = Messages::new(reader);
+    let mut inserted = MessageReader::new(reader);
     let reply = |text: &str| {
         format!(r#"{{"id":1,"result":[{{"rows":[{{"text":"{text}"}}]}}],"error":null}}"#)
     };

@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::Schema;
-use ovsdb::jsonrpc::Framer;
 use ovsdb_engine::Version;
 use ovsdb_server::commit_log::InMemoryLog;
 use ovsdb_server::listener::Listener;
@@ -26,7 +25,8 @@ use ovsdb_server::program_methods::{MethodCall, MethodResult};
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
 use ovsdb_server::service::Service;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use ovsdb_testkit::MessageReader;
+use tokio::io::AsyncWriteExt;
 use tokio::net::UnixStream;
 
 const SCHEMA: &str = r#"{"name":"D","version":"1.0.0","cksum":"1 1","tables":{
@@ -101,8 +101,7 @@ fn answer(call: &MethodCall) -> MethodResult {
 }
 
 struct Client {
-    stream: UnixStream,
-    input: Framer,
+    connection: MessageReader<UnixStream>,
     /// The last sent text, for error messages.
     last_sent: String,
 }
@@ -193,8 +192,7 @@ impl TranscriptRunner {
             let socket = self.dir.path().join(remote);
             let stream = UnixStream::connect(socket).await.expect("connect");
             let client = Client {
-                stream,
-                input: Framer::default(),
+                connection: MessageReader::new(stream),
                 last_sent: String::new(),
             };
             self.clients.insert(name.to_owned(), client);
@@ -202,6 +200,7 @@ impl TranscriptRunner {
         let client = self.clients.get_mut(name).expect("client");
         client.last_sent = format!("{name} sent {text}");
         client
+            .connection
             .stream
             .write_all(text.as_bytes())
             .await
@@ -216,7 +215,7 @@ impl TranscriptRunner {
             let client = self.clients.get_mut(&name).expect("client");
             let sync = format!(r#"{{"method":"list_dbs","params":[],"id":"{SYNC}"}}"#);
             // Fails if the connection was closed, which a `!` line expects. Earlier messages can still be read.
-            let _ = client.stream.write_all(sync.as_bytes()).await;
+            let _ = client.connection.stream.write_all(sync.as_bytes()).await;
             while let Some(message) = self.clients.get_mut(&name).expect("client").next().await {
                 if message.contains(&format!(r#""id":"{SYNC}""#)) {
                     break;
@@ -273,17 +272,7 @@ impl TranscriptRunner {
 impl Client {
     /// Returns the next message with its members in alphabetical order, or `None` at the end of the connection.
     async fn next(&mut self) -> Option<String> {
-        loop {
-            if let Some(document) = self.input.take().expect("JSON") {
-                return Some(document.root().canonical());
-            }
-            let mut buffer = self.input.read_buffer();
-            let read = self.stream.read_buf(&mut buffer);
-            let read = tokio::time::timeout(TIMEOUT, read).await;
-            match read.unwrap_or_else(|_| panic!("timeout: no message after {}", self.last_sent)) {
-                Ok(0) | Err(_) => return None,
-                Ok(_) => {}
-            }
-        }
+        let message = tokio::time::timeout(TIMEOUT, self.connection.next_or_end()).await;
+        message.unwrap_or_else(|_| panic!("timeout: no message after {}", self.last_sent))
     }
 }

@@ -1,12 +1,10 @@
-//! A JSON-RPC client, and wrappers of Open vSwitch's command-line clients.
+//! Requests to the database D, and wrappers of Open vSwitch's command-line clients.
 
-use std::collections::VecDeque;
-use std::io::{Read, Write};
-use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use ovsdb_testkit::client;
 use serde_json::{Value, json};
 
 /// Timeout of each wait.
@@ -51,73 +49,28 @@ pub fn wait_for_same(a: &Path, b: &Path) -> String {
     })
 }
 
-/// A connection to a server.
-pub struct Client {
-    stream: UnixStream,
-    buffer: Vec<u8>,
-    unread: VecDeque<Value>,
-    last_id: u64,
-}
+/// The test client for the database D. It panics where that returns an error.
+pub struct Client(client::Client);
 
 impl Client {
     pub fn connect(socket: &Path) -> Client {
-        let stream = wait_for("the server listens", || UnixStream::connect(socket).ok());
-        stream.set_read_timeout(Some(TIMEOUT)).expect("socket");
-        Client {
-            stream,
-            buffer: Vec::new(),
-            unread: VecDeque::new(),
-            last_id: 0,
-        }
-    }
-
-    /// Sends a request and returns its ID.
-    pub fn send(&mut self, method: &str, params: Value) -> u64 {
-        self.last_id += 1;
-        let request = json!({"id": self.last_id, "method": method, "params": params});
-        let text = request.to_string();
-        self.stream.write_all(text.as_bytes()).expect("sent");
-        self.last_id
+        Client(wait_for("the server listens", || {
+            client::Client::unix(socket).ok()
+        }))
     }
 
     /// Returns the next message, or `None` at the end of the connection.
     pub fn next(&mut self) -> Option<Value> {
-        if let Some(value) = self.unread.pop_front() {
-            return Some(value);
-        }
-        loop {
-            let mut values = serde_json::Deserializer::from_slice(&self.buffer).into_iter();
-            if let Some(Ok(value)) = values.next() {
-                let length = values.byte_offset();
-                self.buffer.drain(..length);
-                return Some(value);
-            }
-            let mut bytes = [0; 4096];
-            match self.stream.read(&mut bytes) {
-                Ok(0) => return None,
-                Ok(count) => self.buffer.extend_from_slice(&bytes[..count]),
-                Err(error) => panic!("no message received: {error}"),
-            }
-        }
+        self.0.receive_or_end().expect("a message")
     }
 
-    /// Returns the reply to a request. Messages that arrive before it stay in the queue.
-    pub fn reply(&mut self, id: u64) -> Value {
-        let mut others = VecDeque::new();
-        loop {
-            let message = self.next().expect("a reply");
-            if message["id"] == id {
-                others.append(&mut self.unread);
-                self.unread = others;
-                return message;
-            }
-            others.push_back(message);
-        }
+    pub fn reply(&mut self, id: Value) -> Value {
+        self.0.reply(&id).expect("a reply")
     }
 
-    /// Sends a request and returns the reply.
+    /// Sends a request and returns the whole reply, which may be an error.
     pub fn call(&mut self, method: &str, params: Value) -> Value {
-        let id = self.send(method, params);
+        let id = self.0.request(method, params).expect("sent");
         self.reply(id)
     }
 
@@ -128,10 +81,10 @@ impl Client {
     }
 
     /// Sends a transaction on database D and returns its request ID.
-    pub fn send_transact(&mut self, operations: &Value) -> u64 {
+    pub fn send_transact(&mut self, operations: &Value) -> Value {
         let mut params = vec![json!("D")];
         params.extend(operations.as_array().expect("operations").iter().cloned());
-        self.send("transact", Value::Array(params))
+        self.0.request("transact", params.into()).expect("sent")
     }
 
     /// Returns the row of database D in `_Server`.

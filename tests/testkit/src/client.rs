@@ -9,6 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use ovsdb::jsonrpc::Framer;
 use serde_json::{Value, json};
 
 /// Default timeout of the blocking calls.
@@ -18,8 +19,7 @@ pub const DEADLINE: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub struct Client {
     stream: Stream,
-    received: Vec<u8>,
-    scanner: Scanner,
+    received: Framer,
     notifications: VecDeque<Value>,
     next_id: u64,
     /// Whether the client replies to the server's `echo` requests (inactivity probes) and does not return them. True by
@@ -44,15 +44,6 @@ pub enum Received {
 enum Stream {
     Unix(UnixStream),
     Tcp(TcpStream),
-}
-
-/// Finds the end of a JSON object or array. Each byte is read once.
-#[derive(Debug, Default)]
-struct Scanner {
-    position: usize,
-    depth: usize,
-    in_string: bool,
-    escaped: bool,
 }
 
 impl Client {
@@ -86,8 +77,7 @@ impl Client {
     fn new(stream: Stream) -> Self {
         Self {
             stream,
-            received: Vec::new(),
-            scanner: Scanner::default(),
+            received: Framer::default(),
             notifications: VecDeque::new(),
             next_id: 1,
             answer_echo: true,
@@ -147,10 +137,23 @@ impl Client {
     /// # Errors
     /// If no message arrives before the deadline, the connection is closed, or the message is not JSON.
     pub fn receive(&mut self) -> Result<Value> {
+        self.receive_or_end()?
+            .context("the server closed the connection")
+    }
+
+    /// Like [`Client::receive`], but returns `None` if the connection is closed.
+    ///
+    /// # Errors
+    /// If no message arrives before the deadline, or the message is not JSON.
+    pub fn receive_or_end(&mut self) -> Result<Option<Value>> {
         if let Some(message) = self.notifications.pop_front() {
-            return Ok(message);
+            return Ok(Some(message));
         }
-        self.next_message(self.deadline)
+        match self.receive_within(self.deadline)? {
+            Received::Message(message) => Ok(Some(message)),
+            Received::Closed => Ok(None),
+            Received::Nothing => bail!("no message within {:?}", self.deadline),
+        }
     }
 
     /// Returns the reply to the request with this ID. Other messages that arrive before it are stored for
@@ -223,15 +226,13 @@ impl Client {
     pub fn receive_within(&mut self, limit: Duration) -> Result<Received> {
         let until = Instant::now() + limit;
         loop {
-            if let Some(end) = self.scanner.find_end(&self.received) {
+            let next = self.received.take();
+            if let Some(document) = next.context("invalid JSON from the server")? {
                 // Both servers return IDs unchanged, even those that are not valid UTF-8.
-                let text = String::from_utf8_lossy(&self.received[..end]);
+                let text = String::from_utf8_lossy(document.text());
                 let message: Value = serde_json::from_str(&text)
                     .with_context(|| text.clone().into_owned())
                     .context("invalid JSON from the server")?;
-                drop(text);
-                self.received.drain(..end);
-                self.scanner = Scanner::default();
                 if self.answer_echo && message["method"] == "echo" {
                     let reply =
                         json!({"result": message["params"], "error": null, "id": message["id"]});
@@ -272,56 +273,8 @@ impl Client {
                 stream.read(&mut chunk)?
             }
         };
-        self.received.extend_from_slice(&chunk[..count]);
+        self.received.tidy();
+        self.received.push(&chunk[..count]);
         Ok(count)
-    }
-}
-
-impl Scanner {
-    /// Returns the length of the first complete JSON text, or `None` if it is incomplete.
-    fn find_end(&mut self, bytes: &[u8]) -> Option<usize> {
-        while let Some(&byte) = bytes.get(self.position) {
-            self.position += 1;
-            if self.in_string {
-                if self.escaped {
-                    self.escaped = false;
-                } else if byte == b'\\' {
-                    self.escaped = true;
-                } else if byte == b'"' {
-                    self.in_string = false;
-                }
-                continue;
-            }
-            match byte {
-                b'"' => self.in_string = true,
-                b'{' | b'[' => self.depth += 1,
-                b'}' | b']' => {
-                    self.depth = self.depth.saturating_sub(1);
-                    if self.depth == 0 {
-                        return Some(self.position);
-                    }
-                }
-                _ => {}
-            }
-        }
-        None
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn messages_are_split_at_their_ends() {
-        let text = br#"{"a":"}\"]"} [1,{"b":[]}]{"c":"#;
-        let mut scanner = Scanner::default();
-        assert_eq!(scanner.find_end(&text[..5]), None);
-        assert_eq!(scanner.find_end(text), Some(12));
-        let rest = &text[12..];
-        let mut scanner = Scanner::default();
-        assert_eq!(scanner.find_end(rest), Some(13));
-        let mut scanner = Scanner::default();
-        assert_eq!(scanner.find_end(&rest[13..]), None);
     }
 }
