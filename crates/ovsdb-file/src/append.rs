@@ -275,8 +275,9 @@ impl Appender {
 
     fn mark_synced(&mut self) {
         self.synced = self.end;
-        let keep_from = self.synced / BLOCK_SIZE * BLOCK_SIZE;
-        let gone = usize::try_from(keep_from.saturating_sub(self.tail_at)).unwrap_or(usize::MAX);
+        // The tail begins inside the block if `switch_to` could not read the block. It cannot grow backwards.
+        let keep_from = self.tail_at.max(self.synced / BLOCK_SIZE * BLOCK_SIZE);
+        let gone = usize::try_from(keep_from - self.tail_at).unwrap_or(usize::MAX);
         self.tail.drain(..gone.min(self.tail.len()));
         self.tail.shrink_to(MAX_RETAINED_CAPACITY);
         self.tail_at = keep_from;

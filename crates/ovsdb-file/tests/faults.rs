@@ -17,6 +17,7 @@ const WAIT: Duration = Duration::from_secs(20);
 /// The number of the next calls that fail, per operation, and the number of all syncs.
 #[derive(Debug, Default)]
 struct Faults {
+    read: AtomicU32,
     write: AtomicU32,
     sync: AtomicU32,
     rename: AtomicU32,
@@ -69,6 +70,9 @@ impl LogFile for FaultyFile {
         self.0.len()
     }
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        if should_fail(&self.1.read) {
+            return Err(io::Error::other("input/output error"));
+        }
         self.0.read_at(buf, offset)
     }
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize> {
@@ -213,6 +217,31 @@ fn old_file_stays_in_use_if_compaction_cannot_rename() {
     let counters = log.counters();
     assert_eq!(counters.failed_rewritings.get(), 1);
     assert_eq!(counters.rewritings.values().count, 1);
+}
+
+#[test]
+fn repair_keeps_the_snapshot_if_a_read_failed_after_compaction() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let fs = FaultyFileSystem::default();
+    let log = Log::start(create(&fs, &path), Options::default()).unwrap();
+    fs.0.read.store(1, Ordering::SeqCst);
+    let (sender, compacted) = mpsc::channel();
+    log.begin_compaction(
+        |writer| writer.record(|text| text.extend_from_slice(b"{}")),
+        move |result| sender.send(result).unwrap(),
+    )
+    .unwrap();
+    compacted.recv_timeout(WAIT).unwrap().unwrap();
+    assert_eq!(fs.0.read.load(Ordering::SeqCst), 0);
+
+    let (sender, results) = mpsc::channel();
+    log.try_submit(batch(1, &sender)).unwrap();
+    assert_eq!(results.recv_timeout(WAIT).unwrap(), (1, true));
+    fs.0.write.store(1, Ordering::SeqCst);
+    log.try_submit(batch(2, &sender)).unwrap();
+    assert_eq!(results.recv_timeout(WAIT).unwrap(), (2, false));
+    assert_eq!(read(&path), ["{}", "{\"n\":1}"]);
 }
 
 #[test]
