@@ -144,8 +144,7 @@ impl Inner {
             {
                 state.snapshot = Some(meta);
             }
-            drop(state);
-            return self.submit_held();
+            return self.submit_held(state);
         };
         // After a failed compaction, the old log stays in use. But a log that the leader's snapshot was to replace is
         // no longer in memory, so the store has failed.
@@ -158,11 +157,14 @@ impl Inner {
     }
 
     /// Submits the changes that were waiting for the new log.
-    fn submit_held(self: &Arc<Self>) {
-        let mut state = self.state();
+    ///
+    /// The caller keeps the lock from the end of the replacement on. Otherwise the next installation could begin in
+    /// between, and the changes that wait for its file would be written to this one.
+    fn submit_held(self: &Arc<Self>, mut state: MutexGuard<'_, StoreState>) {
         let Some(held) = state.held.take() else {
             return;
         };
+        debug_assert_eq!(state.replacing, None, "the new log is in place");
         let (batch, wakers) = held.into_batch();
         match self.log.try_submit(batch) {
             Ok(()) => {
@@ -176,7 +178,7 @@ impl Inner {
                 let inner = Arc::downgrade(self);
                 let again = move || {
                     if let Some(inner) = inner.upgrade() {
-                        inner.submit_held();
+                        inner.submit_held(inner.state());
                         inner.replaced.notify_waiters();
                     }
                 };
