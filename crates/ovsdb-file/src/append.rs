@@ -195,6 +195,7 @@ impl Appender {
         self.tail.extend_from_slice(bytes);
         self.end += bytes.len() as u64;
         self.records += records.records();
+        self.debug_check();
         Ok(())
     }
 
@@ -228,6 +229,7 @@ impl Appender {
         self.tail
             .truncate(usize::try_from(to - self.tail_at).unwrap_or(usize::MAX));
         self.end = to;
+        self.debug_check();
         self.needs_restore = true;
         self.try_repair();
     }
@@ -273,6 +275,16 @@ impl Appender {
         self.counters.sync(|| self.file.sync_data())
     }
 
+    /// Checks the offsets. A tail that is out of place would make a repair overwrite acknowledged records.
+    fn debug_check(&self) {
+        debug_assert!(
+            self.tail_at <= self.synced,
+            "the tail has all unsynced bytes"
+        );
+        debug_assert!(self.synced <= self.end);
+        debug_assert_eq!(self.tail_at + self.tail.len() as u64, self.end);
+    }
+
     fn mark_synced(&mut self) {
         self.synced = self.end;
         // The tail begins inside the block if `switch_to` could not read the block. It cannot grow backwards.
@@ -281,12 +293,17 @@ impl Appender {
         self.tail.drain(..gone.min(self.tail.len()));
         self.tail.shrink_to(MAX_RETAINED_CAPACITY);
         self.tail_at = keep_from;
+        self.debug_check();
     }
 
     /// Continues with a file that was just renamed over the old one. Until the directory is synced,
     /// a power cut could bring the old file back. So nothing is appended before that sync succeeds;
     /// it is retried like every repair.
     pub(crate) fn switch_to(&mut self, file: Arc<dyn LogFile>, end: u64, base: u64) {
+        debug_assert!(
+            !self.needs_repair() && self.synced == self.end,
+            "the old file is synced"
+        );
         self.file = file;
         (self.end, self.synced, self.base) = (end, end, base);
         (self.tail, self.tail_at) = (Vec::new(), end / BLOCK_SIZE * BLOCK_SIZE);
@@ -296,6 +313,7 @@ impl Appender {
             // Without the block's bytes, repairs start at the end of the file.
             Err(_) => self.tail_at = end,
         }
+        self.debug_check();
         self.try_repair();
     }
 }

@@ -91,10 +91,15 @@ impl Committer {
 
     /// Runs a round: commits the items, or syncs earlier writes if there are none.
     pub(crate) fn run_round(&mut self, items: &mut VecDeque<QueueItem>) {
+        debug_assert!(
+            self.queued_at_failure.is_empty(),
+            "a failure is reported within its round"
+        );
         if items.is_empty() {
             self.sync_in_background();
         }
         self.commit_items(items);
+        debug_assert!(items.is_empty(), "each item has an outcome");
         if self
             .unsynced_since
             .is_some_and(|since| since.elapsed() >= MAX_SYNC_DELAY)
@@ -195,6 +200,10 @@ impl Committer {
         if batches.is_empty() {
             return Ok(());
         }
+        debug_assert!(
+            self.buffer.is_empty(),
+            "no record of an earlier round is written again"
+        );
         let start = self.appender.len();
         let mut waiting = VecDeque::with_capacity(batches.len());
         let mut panicked = false;
@@ -241,6 +250,9 @@ impl Committer {
                 Ok(()) => self.unsynced_since = None,
                 Err(_) => {
                     self.unsynced_since.get_or_insert_with(Instant::now);
+                    debug_assert!(
+                        (self.appender.synced()..=self.appender.len()).contains(&acknowledged)
+                    );
                     self.appender.roll_back(acknowledged);
                 }
             }
@@ -253,6 +265,10 @@ impl Committer {
         if let Err(error) = &outcome {
             self.queued_at_failure = self.queue.fail(error.clone());
         }
+        debug_assert!(
+            outcome.is_err() || waiting.is_empty() || self.appender.synced() == self.appender.len(),
+            "a durable batch succeeds only after its sync"
+        );
         for (_, _, done) in waiting {
             call(done, outcome.clone());
         }
@@ -283,6 +299,8 @@ impl Committer {
     }
 
     fn complete(&mut self, compacted: CompactedFile) {
+        debug_assert!(self.compacting.load(Ordering::Acquire));
+        debug_assert!(self.unsynced_rename.is_none(), "one compaction at a time");
         let publish = |appender: &Appender| self.stats.publish(appender);
         self.unsynced_rename =
             compact::complete(compacted, &mut self.appender, &self.compacting, publish);

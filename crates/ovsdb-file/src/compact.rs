@@ -162,6 +162,10 @@ fn replace_file(
     // durable.
     appender.sync()?;
     let (old_size, base) = (appender.len(), writer.finish()?.0);
+    debug_assert!(
+        since <= old_size,
+        "no record of the snapshot was rolled back"
+    );
     let mut at = since;
     let mut chunk = vec![0; 1 << 18];
     while at < old_size {
@@ -181,6 +185,11 @@ fn replace_file(
         at += got as u64;
     }
     let (new_size, _) = writer.finish()?;
+    debug_assert_eq!(
+        new_size - base,
+        old_size - since,
+        "all later records are copied"
+    );
     let temporary = temporary_path(appender.path());
     appender
         .fs

@@ -125,6 +125,7 @@ impl<C: Committing> Queue<C> {
         if self.is_full(&state, batch.size_hint) {
             return Err(SubmitError::Full(batch));
         }
+        debug_assert!(state.bytes == 0 || !state.items.is_empty());
         state.bytes += batch.size_hint;
         state.items.push_back(QueueItem::Batch(batch));
         Ok(state)
@@ -298,6 +299,10 @@ impl<C: Committing> Queue<C> {
     /// Resets the size of the queue after all items were taken, and calls the callbacks that wait
     /// for space.
     fn on_emptied(&self, mut state: MutexGuard<'_, State<C>>) {
+        debug_assert!(
+            state.items.is_empty(),
+            "no item of an earlier round returns to the queue"
+        );
         state.bytes = 0;
         let wakers = std::mem::take(&mut state.waiting_for_space);
         drop(state);

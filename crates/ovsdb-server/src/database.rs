@@ -219,6 +219,11 @@ impl Database {
     /// Makes a commit visible. `session` is the client's session that requested it, see
     /// [`PastCommit`](ovsdb_engine::PastCommit).
     fn publish(&self, commit: Arc<Commit>, session: Option<SessionId>) {
+        // In a cluster the order is that of the log, which other servers write.
+        debug_assert!(
+            self.is_replicated() || commit.version.sequence() > self.committed().version.sequence(),
+            "commits are published in the order of their execution"
+        );
         // A reader that sees the commit must find it in the history.
         self.history.lock().push(&commit, session);
         self.table_log.log_changes(&commit.changes);

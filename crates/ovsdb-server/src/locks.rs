@@ -89,6 +89,10 @@ impl LockTable {
     pub fn lock(&mut self, session: SessionId, name: &str) -> Result<Locking, LockError> {
         self.request(session, name, Mode::Lock)?;
         let queue = self.queues.entry(name.to_owned()).or_default();
+        debug_assert!(
+            !queue.contains(&session),
+            "a session has one place in a queue"
+        );
         queue.push_back(session);
         Ok(if queue.len() == 1 {
             Locking::Locked
@@ -106,6 +110,10 @@ impl LockTable {
     ) -> Result<Option<SessionId>, LockError> {
         self.request(session, name, Mode::Steal)?;
         let queue = self.queues.entry(name.to_owned()).or_default();
+        debug_assert!(
+            !queue.contains(&session),
+            "a session has one place in a queue"
+        );
         let victim = queue.front().copied();
         if let Some(victim) = victim
             && self.requests.get(&victim).and_then(|names| names.get(name)) == Some(&Mode::Steal)
@@ -165,6 +173,10 @@ impl LockTable {
     pub fn status(&self, session: SessionId) -> LockStatus {
         let mut status = LockStatus::default();
         for (name, mode) in self.requests.get(&session).into_iter().flatten() {
+            debug_assert!(
+                *mode == Mode::Steal || self.queues.contains_key(name),
+                "only a thief loses its place"
+            );
             let list = match mode {
                 _ if self.owns(session, name) => &mut status.held,
                 Mode::Lock => &mut status.waiting,
@@ -201,6 +213,14 @@ impl LockTable {
             self.queues.remove(name);
             return None;
         };
+        debug_assert_ne!(
+            owner, session,
+            "a session that unlocks does not remain the owner"
+        );
+        debug_assert!(
+            self.has_waiter(owner, name),
+            "the owner has requested the lock"
+        );
         Some(owner)
     }
 }

@@ -182,6 +182,7 @@ impl Mailbox {
     /// Returns and resets the flags, and moves all events into `into`, which must be empty. The events of one job keep
     /// their order.
     pub(crate) fn take(&self, into: &mut Vec<SessionEvent>) -> u8 {
+        debug_assert!(into.is_empty(), "no event is handled twice");
         let flags = self.flags.swap(0, Ordering::AcqRel);
         let mut events = self.events.lock();
         std::mem::swap(&mut events.all, into);

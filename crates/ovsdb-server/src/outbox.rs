@@ -226,6 +226,8 @@ impl Outbox {
             self.own_bytes -= first.own_bytes();
             self.segments.pop_front();
         }
+        debug_assert_eq!(self.own_bytes, 0);
+        debug_assert_eq!(self.len, self.tail.len() - self.sent);
         if self.sent == self.tail.len() {
             self.sent = 0;
             self.tail.clear();

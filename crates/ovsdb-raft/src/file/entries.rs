@@ -57,7 +57,9 @@ impl Entries {
 
     /// Returns the entry at `index`, if it is in memory.
     pub fn get(&self, index: Index) -> Option<&Arc<Entry>> {
-        self.entries.get(self.offset(index)?)
+        let entry = self.entries.get(self.offset(index)?)?;
+        debug_assert_eq!(entry.index, index, "the log has no gaps");
+        Some(entry)
     }
 
     /// Returns the term at `index`, if that is [`Entries::preceding`] or the index of an entry in memory.
@@ -163,6 +165,8 @@ impl Entries {
     pub fn drop_through(&mut self, index: Index) {
         self.settings.retain(|entry| entry.index > index);
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.index <= index) {
+            debug_assert_eq!(entry.index - 1, self.preceding.index);
+            debug_assert!(entry.term >= self.preceding.term);
             self.preceding = position(&entry);
         }
     }

@@ -131,6 +131,13 @@ async fn compact(instance: &RaftInstance) -> Result<u64, String> {
         Ok(result) => result.map(|_| ()).map_err(|error| error.to_string())?,
         Err(_) => return Err("the log has stopped".to_owned()),
     }
+    debug_assert!(
+        instance
+            .store
+            .snapshot()
+            .is_some_and(|own| own.index >= index),
+        "the file has the snapshot before entries are purged"
+    );
     // Both calls fail only if openraft has stopped. There is nothing left to update then.
     let _ = instance.raft.trigger().snapshot().await;
     let purge = purge_through(index, MAX_RETAINED_ENTRIES);

@@ -131,6 +131,14 @@ impl RunningMember {
         }
         // openraft responds when its vote is on disk. The vote in the store can be newer and not on disk yet.
         if let Some(vote) = granted_to(&response.vote, request.term) {
+            // After a restart, a former leader's record stands for its vote. The term is read last, as it can only
+            // rise.
+            debug_assert!(
+                instance.store.vote() == Some(vote)
+                    || instance.store.leader() == Some(vote)
+                    || instance.store.term() > request.term,
+                "a vote is saved before it is sent"
+            );
             self.reply(from, request.term, vote, false);
         }
     }

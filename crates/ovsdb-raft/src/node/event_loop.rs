@@ -113,6 +113,10 @@ async fn run_instance(
         store,
         file_snapshot,
     } = opened;
+    debug_assert!(
+        member.instance().is_none(),
+        "one instance of openraft at a time"
+    );
     if store.left() {
         return ExitReason::Left;
     }

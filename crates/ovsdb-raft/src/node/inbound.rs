@@ -243,6 +243,10 @@ impl RunningMember {
         // and not those of the store, which may have changed since.
         let (result, term, log_end) = match appended {
             Ok(AppendEntriesResponse::Success) => {
+                debug_assert!(
+                    instance.store.term() >= term,
+                    "the leader's term is saved before the reply"
+                );
                 (AppendResult::Ok, term, prev_log_index + n_entries + 1)
             }
             Ok(rejection) => {
@@ -343,6 +347,11 @@ fn append_rpc(
         check(entry.index, entry.term)?;
     }
     let (last_term, last_index) = last;
+    debug_assert_eq!(
+        last_index - prev_index,
+        request.log.len() as u64,
+        "the parser numbers the entries"
+    );
     let commit = request.leader_commit.min(last_index);
     let commit_term = if commit == last_index {
         Some(last_term)

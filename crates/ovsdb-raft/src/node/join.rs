@@ -151,6 +151,7 @@ impl RunningMember {
         from: ServerId,
         request: InstallSnapshotRequest,
     ) -> Result<bool, ExitReason> {
+        debug_assert!(store.snapshot().is_none());
         let term = request.term;
         let (meta, data) = split_request(request);
         let (index, last_term) = (meta.index, meta.term);
@@ -196,6 +197,7 @@ impl RunningMember {
             Ok(Err(error)) => return Err(ExitReason::Failed(error.to_string())),
             Err(_) => return Err(ExitReason::Failed("the log has stopped".to_owned())),
         }
+        debug_assert_eq!(store.commit_index(), index);
         run_blocking(|| self.replica.install(&snapshot));
         let reply = Body::InstallSnapshotReply(InstallSnapshotReply {
             term,

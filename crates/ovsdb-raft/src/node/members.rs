@@ -124,7 +124,8 @@ impl RunningMember {
         address: String,
     ) {
         let result = self.add_server(&instance, from, &address).await;
-        self.adding.lock().remove(&from);
+        let joining = self.adding.lock().remove(&from);
+        debug_assert!(joining.is_some(), "one task for each joining server");
         match result {
             Ok(()) => {
                 let members = addresses(&instance.members());

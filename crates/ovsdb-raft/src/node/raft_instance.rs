@@ -112,6 +112,10 @@ impl RaftInstance {
     pub(super) fn state(&self, unhandled_bytes: usize) -> RaftState {
         let (members, applied_members) = (self.members(), self.shared.progress().members);
         let (applied, stored_term) = (self.shared.last(), self.store.term());
+        debug_assert!(
+            applied.index <= self.store.commit_index(),
+            "only committed entries are applied"
+        );
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         RaftState {

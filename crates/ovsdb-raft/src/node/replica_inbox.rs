@@ -58,10 +58,15 @@ impl ReplicaInbox {
     }
 
     pub(super) fn received(&self, from: ServerId, body: Body, memory: MessageMemory) {
-        let _ = self.0.try_send((from, Some((body, memory))));
+        self.deliver((from, Some((body, memory))));
     }
 
     pub(super) fn disconnected(&self, server: ServerId) {
-        let _ = self.0.try_send((server, None));
+        self.deliver((server, None));
+    }
+
+    fn deliver(&self, delivery: Delivery) {
+        debug_assert!(self.0.capacity() > 0, "the event loop has waited for room");
+        let _ = self.0.try_send(delivery);
     }
 }

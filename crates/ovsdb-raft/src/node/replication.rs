@@ -88,8 +88,12 @@ impl Replication {
             let index = match step {
                 AppendStep::Ask(index) => index,
                 AppendStep::Confirm => return Ok(Comparison::Answered(Response::Success)),
-                AppendStep::SendAfter(index) => return Ok(Comparison::SendAfter(index)),
+                AppendStep::SendAfter(index) => {
+                    debug_assert!((prev..last).contains(&index));
+                    return Ok(Comparison::SendAfter(index));
+                }
             };
+            debug_assert!(index >= prev);
             match self.ask(request, index).await? {
                 (Response::Success, _) => self.follower.lock().on_present(index),
                 (Response::Conflict, log_end) => {

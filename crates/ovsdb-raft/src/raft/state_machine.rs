@@ -130,6 +130,12 @@ impl StateMachine {
         let mut progress = self.shared.progress.lock();
         let mut settings_changed = progress.last.term != last.term;
         for entry in entries {
+            debug_assert_eq!(
+                entry.index - 1,
+                progress.last.index,
+                "entries are applied without gaps"
+            );
+            debug_assert!(entry.term >= progress.last.term, "terms never fall");
             let at = Position {
                 term: entry.term,
                 index: entry.index,
@@ -163,6 +169,10 @@ impl StateMachine {
     fn current_snapshot(&mut self) -> Option<Arc<DatabaseSnapshot>> {
         let progress = self.shared.progress();
         let (index, version) = self.replica.version()?;
+        debug_assert!(
+            index >= progress.last.index,
+            "the replica may be ahead, but never behind"
+        );
         if index != progress.last.index {
             return self.file_snapshot.clone();
         }
@@ -293,6 +303,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &Meta,
         snapshot: Arc<DatabaseSnapshot>,
     ) -> io::Result<()> {
+        debug_assert!(
+            snapshot.meta.index > self.shared.last().index,
+            "a snapshot undoes no applied entry"
+        );
         let known = self.store.snapshot().map_or(0, |snapshot| snapshot.index);
         if known < snapshot.meta.index {
             self.install_in_file(&snapshot).await?;

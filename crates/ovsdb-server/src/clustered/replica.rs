@@ -110,6 +110,11 @@ impl Replica for ClusteredDatabase {
 
 impl ClusteredDatabase {
     fn apply_entry(&self, core: &mut Core, entry: &Entry) -> Result<(), Error> {
+        debug_assert_eq!(
+            entry.index - 1,
+            self.applied.load(Ordering::Acquire),
+            "entries are applied once and without gaps"
+        );
         if let Payload::Data { eid, data } = &entry.payload {
             let own = core.proposals.commit(*eid);
             match own.first().map(|proposal| proposal.term) {

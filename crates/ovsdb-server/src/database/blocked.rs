@@ -27,6 +27,11 @@ pub(super) struct Blocked {
 
 impl Blocked {
     pub(super) fn insert(&mut self, job: Job) {
+        debug_assert!(!self.jobs.contains_key(&job.order));
+        debug_assert!(
+            job.forwarded_in_term.is_none(),
+            "a job waits at its client's server"
+        );
         for (table, rows) in job.transaction.awaited_rows() {
             let (column, value) = rows.unzip();
             let index = self.awaited.entry((table, column)).or_default();
@@ -57,6 +62,7 @@ impl Blocked {
             }
         }
         self.awaited.retain(|_, index| !index.is_empty());
+        debug_assert!(self.released.len() <= self.jobs.len());
         Some(job)
     }
 

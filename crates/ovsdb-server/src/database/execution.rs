@@ -175,6 +175,10 @@ impl Database {
     }
 
     fn execute_here(&self, writer: &mut Writer, job: Job) -> Option<Proposal> {
+        debug_assert!(
+            !writer.converting,
+            "the conversion would overwrite the changes"
+        );
         match job.execute_under(&writer.head, writer.read_only) {
             Outcome::Blocked { timeout } => {
                 job.answer.blocked(timeout);
@@ -191,6 +195,9 @@ impl Database {
                 comment,
                 ..
             } => {
+                debug_assert!(
+                    changes.is_empty() || version.sequence() == writer.head.sequence() + 1
+                );
                 if self.is_replicated() && !changes.is_empty() {
                     version = version.with_id(job.id.unwrap_or_else(Uuid::new_v4));
                 }

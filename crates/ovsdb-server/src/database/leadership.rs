@@ -250,7 +250,8 @@ impl Database {
 
     /// Queues a job again that was not executed, or whose proposal was lost. It precedes all later jobs.
     pub fn requeue(&self, job: Job) {
-        self.queue.lock().jobs.insert(job.order, job);
+        let replaced = self.queue.lock().jobs.insert(job.order, job);
+        debug_assert!(replaced.is_none(), "each job has an order of its own");
     }
 }
 

@@ -72,6 +72,7 @@ impl Database {
         version: Version,
         done: CommitCallback,
     ) {
+        debug_assert!(!writer.converting, "one conversion at a time");
         writer.converting = true;
         let term = writer.term;
         drop(writer);
@@ -86,6 +87,7 @@ impl Database {
 
     fn finish_conversion(&self, version: Version, result: Result<(), Error>, done: CommitCallback) {
         let mut writer = self.writer();
+        debug_assert!(writer.converting);
         writer.converting = false;
         if result.is_ok() {
             writer.head = version.clone();

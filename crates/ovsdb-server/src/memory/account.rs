@@ -164,6 +164,8 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
+        debug_assert_eq!(*self.used.get_mut(), 0, "all reservations were released");
+        debug_assert!(self.shares.get_mut().is_empty());
         self.memory.accounts.lock().remove(&self.number);
     }
 }
@@ -215,14 +217,19 @@ impl Reservation {
 
     /// Changes the size without a look at the limits, for memory that another reservation has covered until now.
     pub(super) fn set(&mut self, bytes: usize) {
-        let change = bytes.wrapping_sub(std::mem::replace(&mut self.bytes, bytes));
+        let held = std::mem::replace(&mut self.bytes, bytes);
+        let change = bytes.wrapping_sub(held);
         if change == 0 {
             return;
         }
         let account = &self.account;
         // The sums wrap around, which subtracts if the reservation has shrunk.
-        account.memory.used.fetch_add(change, Ordering::Relaxed);
+        let total = account.memory.used.fetch_add(change, Ordering::Relaxed);
         let before = account.used.fetch_add(change, Ordering::Relaxed);
+        debug_assert!(
+            held <= before && held <= total,
+            "both sums include this reservation"
+        );
         if before <= SMALL
             && before.wrapping_add(change) > SMALL
             && account.shares.lock().is_empty()

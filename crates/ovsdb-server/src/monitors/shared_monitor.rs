@@ -62,6 +62,7 @@ impl State {
         if let Some(oldest) = self.recent.pop_front() {
             self.bytes -= oldest.updates.bytes.len();
             self.since = oldest.sequence;
+            debug_assert!(self.bytes == 0 || !self.recent.is_empty());
         }
     }
 }
@@ -216,6 +217,10 @@ impl SharedMonitor {
         self.advance_to(&mut state, database, now);
         let sequence = seen.version.sequence();
         let last = state.last.clone();
+        debug_assert!(
+            last.version.sequence() >= now.version.sequence() || !self.fits(now.version.schema()),
+            "the updates of a commit precede its reply"
+        );
         if !self.fits(last.version.schema()) || sequence >= last.version.sequence() {
             return Ok(seen.clone());
         }

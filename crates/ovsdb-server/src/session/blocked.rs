@@ -51,6 +51,7 @@ impl BlockedTransactions {
     }
 
     pub(super) fn insert(&mut self, number: u64, blocked: BlockedTransaction) {
+        debug_assert!(!self.all.contains_key(&number));
         self.ids.insert((canonical(&blocked.id), number));
         self.all.insert(number, blocked);
     }
@@ -76,6 +77,8 @@ impl BlockedTransactions {
         if let Some(deadline) = blocked.deadline {
             self.deadlines.remove(&(deadline, number));
         }
+        debug_assert_eq!(self.ids.len(), self.all.len());
+        debug_assert!(self.deadlines.len() <= self.all.len());
         Some(blocked)
     }
 

@@ -158,6 +158,10 @@ impl PendingTransactions {
     ) -> Option<(Vec<u8>, ReplyBody)> {
         let (id, answer) = self.take_answer(now)?;
         self.memory -= entry_size(&id) + answer.size();
+        debug_assert!(
+            self.memory == 0 || !self.all_answered() || !self.blocked.is_empty(),
+            "all memory belongs to a transaction"
+        );
         Some((id, answer))
     }
 
@@ -168,6 +172,13 @@ impl PendingTransactions {
         self.pending.front()?.answer.as_ref()?;
         let pending = self.pending.pop_front()?;
         self.bytes -= pending.length;
+        debug_assert!(self.bytes == 0 || !self.pending.is_empty());
+        debug_assert!(
+            self.pending
+                .front()
+                .is_none_or(|next| next.number > pending.number),
+            "replies leave in the order of the requests"
+        );
         if pending.is_transaction {
             let now = *now.get_or_insert_with(Instant::now);
             let took = now.saturating_duration_since(pending.arrived);
@@ -192,6 +203,10 @@ impl PendingTransactions {
         let position = self.pending.iter().position(|p| p.number == number);
         if let Some(pending) = position.and_then(|position| self.pending.remove(position)) {
             self.bytes -= pending.length;
+            debug_assert!(
+                pending.answer.is_none(),
+                "a finished transaction does not block"
+            );
             let blocked = BlockedTransaction::new(pending.id, pending.served, pending.arrived);
             self.blocked.insert(number, blocked);
         }

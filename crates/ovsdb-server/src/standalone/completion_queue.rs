@@ -72,6 +72,7 @@ impl CompletionQueue {
 
     /// Sets an outcome. Returns false if the entry has one already or was removed.
     pub(super) fn settle(&mut self, number: u64, outcome: Outcome) -> bool {
+        debug_assert!(number < self.first + self.waiting.len() as u64);
         if number < self.first {
             return false;
         }

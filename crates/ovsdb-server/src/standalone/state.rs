@@ -138,6 +138,10 @@ impl State {
 
     fn acknowledge(&mut self, number: u64) {
         if self.completions.settle(number, Ok(())) {
+            debug_assert!(
+                number >= self.acknowledged,
+                "writes are acknowledged in their order"
+            );
             self.acknowledged = number + 1;
         }
     }
@@ -153,6 +157,10 @@ impl State {
         self.in_log -= 1;
         match result {
             Ok(()) => {
+                debug_assert!(
+                    self.unwritten.is_empty() && self.retrying.is_empty(),
+                    "the file has no gap before this record"
+                );
                 self.disk.reached(end);
                 self.acknowledge(number);
             }
@@ -171,6 +179,10 @@ impl State {
     /// Handles the result of writing acknowledged transactions again.
     pub(super) fn retried(&mut self, result: Result<(), Arc<LogError>>, end: u64) {
         self.in_log -= 1;
+        debug_assert!(
+            self.unwritten.is_empty(),
+            "nothing is acknowledged during a retry"
+        );
         let records = std::mem::take(&mut self.retrying);
         match result {
             Ok(()) => {

@@ -50,6 +50,7 @@ impl StandaloneLog {
     /// Submits the unwritten transactions in one batch, so that the file gets all of them or none. Returns
     /// whether the log has accepted it.
     fn submit_unwritten(self: &Arc<Self>, state: &mut State) -> bool {
+        debug_assert!(state.retrying.is_empty(), "one retry at a time");
         let records = state.unwritten.clone();
         let itself = self.clone();
         let batch = Batch {
@@ -88,6 +89,14 @@ impl StandaloneLog {
         write: Write,
         permit: &mut Option<CommitPermit>,
     ) -> Option<LogTask> {
+        debug_assert!(
+            state.unwritten.is_empty(),
+            "acknowledged records are written first"
+        );
+        debug_assert!(
+            !state.is_converting(),
+            "a record of the new schema is not for the old file"
+        );
         let (number, durable) = (write.number, write.durable);
         let (itself, to_encode, record) =
             (self.clone(), write.record.clone(), write.record.clone());

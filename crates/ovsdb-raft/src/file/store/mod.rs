@@ -209,6 +209,7 @@ impl Store {
         let mut state = self.state();
         let snapshot = state.snapshot.as_ref().map_or(0, |s| s.index);
         state.entries.drop_through(through.min(snapshot));
+        state.debug_check();
         state.entries.preceding()
     }
 

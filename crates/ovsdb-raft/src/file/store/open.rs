@@ -133,6 +133,7 @@ impl ClusterFile {
             held: None,
             failed: None,
         };
+        state.debug_check();
         let store = Store {
             inner: Arc::new(Inner {
                 log: Log::start(appender, options)?,

@@ -35,6 +35,7 @@ impl Store {
         let tail = log_tail(&state, state.entries.entries_after(index));
         self.begin_replacement(&state, meta.clone(), tail, data, done)?;
         state.replacing = Some(meta.index);
+        state.debug_check();
         Ok(())
     }
 
@@ -86,6 +87,7 @@ impl Store {
         }
         state.replacing = Some(meta.index);
         state.snapshot = Some(meta);
+        state.debug_check();
         Ok(())
     }
 
@@ -108,6 +110,13 @@ impl Store {
         if state.replacing.is_some() || state.held.is_some() || self.inner.log.status().compacting {
             return Err(StoreError::Busy);
         }
+        debug_assert!(meta.index <= tail.commit_index);
+        debug_assert!(
+            tail.entries
+                .first()
+                .is_none_or(|first| first.index - 1 == meta.index),
+            "the new file has no gap after its snapshot"
+        );
         let identity = state.identity.clone();
         let in_file = meta.clone();
         let snapshot = move |writer: &mut RecordWriter| {
@@ -135,6 +144,11 @@ impl Store {
 impl Inner {
     fn finish_replacement(self: &Arc<Self>, meta: SnapshotMeta, error: Option<&Arc<LogError>>) {
         let mut state = self.state();
+        debug_assert_eq!(
+            state.replacing,
+            Some(meta.index),
+            "one replacement at a time"
+        );
         state.replacing = None;
         let Some(error) = error else {
             if state

@@ -33,6 +33,31 @@ pub(super) struct StoreState {
 }
 
 impl StoreState {
+    /// Checks what holds after each change. Files and changes that would break it are rejected with errors before.
+    pub(super) fn debug_check(&self) {
+        let snapshot = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
+        let (preceding, last) = (self.entries.preceding(), self.entries.last());
+        debug_assert!(
+            preceding.index <= snapshot,
+            "only entries of the snapshot are purged"
+        );
+        debug_assert!(snapshot <= self.commit_index, "the snapshot is committed");
+        debug_assert!(
+            self.replacing
+                .is_none_or(|index| index <= self.commit_index),
+            "the next snapshot is committed"
+        );
+        debug_assert!(
+            self.commit_index <= last.index,
+            "committed entries are in the log"
+        );
+        // The snapshot of a new cluster is one term ahead, see `Replay::new`.
+        debug_assert!(
+            self.entries.is_empty() || last.term <= self.term,
+            "no entry is of a future term"
+        );
+    }
+
     /// Moves to `term` if it is newer, without a vote and a leader, like a replay of the file.
     pub(super) fn note_term(&mut self, term: Term) {
         if term > self.term {

@@ -86,9 +86,10 @@ impl Store {
         for entry in new {
             state.note_term(entry.term);
             state.stale_tail = false;
-            // This cannot fail: `check_order` has accepted the entries.
-            let _ = state.entries.push(entry.clone());
+            let pushed = state.entries.push(entry.clone());
+            debug_assert_eq!(pushed, Ok(()), "`check_order` has accepted the entries");
         }
+        state.debug_check();
         Ok(())
     }
 
@@ -105,6 +106,7 @@ impl Store {
         if index < state.entries.last().index {
             state.entries.truncate_after(index);
             state.stale_tail = true;
+            state.debug_check();
         }
         Ok(())
     }
@@ -151,10 +153,20 @@ impl Store {
             WriteScope::AnyLog,
         )?;
         state.note_term(record.term());
+        debug_assert_eq!(state.term, record.term(), "terms never fall");
         match record {
             TermRecord::Term(_) => {}
-            TermRecord::Vote { server, .. } => state.vote = Some(server),
-            TermRecord::Leader { server, .. } => state.leader = Some(server),
+            TermRecord::Vote { server, .. } => {
+                let earlier = state.vote.replace(server);
+                debug_assert!(earlier.is_none_or(|it| it == server), "one vote in a term");
+            }
+            TermRecord::Leader { server, .. } => {
+                let earlier = state.leader.replace(server);
+                debug_assert!(
+                    earlier.is_none_or(|it| it == server),
+                    "one leader in a term"
+                );
+            }
         }
         Ok(())
     }
@@ -176,6 +188,7 @@ impl Store {
         }
         state.commit_index = index;
         state.commit_unwritten = true;
+        state.debug_check();
         Ok(())
     }
 

@@ -45,6 +45,10 @@ pub(in crate::node) enum InstallAction {
 impl InstallQueue {
     /// Adds a snapshot. If another one waits already, the newer one is kept.
     pub(in crate::node) fn push(&mut self, snapshot: ReceivedSnapshot) -> InstallAction {
+        debug_assert!(
+            self.current.is_some() || self.next.is_none(),
+            "no snapshot waits in vain"
+        );
         let key = snapshot.key();
         match (self.current, &self.next) {
             (None, _) => {
@@ -63,6 +67,7 @@ impl InstallQueue {
 
     /// Ends the current installation. Returns the snapshot to install next, if one waits.
     pub(in crate::node) fn finish_current(&mut self) -> Option<ReceivedSnapshot> {
+        debug_assert!(self.current.is_some());
         let next = self.next.take();
         self.current = next.as_ref().map(ReceivedSnapshot::key);
         next

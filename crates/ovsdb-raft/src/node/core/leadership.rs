@@ -100,6 +100,10 @@ impl MemberCore {
                 && !self.removal.is_leaving
                 && !state.is_suspended,
         };
+        debug_assert!(
+            has_quorum || !leadership.connected,
+            "clients are served only with a quorum"
+        );
         LeadershipUpdate {
             previous: (state.reported != leadership)
                 .then(|| std::mem::replace(&mut state.reported, leadership)),

@@ -139,6 +139,7 @@ impl ForwardQueue {
     /// Adds a transaction. `id` is its ID in the log, and must be unique.
     pub fn push(&mut self, job: Job, id: Uuid) {
         let order = job.order;
+        debug_assert!(!self.entries.contains_key(&order) && !self.ids.contains_key(&id));
         self.ids.insert(id, order);
         self.unsent.insert(order);
         let entry = QueuedForward {
@@ -251,6 +252,11 @@ impl ForwardQueue {
             self.unsent.remove(&order);
             let number = self.next_number;
             self.next_number += 1;
+            debug_assert_eq!(entry.sent, None, "a transaction has one number at a time");
+            debug_assert!(
+                self.numbers.is_empty() || self.sent_term == term,
+                "transactions are open at one leader only"
+            );
             entry.sent = Some((term, number));
             self.numbers.insert(number, order);
             self.is_leader_gone &= self.sent_term == term;
@@ -258,6 +264,15 @@ impl ForwardQueue {
             bytes += entry.job.text.len();
             request.all.push(forwarded_transaction(entry, number, now));
         }
+        debug_assert!(request.all.is_sorted_by(|a, b| a.number < b.number));
+        debug_assert!(
+            request
+                .all
+                .first()
+                .is_none_or(|first| first.number >= request.first_unanswered),
+            "the leader would skip the transaction"
+        );
+        self.debug_check();
         let is_due = acknowledges || !request.all.is_empty();
         (is_due.then_some(request), resolutions)
     }
@@ -349,7 +364,21 @@ impl ForwardQueue {
         entry.answer = answer;
         self.ids.remove(&entry.id);
         self.unsent.remove(&order);
+        self.debug_check();
         Some(entry)
+    }
+
+    fn debug_check(&self) {
+        debug_assert_eq!(self.ids.len(), self.entries.len());
+        debug_assert_eq!(
+            self.unsent.len() + self.numbers.len(),
+            self.entries.len(),
+            "each transaction is either unsent or has a number"
+        );
+        debug_assert!(
+            self.resend.len() + self.answered.len() <= self.numbers.len(),
+            "only a sent transaction is repeated or answered, and never both"
+        );
     }
 
     /// Returns the transactions whose result is valid now that the log is applied up to `index`, ordered by the index

@@ -39,6 +39,7 @@ pub struct LegacyQueue {
 impl LegacyQueue {
     /// Queues a job.
     pub fn push(&mut self, job: Job) {
+        debug_assert!(!self.queue.contains_key(&job.order));
         self.queue.insert(job.order, job);
     }
 
@@ -52,6 +53,10 @@ impl LegacyQueue {
 
     /// Puts an executed transaction in flight.
     pub fn executed(&mut self, transaction: ExecutedForLeader) {
+        debug_assert!(
+            self.in_flight.is_none(),
+            "one transaction is in flight at most"
+        );
         self.in_flight = Some(transaction);
         self.is_unsent = true;
     }

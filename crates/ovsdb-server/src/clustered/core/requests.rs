@@ -82,6 +82,7 @@ impl FollowerState {
         let results = std::mem::replace(&mut self.results, kept);
         let freed = transactions.into_values().sum::<usize>();
         self.bytes -= freed + results.values().map(length).sum::<usize>();
+        debug_assert!(self.bytes == 0 || !self.accepted.is_empty() || !self.results.is_empty());
         // The follower may have dropped the first rejected transaction, but not the later ones.
         let rejected = self.rejected.take();
         let rejected = rejected.filter(|rejected| *rejected.end() >= first_unanswered);
@@ -108,6 +109,14 @@ impl FollowerState {
     }
 
     fn accept(&mut self, number: u64, length: usize) {
+        debug_assert!(
+            number >= self.first_unanswered && !self.accepted.contains_key(&number),
+            "a number is executed once"
+        );
+        debug_assert!(
+            !self.is_after_rejected(number),
+            "no transaction overtakes a rejected one"
+        );
         // The follower repeats all rejected transactions in order, so the first one ends the rejection. An earlier
         // transaction does not.
         let rejected = self.rejected.take();
@@ -155,6 +164,7 @@ impl FollowerRequests {
             let known: Vec<_> = known
                 .map(|(key, state)| (state.last_request, *key))
                 .collect();
+            debug_assert!(known.len() <= MAX_INCARNATIONS);
             if known.len() >= MAX_INCARNATIONS
                 && let Some((_, oldest)) = known.iter().min()
             {

@@ -46,6 +46,11 @@ impl RoleState {
         if self.executing_term != own_term {
             self.executing_term = None;
         }
+        debug_assert!(
+            self.executing_term
+                .is_none_or(|term| role == DatabaseRole::Leader(term)),
+            "only a leader executes, and only in its term"
+        );
         (self.role.replace(role) != Some(role)).then_some(role)
     }
 

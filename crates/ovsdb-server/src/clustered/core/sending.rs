@@ -50,6 +50,10 @@ impl Core {
         schema: &Arc<Schema>,
         now: Instant,
     ) -> SendStep {
+        debug_assert!(
+            !self.forwarding.has_sent() || self.legacy.in_flight().is_none(),
+            "transactions are open on one way only"
+        );
         let Some((server, term)) = self.role.leader() else {
             return SendStep::Wait;
         };

@@ -60,6 +60,7 @@ pub(super) struct Attempts {
 impl Attempts {
     /// Counts a leader. Returns an error if no further leader may receive the transaction.
     fn count(&mut self, is_gone: bool, job: &Job, version: &Version) -> Result<(), Error> {
+        debug_assert!(self.leaders < MAX_LEADERS && self.gone < MAX_GONE_LEADERS);
         self.leaders += 1;
         self.gone += u8::from(is_gone);
         // In a cluster of three, the second leader that exits takes the majority with it.
@@ -195,6 +196,7 @@ impl ForwardQueue {
                 self.unsent.insert(order);
             }
         }
+        debug_assert!(!self.has_sent(), "nothing of an ended term stays open");
         resolutions
     }
 
