@@ -1,4 +1,22 @@
 //! Commits all batches of a round with one write and one sync.
+//!
+//! A round is all that was queued during the last one, so the slower the disk, the more batches share a sync.
+//!
+//! # Why sharing a sync is safe
+//!
+//! A sync covers what was written before it began. A round first writes all its batches, then syncs, and then calls
+//! their callbacks. A batch that arrives meanwhile stays in the queue, so no callback relies on a sync that began
+//! before its write. Under [`SyncPolicy::OnRequest`], the batches before the first durable one are acknowledged after
+//! the write. Those after it wait for the sync even if they do not need it, which keeps the callbacks in order.
+//!
+//! # Failures
+//!
+//! A batch may build on any earlier one, so the file must never have a batch without those before it. When a write or a
+//! sync fails, the file is cut back to the last acknowledged batch. The rest of the round fails, then all that is
+//! queued, and the queue rejects new batches until the caller has returned to its last good state and resumes it.
+//!
+//! If the disk refuses to cut the file, too, a crash can leave records whose callbacks reported an error. They are
+//! still in order, and nothing is appended after them before the repair has succeeded.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -4,6 +4,17 @@
 //! file. Then the log's thread copies the records that the old file has received since, syncs,
 //! renames, syncs the directory, and continues with the new file. Until the rename, the old file is
 //! complete.
+//!
+//! # Why no record is lost or repeated
+//!
+//! A compaction is an item of the same queue as the batches. It starts after all earlier batches are in the file, and
+//! fails if one of them fails. So the file's length at that moment, `since`, divides the records exactly: the snapshot
+//! includes those before it, and those after it are copied. The copy runs between two commits on the only thread that
+//! appends, so no record can arrive between the copy and the rename.
+//!
+//! The new file is synced before the rename, or a power cut could leave the name on incomplete data. The rename is
+//! durable only after the sync of the directory. Until then a power cut can bring back either file. Both have all
+//! records, and to keep it so, nothing is appended and the compaction is not reported before that sync has succeeded.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

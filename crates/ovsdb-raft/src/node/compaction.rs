@@ -1,4 +1,15 @@
 //! Compaction of the log file: it is replaced by one that starts with a new snapshot. Writes continue meanwhile.
+//!
+//! Each entry must be in the file's snapshot or in the log at all times. So the steps have this order:
+//!
+//! 1. The state machine provides the data as of its last applied entry. That entry is committed, so no leader will
+//!    replace it. The data is an immutable version, which later entries do not change while it is written.
+//! 2. The store writes the new file and puts it in place. After a failure the old file stays in use.
+//! 3. Only then does openraft learn of the snapshot and purge entries from memory. A follower that lacks purged entries
+//!    gets a snapshot instead.
+//!
+//! After a failed file was reopened, the rows can be ahead of the log. They are not written then: the members and the
+//! term of that index are not known yet. The state machine provides the file's own snapshot, and nothing happens.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

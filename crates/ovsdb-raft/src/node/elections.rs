@@ -109,6 +109,13 @@ impl RunningMember {
         }
     }
 
+    /// Passes a vote request to openraft, and replies with the vote that is on disk.
+    ///
+    /// A server that sent its vote before the sync could crash, forget it, and vote for another candidate of the same
+    /// term. Both might win. So the reply is made from openraft's response alone, which waits for the sync.
+    ///
+    /// OVSDB's reply has no "refused". It names the server that has the vote, and a candidate counts each reply that
+    /// names it. If there is no vote to name, nothing is sent.
     async fn consider_vote(&self, instance: &RaftInstance, from: ServerId, request: &WireVote) {
         let candidate = Vote::new(request.term, from);
         let mut rpc = VoteRequest::<TypeConfig>::new(candidate, last_log_id(request));
@@ -210,6 +217,8 @@ impl RunningMember {
 impl RaftInstance {
     /// Adopts a later term without a vote for any server.
     pub(super) async fn take_term(&self, term: u64) {
+        // This is a vote request of the nil ID, with a log that is never behind. `LeaderId` orders that vote below all
+        // others of its term, so it replaces no real vote, and a real one can still follow.
         let last = LogId::new(u64::MAX, u64::MAX);
         let mut rpc = VoteRequest::<TypeConfig>::new(bare(term), Some(last));
         rpc.leadership_transfer = true;

@@ -1,7 +1,14 @@
 //! Joining a cluster: the server repeats its request until a leader adds it.
 //!
-//! The leader first sends a snapshot and then the later log entries. It adds the server to the members only after that
-//! (Raft dissertation, section 4.2.1).
+//! The leader first sends a snapshot, and adds the server to the members only after that (Raft dissertation, section
+//! 4.2.1). The later entries follow by ordinary replication. `members` has the leader's side.
+//!
+//! Before the snapshot, openraft does not run here. The server neither votes nor confirms entries, so it makes no
+//! promise that a crash could break, and starts over after one. The snapshot replaces the file in one rename, together
+//! with the cluster's ID, and is confirmed only then.
+//!
+//! After the snapshot the server is a follower that does not campaign until its log lists it. It repeats its request
+//! until then, as the leader may fail before it has added the server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

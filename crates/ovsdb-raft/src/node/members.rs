@@ -1,4 +1,22 @@
 //! Changes of membership: one server is added or removed at a time (Raft dissertation, section 4.1).
+//!
+//! # Why this is safe
+//!
+//! A list of members applies as soon as it is in a server's log, so for a while servers count votes by different lists.
+//! That does no harm if the lists differ by one server: every majority of one then overlaps every majority of the
+//! other. Three rules keep it at that:
+//!
+//! - Each entry adds or removes one server. Replacing a server is two entries, and the removal comes first.
+//! - A change waits until the last one is committed. `changing` is held from reading the members until then, and
+//!   openraft rejects a change while one of an earlier leader is open.
+//! - openraft rejects a change until the leader has committed an entry of its own term. Before that, another server may
+//!   hold an uncommitted change that this leader never saw, and the two lists could differ by two servers.
+//!
+//! The snapshot that precedes an addition is for availability, not for safety. The new server counts for the quorum at
+//! once, and a cluster that needs it could commit nothing during the transfer.
+//!
+//! A server that has lost its disk has forgotten its votes and the entries that it confirmed. It must not act under its
+//! old ID again, so it joins with a new one, and the member at its address is removed.
 
 use std::sync::Arc;
 use std::time::Duration;

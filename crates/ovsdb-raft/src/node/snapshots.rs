@@ -1,4 +1,16 @@
 //! Installation of snapshots that a leader sends.
+//!
+//! A snapshot replaces the data and may replace the whole log. That loses nothing, because:
+//!
+//! - It is installed only if it ends after this server's commit index, and its sender is not the leader of an earlier
+//!   term. A late or repeated snapshot cannot take the data back.
+//! - It contains only committed entries. If the log has another entry at its last index, that entry and all later ones
+//!   can never be committed. If the log has the same entry, the later ones are kept: this server may have confirmed
+//!   them, and the leader may have counted that.
+//! - It is parsed before openraft gets it. Invalid data closes the connection and changes nothing, whereas an error in
+//!   the state machine would stop openraft.
+//! - It is in the file before the replica gets it, and on disk before it is confirmed. The leader counts a confirmed
+//!   snapshot like confirmed entries.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -164,7 +164,8 @@ impl Database {
             {
                 return self.execute_here(writer, job);
             }
-            // The server that has forwarded the job learns from the log that it was not executed.
+            // The job was forwarded in an earlier term. Its server learns from the log that it was not executed, and
+            // sends it again. Executing it in this term too would apply it twice.
             ExecutionSite::Local => {}
             _ if job.forwarded_in_term.is_some() => {}
             ExecutionSite::Forward => self.try_forward(writer, job),

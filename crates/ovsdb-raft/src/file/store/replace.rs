@@ -3,6 +3,19 @@
 //! The new file is written while the old log is in use. If the old log does not contain the last entry of the leader's
 //! snapshot, new entries and commit indexes wait until the new file is in place: after the old entries, they would be
 //! wrong.
+//!
+//! # Why a crash loses nothing
+//!
+//! Until the rename the old file is valid and has all that was confirmed. The new file consists of the snapshot, a
+//! `LogTail`, and a copy of what the old file has received since. The tail is taken and the replacement is queued under
+//! the store's lock, which each change holds too. So a change is either in the tail or in the copy.
+//!
+//! The tail has the term and the vote besides the entries. Without them, a server that restarts on the new file could
+//! vote a second time in its term.
+//!
+//! Terms and votes never wait for the new file. They are valid after either log, so they go to the old file and are
+//! copied. The callbacks of changes that do wait run only after they are in the new file, so no entry is confirmed that
+//! a crash could take back with the rename.
 
 use std::sync::{Arc, MutexGuard};
 

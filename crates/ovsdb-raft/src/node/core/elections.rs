@@ -136,6 +136,21 @@ impl MemberCore {
     }
 
     /// Decides about a candidate's request. `is_legacy` is whether the candidate is an `ovsdb-server`.
+    ///
+    /// No decision here can elect two leaders or lose an entry. Two rules prevent that, and openraft applies them
+    /// afterwards: a server has one vote in a term, and gives it only to a candidate whose log is at least as up to
+    /// date as its own. This function only keeps requests from openraft, which is the same as losing them. So a wrong
+    /// estimate of the leader's health delays an election or permits a needless one, and does nothing worse.
+    ///
+    /// A vote request is ignored while the leader is alive (Raft dissertation, section 4.2.3). Refusing it would not be
+    /// enough: a server that considers a request adopts its term, and its next append reply then deposes the leader. A
+    /// server that was cut off or removed could do that again and again. A leadership transfer is the exception,
+    /// because the leader itself has asked for that election.
+    ///
+    /// A pre-vote (section 9.6) promises nothing, so any number of candidates may get one. It only keeps a server that
+    /// cannot win from raising its term. The request contains the term before the election, so an equal term is not
+    /// outdated. A candidate in an earlier term has to learn the current one: it may be the only one whose log can win,
+    /// and could never get a pre-vote otherwise.
     pub fn on_vote_request(
         &self,
         raft: &RaftState,

@@ -14,6 +14,25 @@
 //!    unanswered ones again after a delay. After a lost connection it sends them again on the next one.
 //! 4. After a change of leader, the log decides: see `leader_change`.
 //!
+//! # Why no transaction takes effect twice
+//!
+//! A missing reply proves nothing: the request may be lost, or only the reply, or the leader may still be working. So a
+//! transaction is repeated in two ways only.
+//!
+//! *To the same leader*, it keeps its number and its term. The leader recognizes the number and repeats the result. A
+//! request is executed only in the term that it names, so a copy that arrives late has no effect in a later term, even
+//! at the same server.
+//!
+//! *Under a new number*, it is sent only after the leader has replied that it did not execute it, or after this server
+//! has applied an entry of a later term. Terms never fall along the log. So all entries of the old term that will ever
+//! be committed precede that entry, and this server has compared their IDs with the transaction's. Knowing the new
+//! leader would not be enough: its log can have the transaction, which it then commits.
+//!
+//! If a snapshot has hidden those entries, the outcome is unknown, and the client is disconnected.
+//!
+//! A result is released only when the log is applied up to its index. Otherwise the client could read older data from
+//! this server right after its own write, and would get the reply before the monitor updates.
+//!
 //! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
 
 mod leader_change;

@@ -71,6 +71,9 @@ impl InFlightProposals {
 
     /// Removes and returns the first proposal, if it has this ID, and those that have only waited for it. Returns nothing
     /// if the transaction is another server's.
+    ///
+    /// Only the first proposal has to be compared. Proposals enter the log in their order, a log that has an entry has
+    /// all entries before it, and entries are applied in order.
     pub(in crate::clustered) fn commit(&mut self, id: Uuid) -> Vec<InFlightProposal> {
         if self.items.front().is_none_or(|first| first.id != Some(id)) {
             return Vec::new();

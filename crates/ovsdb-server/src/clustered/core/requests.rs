@@ -200,6 +200,8 @@ impl FollowerRequests {
         let lengths: BTreeMap<u64, usize> = all.map(|one| (one.number, one.text.len())).collect();
         let mut new = BTreeSet::new();
         for (number, length) in lengths {
+            // The leader has forgotten these numbers, so a delayed copy of a request would look new. The follower needs
+            // none of them any more.
             if number < follower.first_unanswered {
                 continue;
             }
