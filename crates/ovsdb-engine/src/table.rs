@@ -96,8 +96,7 @@ impl Table {
         self.rows.values()
     }
 
-    /// Returns the first row that has a name in a column of strings. This is fast only if all calls specify the same
-    /// column.
+    /// Finds a row whose `column` equals `name`. Only the first column asked for gets a cached index.
     pub(crate) fn row_named(&self, column: ColumnId, name: &str) -> Option<&Arc<Row>> {
         let names = self
             .names

@@ -410,7 +410,7 @@ impl BusyClient {
 }
 
 #[test]
-fn submitting_thread_returns_although_queue_stays_full() {
+fn busy_queue_does_not_trap_the_submitter() {
     let client = submit_with_busy_client();
     let before = client.replies();
     wait_until("a thread continues with the queue", || {

@@ -61,7 +61,7 @@ fn crash_and_check(folder: &Path) -> Result<()> {
 }
 
 #[test]
-fn restarted_server_keeps_changes_by_commands() -> Result<()> {
+fn appctl_changes_survive_a_monitor_restart() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
     create(folder, "A")?;

@@ -223,8 +223,8 @@ impl Driver {
         }
     }
 
-    /// Begins again with a new observer if a database was loaded, as its rows are not events, or if only the file of a
-    /// member has shown this server's address.
+    /// Resets the observer when a database finishes loading, so that existing rows raise no events, or when this
+    /// server's address changes.
     fn check_start(&mut self) {
         let served: Vec<bool> = self.followers.iter().map(|it| it.is_served()).collect();
         let mut pairs = served.iter().zip(&self.served);

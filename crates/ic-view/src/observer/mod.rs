@@ -337,7 +337,7 @@ impl Observer {
                 issues.push(zone_issues::gone(now, since, zone, presence));
             }
         }
-        // Rows that come and go because two clusters overwrite them are not another finding.
+        // Suppress findings that are only symptoms of two clusters sharing a zone name.
         let is_consequence = |issue: &Issue| {
             let is_contested = |subject: &Subject| {
                 subject

@@ -11,7 +11,7 @@ use crate::view::{Port, Subnet, Timestamp, Zone};
 /// A zone that has not changed for so long has written all that belongs together, in milliseconds.
 const QUIET_TIME: u64 = 2_000;
 
-/// A zone that changes without a pause has an event after this time, in milliseconds.
+/// Longest delay of an event while a zone keeps changing, in milliseconds.
 const MAX_DELAY: u64 = 15_000;
 
 /// Maximum number of subnets that an event names.

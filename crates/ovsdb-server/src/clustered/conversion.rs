@@ -191,7 +191,7 @@ impl ClusteredDatabase {
     }
 }
 
-/// Returns whether the data has this schema, in the form that all members have.
+/// Returns whether the schemas are equal once `ephemeral` is ignored.
 fn is_converted(version: &Version, schema: &Schema) -> bool {
     without_ephemeral(version.schema()) == *schema
 }

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_are_ordered_by_index() {
+    fn label_index_matches_position_in_all() {
         for (place, kind) in ErrorKind::ALL.iter().enumerate() {
             assert_eq!(kind.index(), place, "{}", kind.name());
         }

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn kinds_are_ordered_by_index() {
+    fn label_index_matches_position_in_all() {
         for (place, end) in SessionEnd::ALL.iter().enumerate() {
             assert_eq!(end.index(), place);
         }

@@ -79,7 +79,7 @@ pub struct ContentsReport {
 pub struct LoadReport {
     /// Transactions of this server's clients, including failed and read-only ones.
     pub transactions: Recent,
-    /// Transactions with changes, of the clients of all servers.
+    /// Write transactions, cluster-wide.
     pub changes: Recent,
 }
 

@@ -218,7 +218,7 @@ fn conversion_completes_when_rename_is_durable() {
 }
 
 #[test]
-fn conversion_after_unwritten_transaction_fails() {
+fn conversion_fails_while_a_transaction_is_unwritten() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("a.db");
     let disk = SimulatedDisk::new(1, Writeback::InOrder);

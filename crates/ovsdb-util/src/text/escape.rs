@@ -41,7 +41,7 @@ pub fn lines(text: &str) -> Cow<'_, str> {
 /// It parses to the same value.
 pub fn json(text: String) -> String {
     let text = redact::redact(&text).into_owned();
-    // Serializers escape characters below U+0020, and the others only occur in strings.
+    // Controls are escaped already. Other invisible characters occur only inside strings, so replacing them is safe.
     let needs_escape = |c: char| c >= '\u{7f}' && is_invisible(c);
     if !text.contains(needs_escape) {
         return text;

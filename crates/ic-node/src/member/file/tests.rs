@@ -257,7 +257,7 @@ fn damaged_file_is_only_replaced_to_join_a_cluster() -> Result<()> {
 }
 
 #[test]
-fn unreadable_file_is_damaged() -> Result<()> {
+fn unparsable_file_is_classified_as_damaged() -> Result<()> {
     for contents in ["", "hello\n", "OVSDB JSON 5 0000"] {
         let node = Node::new()?;
         fs::write(node.path(), contents)?;

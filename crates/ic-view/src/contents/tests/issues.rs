@@ -30,7 +30,7 @@ fn healthy_zones_have_no_issues() {
 }
 
 #[test]
-fn subnet_lies_within_another_one() {
+fn nested_subnets_are_a_critical_overlap() {
     let rows = "
         join az1 41 10.16.0.1/16 10.20.0.0/24
         join az4 44 10.16.128.1/17 10.24.0.0/24";
