@@ -10,7 +10,6 @@ const MAX_KEY_NAME: usize = 64;
 /// Something that is wrong now. It becomes a [`crate::view::Finding`] once it has lasted for `grace`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issue {
-    /// The kind.
     pub kind: FindingKind,
     /// What it is about, such as `gone-az3`. It stays the same while the issue lasts, and no other issue has it.
     pub key: String,

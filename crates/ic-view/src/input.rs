@@ -12,9 +12,7 @@ pub type RowId = u128;
 pub enum Row {
     /// `Transit_Switch` or `Transit_Router` of the northbound database.
     Switch {
-        /// The name.
         name: String,
-        /// Whether it is a router.
         is_router: bool,
         /// `external_ids:subnet` or `other_config:subnet`, as it stands there.
         subnets: String,
@@ -26,42 +24,32 @@ pub enum Row {
         chassis: String,
     },
     /// `Availability_Zone`.
-    Zone {
-        /// The name.
-        name: String,
-    },
+    Zone { name: String },
     /// `Gateway`.
     Gateway {
-        /// The zone.
         zone: Option<RowId>,
         /// The chassis name.
         chassis: String,
-        /// The host name.
         host: String,
-        /// The tunnels.
         tunnels: Vec<RowId>,
     },
     /// `Encap`.
     Tunnel {
         /// `geneve`, `vxlan` or `stt`.
         kind: String,
-        /// The IP address.
         address: String,
     },
     /// `Datapath_Binding`.
     Datapath {
         /// The transit switch's name.
         switch: String,
-        /// The tunnel key.
         key: i64,
         /// Whether it belongs to a router.
         is_router: bool,
     },
     /// `Port_Binding`.
     Port {
-        /// The zone.
         zone: Option<RowId>,
-        /// The port's name.
         name: String,
         /// The transit switch's name.
         switch: String,
@@ -71,12 +59,10 @@ pub enum Row {
         gateway: Option<String>,
         /// MAC and IP addresses, as they stand there.
         address: String,
-        /// The tunnel key.
         key: i64,
     },
     /// `Route`.
     Route {
-        /// The zone.
         zone: Option<RowId>,
         /// The transit switch's name.
         switch: String,
@@ -84,7 +70,6 @@ pub enum Row {
         table: String,
         /// The prefix, as it stands there.
         prefix: String,
-        /// The next hop's address.
         next_hop: String,
         /// Where the zone has it from, such as `connected` or `static`.
         origin: String,
@@ -109,7 +94,6 @@ pub type RowChange = (RowId, Option<Row>);
 /// The client that has made a commit, if it is a client of this server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Origin {
-    /// The session.
     pub session: u64,
     /// The client's address without port; `local socket` for a Unix socket.
     pub host: String,
@@ -122,7 +106,6 @@ pub struct Commit {
     pub time: Timestamp,
     /// The client. `None` for clients of other members, and for rows that were there at the start.
     pub origin: Option<Origin>,
-    /// The changed rows.
     pub rows: Vec<RowChange>,
 }
 
@@ -133,7 +116,6 @@ pub struct Session {
     pub id: u64,
     /// See [`Origin::host`].
     pub host: String,
-    /// When it began.
     pub since: Timestamp,
 }
 
@@ -201,7 +183,6 @@ pub struct DatabaseReport {
 #[serde(default)]
 pub struct RaftReport {
     pub role: Role,
-    /// The current term.
     pub term: u64,
     /// The leader's host.
     pub leader: Option<String>,
@@ -215,7 +196,6 @@ pub struct RaftReport {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RaftMember {
-    /// Its host.
     pub host: String,
     /// Whether it has a vote.
     pub votes: bool,
@@ -233,7 +213,6 @@ pub struct RaftMember {
 pub struct FindingStart {
     /// See [`crate::view::Finding::key`].
     pub key: String,
-    /// When it began.
     pub since: Timestamp,
 }
 
@@ -244,7 +223,6 @@ pub struct FindingStart {
 pub struct Sighting {
     /// The zone's name. Empty for an open session that monitors the zones' rows and has not written any.
     pub zone: String,
-    /// The host.
     pub host: String,
     /// When its open session began. `None` if it has none at this server.
     pub connected_since: Option<Timestamp>,
@@ -252,7 +230,6 @@ pub struct Sighting {
     pub disconnected: Option<Timestamp>,
     /// Since when the zone has been connected, without regard to short interruptions. `None` if it is not connected.
     pub zone_since: Option<Timestamp>,
-    /// Its last write.
     pub last_write: Timestamp,
     /// In which of the last 64 seconds it wrote: bit N is the Nth second before the one of `last_write`.
     pub busy_seconds: u64,

@@ -31,7 +31,6 @@ impl Span {
 pub struct Text(pub Vec<Span>);
 
 impl Text {
-    /// Creates an empty text.
     pub fn new() -> Text {
         Text::default()
     }

@@ -16,7 +16,6 @@ use crate::configuration::{
 };
 use crate::replication::standby::BackupRole;
 
-/// The source of the configuration.
 pub enum ConfigSource {
     /// The file of `--config-file`.
     File(PathBuf),

@@ -14,45 +14,28 @@ pub enum OptionValue {
 /// The identity of an option, regardless of how it is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OptionId {
-    /// `--remote`.
     Remote,
     /// `--unixctl`.
     Control,
-    /// `--run`.
     Run,
-    /// `--no-dbs`.
     NoDatabases,
-    /// `--config-file`.
     ConfigFile,
-    /// `--pidfile`.
     PidFile,
-    /// `--overwrite-pidfile`.
     OverwritePidFile,
-    /// `--log-file`.
     LogFile,
-    /// `--verbose`.
     Verbose,
-    /// `--syslog-method`.
     SyslogMethod,
-    /// `--syslog-target`.
     SyslogTarget,
-    /// `--client-memory`.
     ClientMemory,
-    /// `--durable`.
     Durable,
-    /// `--detach`.
     Detach,
-    /// `--monitor`.
     Monitor,
-    /// `--no-chdir`.
     NoChdir,
     /// `--no-self-confinement`.
     NoConfinement,
-    /// `--user`.
     User,
     /// `--private-key`.
     Key,
-    /// `--certificate`.
     Certificate,
     /// `--ca-cert`.
     Authorities,
@@ -68,11 +51,9 @@ pub enum OptionId {
     CipherSuites,
     /// `--ssl-server-name`.
     ServerName,
-    /// `--sync-from`.
     SyncFrom,
     /// `--sync-exclude-tables`.
     SyncExclude,
-    /// `--active`.
     Active,
     /// `--disable-file-column-diff`.
     NoColumnDifference,
@@ -80,9 +61,7 @@ pub enum OptionId {
     DataWithConversion,
     /// [`PROCESS_ROLE`].
     ProcessRole,
-    /// `--help`.
     Help,
-    /// `--version`.
     Version,
     /// An option of `ovsdb-server` that this server does not support.
     Unsupported,
@@ -94,7 +73,6 @@ pub type KnownOption = (&'static str, OptionValue, OptionId);
 /// The hidden option with the role of a process that another process of the server starts.
 pub const PROCESS_ROLE: &str = "process-part";
 
-/// All options.
 const OPTIONS: &[KnownOption] = &[
     ("remote", OptionValue::Needed, OptionId::Remote),
     ("unixctl", OptionValue::Needed, OptionId::Control),

@@ -27,11 +27,8 @@ const MAX_QUOTED_LINE: usize = 7;
 /// Maximum time that a relay's first data delays the start. Scripts expect the data as soon as the server is ready.
 const RELAY_DATA_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// An open database.
 pub struct OpenDatabase {
-    /// The service model.
     pub model: ServiceModel,
-    /// The database's name.
     pub name: String,
     /// The relay; `None` for other service models.
     pub relay: Option<Arc<Relay>>,

@@ -20,43 +20,33 @@ pub struct Options {
     pub remotes: DesiredRemotes,
     /// `--unixctl`. The inner `None` is the value `none`: the server has no control socket.
     pub control: Option<Option<PathBuf>>,
-    /// `--run`.
     pub run: Option<String>,
-    /// `--config-file`.
     pub config_file: Option<PathBuf>,
     /// `--pidfile`. The inner `None` is the default path.
     pub pid_file: Option<Option<PathBuf>>,
-    /// `--overwrite-pidfile`.
     pub overwrite_pid_file: bool,
     /// `--log-file`. The inner `None` is the default path.
     pub log_file: Option<Option<PathBuf>>,
     /// `-v`, `--verbose`: specifications as for `vlog/set`, in order. An empty one is `-v` without a value.
     pub verbosity: Vec<String>,
-    /// `--syslog-method`.
     pub syslog_method: Option<String>,
-    /// `--syslog-target`.
     pub syslog_target: Option<String>,
     /// `--client-memory`, an additional option of this server. It is read together with its variable.
     pub client_memory: Option<String>,
     /// `--durable`, an additional option of this server.
     pub durability: SyncPolicy,
-    /// `--detach`.
     pub detach: bool,
-    /// `--monitor`.
     pub monitor: bool,
     /// `--no-chdir`.
     pub keep_working_dir: bool,
-    /// `--user`.
     pub user: Option<String>,
     /// The role of this process among those of the server.
     pub process_role: ProcessRole,
     /// `--private-key`, `--certificate`, `--ca-cert` and the other options for TLS.
     pub tls: TlsSources,
-    /// `--sync-from`.
     pub sync_from: Option<String>,
     /// `--sync-exclude-tables`.
     pub sync_exclude: Option<String>,
-    /// `--active`.
     pub active: bool,
     /// Whether files store differences of columns: `--disable-file-column-diff` is not given.
     pub column_differences: bool,
@@ -100,9 +90,7 @@ impl Default for Options {
 /// What the command line requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Request {
-    /// `--help`.
     Help,
-    /// `--version`.
     Version,
     /// To serve, without both.
     Serve(Box<Options>),

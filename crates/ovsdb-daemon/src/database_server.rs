@@ -60,7 +60,6 @@ pub struct ServingOptions {
     pub default_options: DefaultOptions,
     /// The log that the commands of the control socket change.
     pub log: DatabaseLog,
-    /// The shutdown signal of the program.
     pub stop: ShutdownSignal,
     /// The memory of the clients of all servers in this process.
     pub memory: Arc<ClientMemory>,

@@ -22,25 +22,19 @@ pub enum PidFileError {
     /// A running process has locked the file.
     #[error("{path}: already running as pid {pid}, aborting")]
     Running {
-        /// Path of the PID file.
         path: PathBuf,
         /// ID of the process.
         pid: u32,
     },
     /// Another process is creating the file at the moment.
     #[error("{path}: another process is starting with this pid file")]
-    Starting {
-        /// Path of the PID file.
-        path: PathBuf,
-    },
+    Starting { path: PathBuf },
     /// A file operation has failed.
     #[error("{path}: {what} failed ({error})")]
     Io {
-        /// Path of the file.
         path: PathBuf,
         /// Failed operation.
         what: &'static str,
-        /// Reason.
         error: io::Error,
     },
 }
@@ -123,7 +117,6 @@ impl PidFile {
         })
     }
 
-    /// Returns the path of the file.
     pub fn path(&self) -> &Path {
         &self.path
     }

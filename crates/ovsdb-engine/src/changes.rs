@@ -10,7 +10,6 @@ use crate::row::Row;
 /// A row before and after a change. At least one of `old` and `new` is present.
 #[derive(Debug, Clone)]
 pub struct RowChange {
-    /// The row's UUID.
     pub uuid: Uuid,
     /// The row before the change; `None` if it was inserted.
     pub old: Option<Arc<Row>>,
@@ -21,7 +20,6 @@ pub struct RowChange {
 /// The changed rows of one table.
 #[derive(Debug, Clone)]
 pub struct TableChanges {
-    /// The table.
     pub table: TableId,
     /// The changed rows, sorted by UUID.
     pub rows: Vec<RowChange>,
@@ -45,12 +43,10 @@ impl Changes {
         }
     }
 
-    /// Returns whether nothing has changed.
     pub fn is_empty(&self) -> bool {
         self.tables.is_empty()
     }
 
-    /// Returns the number of changed rows.
     pub fn row_count(&self) -> usize {
         self.tables.iter().map(|table| table.rows.len()).sum()
     }

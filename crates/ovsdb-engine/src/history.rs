@@ -13,7 +13,6 @@ use crate::version::Version;
 pub struct Commit {
     /// The version after the transaction.
     pub version: Version,
-    /// The changes of the transaction.
     pub changes: Arc<Changes>,
 }
 
@@ -22,9 +21,7 @@ pub struct Commit {
 pub struct PastCommit {
     /// The sequence number of the version that it created.
     pub sequence: u64,
-    /// The transaction's id.
     pub id: Uuid,
-    /// The changes of the transaction.
     pub changes: Arc<Changes>,
     /// The client's session that requested the transaction. `None` for a client of another server, and for the program's
     /// own transactions.

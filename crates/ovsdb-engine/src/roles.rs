@@ -14,7 +14,6 @@ use ovsdb::{AtomicType, ColumnId, ColumnType, Datum, Error, TableId, TableSchema
 use crate::draft::Draft;
 use crate::row::Row;
 
-/// Name of the table with the roles.
 const ROLE_TABLE: &str = "RBAC_Role";
 
 /// A client's role, on which its permissions depend.
@@ -45,7 +44,6 @@ impl RbacRole {
         })
     }
 
-    /// Returns the role's name.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -185,7 +183,6 @@ enum Access<'a> {
 /// The permissions of a role for a table.
 struct Permissions<'a> {
     client: &'a str,
-    /// The row with the permissions.
     row: &'a Row,
     /// The schema of `row`.
     schema: &'a TableSchema,

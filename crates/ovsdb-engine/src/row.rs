@@ -14,7 +14,6 @@ pub struct Row {
 }
 
 impl Row {
-    /// Creates a row with default values.
     pub fn with_defaults(table: &TableSchema, uuid: Uuid) -> Row {
         let mut columns: Box<[Datum]> = table
             .columns
@@ -58,7 +57,6 @@ impl Row {
         self
     }
 
-    /// Returns the row's UUID.
     pub fn uuid(&self) -> Uuid {
         match &self.columns[ColumnId::UUID.index()] {
             Datum::One(ovsdb::Atom::Uuid(uuid)) => *uuid,
@@ -71,7 +69,6 @@ impl Row {
         &self.columns
     }
 
-    /// Returns the value of a column.
     pub fn get(&self, column: ColumnId) -> &Datum {
         &self.columns[column.index()]
     }
@@ -86,7 +83,6 @@ impl Row {
         self.values(columns).eq(other.values(columns))
     }
 
-    /// Replaces the value of a column.
     pub fn set(&mut self, column: ColumnId, value: Datum) {
         self.columns[column.index()] = value;
     }

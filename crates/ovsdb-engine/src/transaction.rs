@@ -31,7 +31,6 @@ pub struct Transaction {
     size: usize,
 }
 
-/// The parameters of an execution.
 pub struct ExecutionContext<'a> {
     /// Whether only reads are allowed.
     pub read_only: bool,

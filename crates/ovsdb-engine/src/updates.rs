@@ -34,7 +34,6 @@ enum RowUpdate<'a> {
     Replace(Json<'a>),
     /// Applies differences to these columns.
     ApplyDiff(Json<'a>),
-    /// Deletes the row.
     Delete,
 }
 
@@ -49,7 +48,6 @@ pub fn contents(
     Ok(commit_as_given(draft)?.0)
 }
 
-/// Applies an update to a version.
 pub fn apply(
     version: &Version,
     updates: Json<'_>,

@@ -36,7 +36,6 @@ impl Version {
         }
     }
 
-    /// Returns the schema.
     pub fn schema(&self) -> &Arc<Schema> {
         &self.schema
     }
@@ -74,12 +73,10 @@ impl Version {
         self
     }
 
-    /// Returns a table.
     pub fn table(&self, id: TableId) -> &Table {
         &self.tables[id.index()]
     }
 
-    /// Returns all tables with their ids.
     pub fn tables(&self) -> impl Iterator<Item = (TableId, &Table)> {
         self.tables
             .iter()

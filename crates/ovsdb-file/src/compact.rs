@@ -127,7 +127,6 @@ pub(crate) struct UnsyncedRename {
 }
 
 impl UnsyncedRename {
-    /// Reports the result of the compaction.
     pub(crate) fn report(self, result: Result<(), LogError>, is_compacting: &AtomicBool) {
         is_compacting.store(false, Ordering::Release);
         (self.done)(result.map(|()| self.stats).map_err(Arc::new));

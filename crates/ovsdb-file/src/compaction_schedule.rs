@@ -19,7 +19,6 @@ const MIN_SIZE: u64 = 10 * 1024 * 1024;
 /// The service model of a database. The rules of the two models differ slightly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Model {
-    /// A standalone database.
     Standalone,
     /// A member of a cluster.
     Clustered,

@@ -10,7 +10,6 @@ use crate::Magic;
 pub enum Holder {
     /// Another process, by its process id.
     Process(u32),
-    /// This process.
     ThisProcess,
     /// A process that is not known: it released the lock meanwhile, or it runs on another host.
     Unknown,
@@ -42,7 +41,6 @@ pub enum LogError {
     /// A record in the middle of the file, or the first one, is invalid. The file was not changed.
     #[error("{}: damaged at offset {offset}: {reason}", file.display())]
     Damaged {
-        /// The file.
         file: PathBuf,
         /// The offset of the first invalid record, in bytes.
         offset: u64,
@@ -51,14 +49,10 @@ pub enum LogError {
     },
     /// The file is empty: it has neither a schema nor a cluster header.
     #[error("{}: the file is empty", file.display())]
-    Empty {
-        /// The file.
-        file: PathBuf,
-    },
+    Empty { file: PathBuf },
     /// The file does not begin with an OVSDB header line.
     #[error("{}: not an OVSDB file ({reason})", file.display())]
     NotOvsdb {
-        /// The file.
         file: PathBuf,
         /// The kind of file that it seems to be.
         reason: String,
@@ -66,34 +60,25 @@ pub enum LogError {
     /// The file is standalone where a clustered one was expected, or the other way round.
     #[error("{}: this is a {} database, not a {} one", file.display(), found.model_name(), expected.model_name())]
     OtherKind {
-        /// The file.
         file: PathBuf,
-        /// The expected kind.
         expected: Magic,
-        /// The actual kind.
         found: Magic,
     },
     /// Another server (`ovn-ic-db` or `ovsdb-server`) uses the file.
     #[error("{}: cannot lock the database: {} is locked by {holder}", file.display(), lock_file.display())]
     Locked {
-        /// The database file.
         file: PathBuf,
-        /// Its lock file.
         lock_file: PathBuf,
         /// The process that holds the lock.
         holder: Holder,
     },
     /// The file already exists and is not overwritten.
     #[error("{}: already exists, not overwritten", file.display())]
-    Exists {
-        /// The file.
-        file: PathBuf,
-    },
+    Exists { file: PathBuf },
     /// The file changed between reading it and opening it for writing: another process ignores the
     /// lock.
     #[error("{}: changed from {expected} to {found} bytes while it was being opened", file.display())]
     Changed {
-        /// The file.
         file: PathBuf,
         /// Its length when it was read, in bytes.
         expected: u64,
@@ -102,36 +87,22 @@ pub enum LogError {
     },
     /// An encoder of a caller panicked. No record of that commit was written.
     #[error("{}: encoding a record panicked", file.display())]
-    Encoder {
-        /// The file.
-        file: PathBuf,
-    },
+    Encoder { file: PathBuf },
     /// A thread of the log cannot be started.
     #[error("{}: cannot start a thread: {error}", file.display())]
     Thread {
-        /// The file.
         file: PathBuf,
         /// The system's error, which is part of the message.
         error: io::Error,
     },
     /// A compaction is already in progress.
     #[error("{}: a compaction is already in progress", file.display())]
-    CompactionRunning {
-        /// The file.
-        file: PathBuf,
-    },
+    CompactionRunning { file: PathBuf },
     /// The compaction was cancelled because the log was closed.
     #[error("{}: compaction cancelled: the log is closing", file.display())]
-    CompactionCancelled {
-        /// The file.
-        file: PathBuf,
-    },
-    /// The log has been closed.
+    CompactionCancelled { file: PathBuf },
     #[error("{}: the log is closed", file.display())]
-    Closed {
-        /// The file.
-        file: PathBuf,
-    },
+    Closed { file: PathBuf },
 }
 
 impl LogError {

@@ -11,9 +11,7 @@ use crate::{Lock, LogError, LogScheduler};
 /// The access mode for an existing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Reading only.
     Read,
-    /// Reading and writing.
     ReadWrite,
 }
 
@@ -63,10 +61,8 @@ pub trait FileSystem: Debug + Send + Sync {
 /// An open file. All offsets and lengths are in bytes. Methods take `&self`, so that one thread can
 /// sync while another one writes.
 pub trait LogFile: Debug + Send + Sync {
-    /// Returns the file's length.
     fn len(&self) -> io::Result<u64>;
 
-    /// Returns whether the file is empty.
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
     }
@@ -78,7 +74,6 @@ pub trait LogFile: Debug + Send + Sync {
     /// empty.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
 
-    /// Sets the file's length.
     fn truncate(&self, len: u64) -> io::Result<()>;
 
     /// Makes the content and the length durable (fdatasync).

@@ -28,7 +28,6 @@ pub enum SyncPolicy {
     OnRequest,
 }
 
-/// The options of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// When batches are acknowledged.
@@ -60,7 +59,6 @@ pub struct Status {
     pub base: u64,
     /// The number of records read and written since the file was opened.
     pub records: u64,
-    /// Whether a compaction is in progress.
     pub compacting: bool,
     /// The error for which batches are rejected until [`Log::resume`] is called; `None` if they are
     /// accepted.
@@ -160,7 +158,6 @@ impl Log {
         &*self.fs
     }
 
-    /// Returns the log's statistics.
     pub fn counters(&self) -> &Arc<Counters> {
         &self.counters
     }

@@ -291,7 +291,6 @@ impl<C: Committing> Queue<C> {
         }
     }
 
-    /// Returns whether this thread is committing with a permit.
     pub(crate) fn is_committing_on_this_thread(&self) -> bool {
         self.state().permit_thread == Some(std::thread::current().id())
     }

@@ -40,7 +40,6 @@ pub enum SubmitError {
     Full(Batch),
     /// An earlier batch failed, and [`Log::resume`](crate::Log::resume) has not been called since.
     Failed(Batch, Arc<LogError>),
-    /// The log is closed.
     Closed(Batch),
 }
 

@@ -203,12 +203,10 @@ impl RecordBuffer {
         self.output.len()
     }
 
-    /// Returns whether the buffer has no records.
     pub fn is_empty(&self) -> bool {
         self.output.is_empty()
     }
 
-    /// Returns the number of records.
     pub fn records(&self) -> u64 {
         self.records
     }

@@ -10,16 +10,13 @@ use std::str::FromStr;
 /// Transport protocol of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Transport {
-    /// Plain TCP.
     Tcp,
     /// TLS.
     Ssl,
 }
 
-/// Host of an address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Host {
-    /// An IPv4 address.
     V4(Ipv4Addr),
     /// An IPv6 address, with its network interface if that is given.
     V6(Ipv6Addr, Option<String>),
@@ -30,13 +27,9 @@ pub enum Host {
 /// Address of a member.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Address {
-    /// A network address.
     Network {
-        /// Transport protocol.
         transport: Transport,
-        /// Host.
         host: Host,
-        /// Port.
         port: u16,
     },
     /// Path of a Unix domain socket on this machine. Open vSwitch's own tests use such addresses.

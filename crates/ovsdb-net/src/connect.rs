@@ -14,12 +14,10 @@ use crate::stream::Stream;
 use crate::tls::Tls;
 use crate::unix;
 
-/// Established connection.
 #[derive(Debug)]
 pub enum RawConnection {
     /// TCP without TLS.
     Plain(TcpStream),
-    /// Unix socket.
     Unix(UnixStream),
     /// TCP with TLS.
     Tls(Box<TlsStream<TcpStream>>),
@@ -53,7 +51,6 @@ impl From<io::Error> for ConnectError {
     }
 }
 
-/// Timeouts of a connection attempt.
 #[derive(Debug, Clone, Copy)]
 pub struct ConnectTimeouts {
     /// Timeout for the TCP connection.

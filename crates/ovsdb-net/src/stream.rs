@@ -15,7 +15,6 @@ use crate::tls::TlsSocket;
 /// An accepted connection.
 #[derive(Debug)]
 pub struct Connection {
-    /// Stream of the connection.
     pub stream: Stream,
     /// Name of the peer in logs: `tcp:127.0.0.1:43210`, `ssl:127.0.0.1:43210`, `unix#7`.
     pub peer: String,
@@ -37,7 +36,6 @@ impl Connection {
 /// A connected socket.
 #[derive(Debug)]
 pub enum Stream {
-    /// Over TCP.
     Tcp(TcpStream),
     /// Over a Unix socket.
     Unix(UnixStream),

@@ -18,7 +18,6 @@ use crate::file::create::{without_ephemeral, write_data};
 pub struct DatabaseSnapshot {
     /// Properties of the snapshot, such as its log index.
     pub meta: SnapshotMeta,
-    /// Data of the snapshot.
     pub version: Version,
     text: OnceLock<Bytes>,
 }

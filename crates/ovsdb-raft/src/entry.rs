@@ -43,14 +43,11 @@ impl Payload {
     }
 }
 
-/// A log entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
     /// Term of the leader that proposed the entry.
     pub term: Term,
-    /// Index of the entry.
     pub index: Index,
-    /// Payload of the entry.
     pub payload: Payload,
 }
 

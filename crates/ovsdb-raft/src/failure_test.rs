@@ -41,7 +41,6 @@ pub enum FailureTest {
 }
 
 impl FailureTest {
-    /// All failures.
     pub const ALL: [FailureTest; 15] = [
         FailureTest::CrashBeforeSendingAppendRequest,
         FailureTest::CrashAfterSendingAppendRequest,
@@ -114,7 +113,6 @@ impl ActiveFailureTest {
         *self.0.lock() = test;
     }
 
-    /// Returns whether this failure is set.
     pub fn is(&self, test: FailureTest) -> bool {
         *self.0.lock() == Some(test)
     }

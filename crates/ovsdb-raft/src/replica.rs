@@ -15,7 +15,6 @@ pub struct Leadership {
     pub leading: Option<Term>,
     /// Leader, if that is another server. `None` if it is unknown or this server.
     pub leader: Option<ServerId>,
-    /// Current term.
     pub term: Term,
     /// Whether the server is connected to a quorum, and has applied what was committed before it connected.
     pub connected: bool,
@@ -38,7 +37,6 @@ pub trait Replica: Send + Sync + 'static {
         self.version().is_some_and(|(applied, _)| applied > index)
     }
 
-    /// Reports a change of leadership.
     fn leadership_changed(&self, leadership: &Leadership);
 
     /// Delivers a message from a server that supports extension messages. It may not be a member. `held` must be kept

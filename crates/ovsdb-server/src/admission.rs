@@ -41,7 +41,6 @@ pub struct Admission {
     plain: PerHostLogLimit,
     /// Rate limit for log lines about rejected connections.
     rejected: PerHostLogLimit,
-    /// Span of the log lines.
     span: Span,
 }
 

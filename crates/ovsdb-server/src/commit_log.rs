@@ -112,9 +112,7 @@ pub trait CommitLog: Send + Sync {
 /// The server that executes forwarded transactions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ForwardTarget {
-    /// The leader of the cluster.
     Leader,
-    /// The source of a relay.
     Source {
         /// Whether this server is connected to the source.
         reached: bool,

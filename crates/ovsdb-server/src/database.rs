@@ -36,7 +36,6 @@ pub type Watcher = Box<dyn Fn() + Send + Sync>;
 /// rows in memory until the next transaction, which may take days.
 #[derive(Debug)]
 pub struct Committed {
-    /// The committed version.
     pub version: Version,
     /// Memory that only this version holds, since it is no longer the newest.
     memory: OnceLock<Arc<SharedReservation>>,
@@ -115,7 +114,6 @@ struct Writer {
 }
 
 impl Database {
-    /// Creates a database that starts with `version`.
     pub fn new(
         version: Version,
         commit_log: Box<dyn CommitLog>,

@@ -18,7 +18,6 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
 /// A database and its file.
 #[derive(Clone)]
 pub enum DatabaseHandle {
-    /// A standalone database.
     Standalone(StandaloneDatabase),
     /// A clustered database. The cluster member maintains its file itself.
     Member(Arc<ClusteredDatabase>),
@@ -27,7 +26,6 @@ pub enum DatabaseHandle {
 /// A standalone database and its file.
 #[derive(Clone)]
 pub struct StandaloneDatabase {
-    /// The data.
     pub database: Arc<Database>,
     /// The writer of its file.
     pub log: Arc<StandaloneLog>,
@@ -121,7 +119,6 @@ impl StandaloneDatabase {
 pub struct Databases(Mutex<BTreeMap<String, DatabaseHandle>>);
 
 impl Databases {
-    /// Adds a database.
     pub fn add(&self, name: &str, handle: DatabaseHandle) {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.insert(name.to_owned(), handle);
@@ -139,7 +136,6 @@ impl Databases {
         all.get(name).cloned()
     }
 
-    /// Returns all databases with their names.
     pub fn all(&self) -> Vec<(String, DatabaseHandle)> {
         let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let pairs = all.iter();

@@ -9,7 +9,6 @@ use ovsdb_net::connect::{ConnectTimeouts, connect};
 use ovsdb_net::stream::Connection;
 use ovsdb_net::tls::SharedTls;
 
-/// Default port.
 const DEFAULT_PORT: u16 = 6640;
 
 /// Parses the address of an active remote. The port is optional.

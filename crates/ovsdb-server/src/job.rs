@@ -44,7 +44,6 @@ pub struct Job {
     pub arrived: Instant,
     /// Function that returns whether the session owns the lock with a name.
     pub owns_lock: Arc<dyn Fn(&str) -> bool + Send + Sync>,
-    /// Callbacks for the result.
     pub answer: Arc<dyn JobCallbacks>,
     /// Text of the request's `params`, for forwarding. Empty if the database is not replicated, and if the
     /// transaction can only fail, so that this server can execute it itself.
@@ -110,7 +109,6 @@ impl Job {
     }
 }
 
-/// Callbacks for the result of a job.
 pub trait JobCallbacks: Send + Sync {
     /// Called when the job is finished with these results, and its changes are committed.
     fn done(&self, results: Vec<u8>);

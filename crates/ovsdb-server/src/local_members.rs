@@ -35,7 +35,6 @@ impl LocalMembers {
         self.0.lock().members.get(database).cloned()
     }
 
-    /// Returns all members.
     pub fn all(&self) -> Vec<Arc<dyn MemberAdmin>> {
         self.0.lock().members.values().cloned().collect()
     }

@@ -64,7 +64,6 @@ enum Mode {
 pub struct LockStatus {
     /// Locks that the session owns.
     pub held: Vec<String>,
-    /// Locks that the session waits for.
     pub waiting: Vec<String>,
     /// Locks that the session had stolen, and that were then stolen from it.
     pub lost: Vec<String>,
@@ -80,7 +79,6 @@ pub struct LockTable {
 }
 
 impl LockTable {
-    /// Creates a table without locks.
     pub fn new() -> LockTable {
         LockTable::default()
     }
@@ -156,7 +154,6 @@ impl LockTable {
         changed
     }
 
-    /// Returns whether the session owns the lock.
     pub fn owns(&self, session: SessionId, name: &str) -> bool {
         self.queues.get(name).and_then(VecDeque::front) == Some(&session)
     }

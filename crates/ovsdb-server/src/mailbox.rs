@@ -14,7 +14,6 @@ use crate::job::JobCallbacks;
 use crate::memory::{Account, ClientMemory, JobMemory, Reservation};
 use crate::program_methods::MethodResult;
 
-/// An event for a session.
 #[derive(Debug)]
 pub(crate) enum SessionEvent {
     /// A transaction is finished, with these results.
@@ -90,9 +89,7 @@ pub(crate) struct Mailbox {
     pub(crate) account: Arc<Account>,
     events: Mutex<Events>,
     flags: AtomicU8,
-    /// Whether the outcome of a transaction is unknown.
     has_unknown_outcome: AtomicBool,
-    /// Whether the client has disconnected.
     is_disconnected: AtomicBool,
     /// Whether monitors may have updates that the session has not fetched.
     updates: AtomicBool,
@@ -222,7 +219,6 @@ impl Mailbox {
         })
     }
 
-    /// Returns whether a flag is raised.
     pub(crate) fn has_flags(&self) -> bool {
         self.flags.load(Ordering::Acquire) != 0
     }

@@ -87,7 +87,6 @@ impl RowStats {
     }
 }
 
-/// Returns the number of atoms in a row.
 fn atoms(schema: &TableSchema, row: &Row) -> usize {
     let columns = schema.columns.iter().zip(row.columns());
     let numbers = columns.map(|(column, value)| match column.column_type.is_map() {

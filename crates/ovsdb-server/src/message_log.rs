@@ -16,7 +16,6 @@ pub fn is_on() -> bool {
     tracing::enabled!(target: "jsonrpc", Level::DEBUG)
 }
 
-/// Logs a received message.
 pub fn received(span: &Span, peer: &str, message: Json<'_>) {
     if is_on() {
         show(span, peer, "received", message);

@@ -21,10 +21,8 @@ const LARGE_ANSWER: usize = 64 << 10;
 /// Maximum total length of large answers that clients have not read yet, in bytes. Above it, clients get an error.
 const MAX_UNREAD: usize = 256 << 20;
 
-/// A call of a method.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MethodCall {
-    /// The method.
     pub method: String,
     /// The parameters as JSON text.
     pub params: String,

@@ -72,7 +72,6 @@ pub struct RemoteContext {
 }
 
 impl RemoteContext {
-    /// Creates the context of a remote with its configured name.
     pub fn new(name: &str, options: SessionOptions) -> Arc<RemoteContext> {
         Arc::new(RemoteContext {
             name: name.to_owned(),
@@ -85,7 +84,6 @@ impl RemoteContext {
         &self.name
     }
 
-    /// Returns the current options.
     pub fn options(&self) -> Arc<SessionOptions> {
         self.options.load_full()
     }

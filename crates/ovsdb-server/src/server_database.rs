@@ -12,7 +12,6 @@ use rustc_hash::FxHashMap;
 
 use crate::database::Database;
 
-/// Name of the database.
 pub(crate) const NAME: &str = "_Server";
 
 /// Schema, which has the same columns as in `ovsdb-server`.
@@ -52,7 +51,6 @@ impl Model {
 /// The row of a database.
 #[derive(Debug, Clone)]
 pub struct Status {
-    /// Service model.
     pub model: Model,
     /// Whether the database can be read and written, as far as this server knows.
     pub connected: bool,

@@ -247,7 +247,6 @@ impl Service {
         self.rows.set(&self.server, name, Some(status))
     }
 
-    /// Returns the database with a name.
     pub fn database(&self, name: &str) -> Option<Arc<Database>> {
         Some(self.served(name)?.database.clone())
     }
@@ -291,7 +290,6 @@ impl Service {
         names
     }
 
-    /// Returns the memory of the clients.
     pub fn memory(&self) -> &Arc<ClientMemory> {
         &self.memory
     }

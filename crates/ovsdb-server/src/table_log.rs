@@ -35,7 +35,6 @@ impl Default for TableLog {
 }
 
 impl TableLog {
-    /// Sets whether a table's changes are logged.
     pub fn set(&self, table: &str, logged: bool) {
         let mut tables = self.tables.lock();
         match logged {

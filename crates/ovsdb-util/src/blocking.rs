@@ -25,7 +25,6 @@ const TIME_SLICE: Duration = Duration::from_millis(5);
 pub struct TimeSlice(Instant);
 
 impl TimeSlice {
-    /// Starts a time slice.
     pub fn begin() -> TimeSlice {
         TimeSlice(Instant::now())
     }

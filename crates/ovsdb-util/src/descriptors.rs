@@ -66,7 +66,6 @@ pub fn set_limit(limit: Option<u64>) {
     let _ = LIMIT.set(limit.unwrap_or(AMPLE_LIMIT).min(AMPLE_LIMIT));
 }
 
-/// Returns the shares of this process.
 pub fn shares() -> DescriptorShares {
     DescriptorShares::of(LIMIT.get().copied().unwrap_or(AMPLE_LIMIT))
 }

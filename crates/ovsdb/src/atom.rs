@@ -7,14 +7,12 @@ use uuid::Uuid;
 
 use crate::json::{self, write};
 
-/// The type of an atom.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum AtomicType {
     /// A 64-bit signed integer.
     Integer,
     /// A finite double.
     Real,
-    /// True or false.
     Boolean,
     /// UTF-8 text without NUL.
     String,
@@ -35,7 +33,6 @@ impl AtomicType {
         })
     }
 
-    /// Returns the type's name in schemas.
     pub fn name(self) -> &'static str {
         match self {
             AtomicType::Integer => "integer",
@@ -46,7 +43,6 @@ impl AtomicType {
         }
     }
 
-    /// Returns the default value.
     #[inline]
     pub fn default_atom(self) -> Atom {
         match self {
@@ -59,23 +55,19 @@ impl AtomicType {
     }
 }
 
-/// An atom.
 #[derive(Debug, Clone)]
 pub enum Atom {
     /// A 64-bit signed integer.
     Integer(i64),
     /// A finite double, never a negative zero.
     Real(f64),
-    /// True or false.
     Boolean(bool),
     /// UTF-8 text without NUL. Up to 23 bytes are stored inline; clones share longer text.
     String(SmolStr),
-    /// A UUID.
     Uuid(Uuid),
 }
 
 impl Atom {
-    /// Returns the atom's type.
     pub fn atomic_type(&self) -> AtomicType {
         match self {
             Atom::Integer(_) => AtomicType::Integer,
@@ -86,7 +78,6 @@ impl Atom {
         }
     }
 
-    /// Creates a string atom.
     #[inline]
     pub fn string(text: &str) -> Atom {
         Atom::String(SmolStr::new(text))

@@ -217,7 +217,6 @@ impl ColumnType {
         }
     }
 
-    /// Returns whether this is a map.
     pub fn is_map(&self) -> bool {
         self.value.is_some()
     }

@@ -34,7 +34,6 @@ pub enum Function {
 }
 
 impl Function {
-    /// Returns the function with a name.
     pub fn from_name(name: &str) -> Result<Self, Error> {
         Ok(match name {
             "==" => Function::Equal,
@@ -68,9 +67,7 @@ pub enum Clause {
     Constant(bool),
     /// A column compared with a value.
     Compare {
-        /// The column.
         column: ColumnId,
-        /// The comparison.
         function: Function,
         /// The value on the right-hand side.
         value: Datum,

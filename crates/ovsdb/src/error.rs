@@ -183,7 +183,6 @@ impl Error {
         Error::about(json, Tag::SyntaxError, details)
     }
 
-    /// Creates a constraint violation.
     pub fn constraint(details: impl Into<String>) -> Self {
         Error::new(Tag::ConstraintViolation, details)
     }

@@ -16,19 +16,14 @@ const MAX_UNQUOTED_NAME: usize = 40;
 pub struct Kinds(u16);
 
 impl Kinds {
-    /// A string.
     pub const STRING: Kinds = Kinds(1 << JsonKind::String as u16);
     /// `true` or `false`.
     pub const BOOLEAN: Kinds = Kinds(1 << JsonKind::True as u16 | 1 << JsonKind::False as u16);
-    /// An integer.
     pub const INTEGER: Kinds = Kinds(1 << JsonKind::Integer as u16);
     /// Any number.
     pub const NUMBER: Kinds = Kinds(1 << JsonKind::Integer as u16 | 1 << JsonKind::Real as u16);
-    /// An array.
     pub const ARRAY: Kinds = Kinds(1 << JsonKind::Array as u16);
-    /// An object.
     pub const OBJECT: Kinds = Kinds(1 << JsonKind::Object as u16);
-    /// Any value.
     pub const ANY: Kinds = Kinds(0xff);
     /// A string that is an `<id>` of RFC 7047 section 3.1.
     pub const ID: Kinds = Kinds(1 << 8);

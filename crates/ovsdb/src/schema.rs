@@ -9,10 +9,8 @@ use crate::error::{Error, Tag};
 use crate::ids::{ColumnId, TableId};
 use crate::json::Json;
 
-/// The schema of a column.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Column {
-    /// The column's name.
     pub name: Arc<str>,
     /// Whether the value can change after the row's insert.
     pub mutable: bool,
@@ -22,10 +20,8 @@ pub struct Column {
     pub column_type: ColumnType,
 }
 
-/// The schema of a table.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TableSchema {
-    /// The table's name.
     pub name: Arc<str>,
     /// The columns, indexed by [`ColumnId`]: `_uuid` and `_version`, then the others sorted by name.
     pub columns: Vec<Column>,
@@ -63,12 +59,10 @@ impl TableSchema {
         Error::about(row, Tag::UnknownColumn, details)
     }
 
-    /// Returns a column.
     pub fn column(&self, id: ColumnId) -> &Column {
         &self.columns[id.index()]
     }
 
-    /// Returns all columns with their ids.
     pub fn all_columns(&self) -> impl Iterator<Item = (ColumnId, &Column)> {
         self.columns
             .iter()
@@ -89,10 +83,8 @@ impl TableSchema {
     }
 }
 
-/// The schema of a database.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Schema {
-    /// The database's name.
     pub name: Arc<str>,
     /// The version `x.y.z`; empty in very old files.
     pub version: String,
@@ -104,17 +96,14 @@ pub struct Schema {
 }
 
 impl Schema {
-    /// Returns the table with a name.
     pub fn find(&self, name: &str) -> Option<TableId> {
         self.by_name.get(name).copied()
     }
 
-    /// Returns a table.
     pub fn table(&self, id: TableId) -> &TableSchema {
         &self.tables[id.index()]
     }
 
-    /// Returns all tables with their ids.
     pub fn all_tables(&self) -> impl Iterator<Item = (TableId, &TableSchema)> {
         self.tables
             .iter()

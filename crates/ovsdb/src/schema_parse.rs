@@ -24,7 +24,6 @@ impl Schema {
         }
     }
 
-    /// Parses a schema.
     pub fn parse(json: Json<'_>) -> Result<Schema, Error> {
         let members = Members::new(json, &"database schema");
         let name = members.required("name", Kinds::ID);

@@ -108,7 +108,6 @@ impl fmt::Display for Network {
 /// An IP address, or what stands in its place.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Address {
-    /// An IP address.
     Ip(IpAddr),
     /// What cannot be read, as it was written.
     Text(Box<str>),

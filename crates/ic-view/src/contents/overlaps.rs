@@ -26,9 +26,7 @@ const MAX_NETWORKS: usize = 20;
 /// Where routes are learned together: a transit switch and a route table.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RouteScope {
-    /// The transit switch.
     pub switch: String,
-    /// The route table.
     pub table: String,
 }
 

@@ -54,7 +54,6 @@ impl Tunnels {
         }
     }
 
-    /// Returns the address of a tunnel.
     pub fn address(&self, id: RowId) -> Option<&Address> {
         self.tunnels.get(&id)?.address.as_ref()
     }

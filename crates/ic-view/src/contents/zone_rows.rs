@@ -9,16 +9,12 @@ use super::network::{Network, port_addresses};
 use crate::input::{Row, RowId};
 use crate::view::{Gateway, Port, Subnet, Zone};
 
-/// The rows of a zone.
 #[derive(Debug, Default)]
 pub struct ZoneRows {
     /// The zone's name. `None` if it is not registered.
     pub name: Option<String>,
-    /// Its gateways.
     pub gateways: BTreeSet<RowId>,
-    /// Its ports.
     pub ports: BTreeSet<RowId>,
-    /// Its routes.
     pub routes: BTreeSet<RowId>,
     /// Number of routes of its `ovn-ic` that name their router.
     pub routes_with_router: usize,
@@ -29,7 +25,6 @@ pub struct ZoneRows {
 }
 
 impl ZoneRows {
-    /// Returns whether the zone has no rows.
     pub fn is_empty(&self) -> bool {
         self.name.is_none()
             && self.gateways.is_empty()
@@ -86,7 +81,6 @@ fn subnet(routes: &[(&Network, &str)]) -> Subnet {
 }
 
 impl Contents {
-    /// Returns a gateway.
     pub fn gateway(&self, id: RowId) -> Option<Gateway> {
         let Some(Row::Gateway {
             chassis,

@@ -53,7 +53,6 @@ pub fn text(marked: &str) -> Text {
 
 /// What an example zone is made from.
 pub struct ZoneFacts<'a> {
-    /// The zone's name.
     pub name: &'a str,
     /// The third part of the cluster's addresses: 71 for `192.168.71.10`.
     pub network: usize,

@@ -56,7 +56,6 @@ impl LoadHistory {
         self.minute = minute;
     }
 
-    /// Returns the series.
     pub fn series(&self) -> Vec<LoadSeries> {
         let series = SERIES
             .iter()

@@ -30,14 +30,12 @@ const MAX_SUCCESSORS: usize = 64;
 pub enum Location {
     /// It is connected.
     Open {
-        /// Its host.
         host: String,
         /// When its session began, or the zone was connected for the first time before short interruptions.
         since: Timestamp,
     },
     /// Its session has ended, and no other one can be its.
     Ended {
-        /// Its host.
         host: String,
         /// When it ended. `None` if it ended while no server was running.
         at: Option<Timestamp>,

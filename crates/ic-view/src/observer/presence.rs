@@ -27,7 +27,6 @@ pub struct Presence {
 /// The connection of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZonePresence {
-    /// Whether it is connected.
     pub connection: Connection,
     /// The host of its `ovn-ic`.
     pub host: String,
@@ -46,11 +45,8 @@ pub struct ZonePresence {
 /// Something that has changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PresenceChange {
-    /// The zone.
     pub zone: String,
-    /// When.
     pub time: Timestamp,
-    /// What.
     pub kind: PresenceChangeKind,
 }
 

@@ -37,7 +37,6 @@ impl Default for Remembered {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RememberedZone {
-    /// Its name.
     pub name: String,
     /// The host of its `ovn-ic`.
     pub host: String,

@@ -82,7 +82,6 @@ impl Tracker {
         self.findings = findings;
     }
 
-    /// Returns the findings, in order.
     pub fn findings(&self) -> &[Finding] {
         &self.findings
     }

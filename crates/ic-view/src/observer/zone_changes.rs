@@ -37,11 +37,8 @@ struct ChangedZone {
 /// What has happened to a zone.
 #[derive(Debug)]
 pub struct ZoneEvent {
-    /// The zone's name.
     pub zone: String,
-    /// When.
     pub time: Timestamp,
-    /// What.
     pub what: Text,
     /// Whether it says no more than that the zone is registered.
     pub is_registration: bool,

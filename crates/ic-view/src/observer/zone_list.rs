@@ -81,7 +81,6 @@ impl ZoneList {
         }
     }
 
-    /// Returns the zones in order.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = &Zone> {
         self.zones.iter().map(|zone| &*zone.shown)
     }

@@ -118,7 +118,6 @@ pub fn class(severity: Severity) -> &'static str {
     }
 }
 
-/// Returns the word for a severity.
 pub fn word(severity: Severity) -> &'static str {
     match severity {
         Severity::Critical => "critical",

@@ -43,7 +43,6 @@ impl SwitchSet {
 pub struct Advertised {
     /// By how many zones.
     pub zones: usize,
-    /// How many subnets.
     pub subnets: usize,
 }
 

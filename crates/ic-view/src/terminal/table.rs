@@ -121,7 +121,6 @@ impl Table {
         self
     }
 
-    /// Appends a row.
     pub fn row(&mut self, cells: Vec<Cell>) {
         self.rows.push(cells);
     }

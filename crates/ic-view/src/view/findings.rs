@@ -16,7 +16,6 @@ pub struct Finding {
     pub kind: FindingKind,
     /// How bad it is.
     pub severity: Severity,
-    /// Since when.
     pub since: Timestamp,
     /// What: a short sentence without a full stop.
     pub what: Text,
@@ -42,18 +41,13 @@ pub struct Finding {
 pub enum Subject {
     /// A zone by name.
     Zone(String),
-    /// A subnet of a zone.
     Subnet {
-        /// The zone's name.
         zone: String,
         /// The subnet as a network.
         network: String,
     },
-    /// A zone's port.
     Port {
-        /// The zone's name.
         zone: String,
-        /// The transit switch.
         switch: String,
     },
     /// A server by its address.
@@ -134,7 +128,6 @@ pub enum FindingKind {
 }
 
 impl FindingKind {
-    /// All kinds.
     pub const ALL: [FindingKind; 22] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,

@@ -81,7 +81,6 @@ pub struct Database {
     pub name: String,
     /// Whether clients can read and write: it is standalone, or has a quorum and a leader.
     pub served: bool,
-    /// Whether it is clustered.
     pub clustered: bool,
     /// Members with a vote, and how many of them are connected to the leader.
     pub voters: u32,
@@ -93,7 +92,6 @@ pub struct Database {
     pub leaderless_since: Option<Timestamp>,
     /// Transactions with changes, per second, in the last minute.
     pub changes: f64,
-    /// The schema's version.
     pub schema_version: String,
 }
 
@@ -144,7 +142,6 @@ impl Member {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Switch {
-    /// Its name.
     pub name: String,
     /// `switch` or `router`.
     pub kind: String,
@@ -152,7 +149,6 @@ pub struct Switch {
     pub subnets: Vec<String>,
 }
 
-/// An availability zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Zone {
@@ -183,14 +179,11 @@ pub enum Connection {
     /// It was never seen since the zone's rows were written.
     #[default]
     Unknown,
-    /// It is connected.
     Connected {
-        /// Since when.
         since: Timestamp,
     },
     /// It is not connected any more.
     Gone {
-        /// Since when.
         since: Timestamp,
     },
 }
@@ -231,7 +224,6 @@ pub struct Gateway {
 pub struct Port {
     /// The transit switch or router.
     pub switch: String,
-    /// The port's name.
     pub name: String,
     /// The IP addresses, without prefix length.
     pub addresses: Vec<String>,
@@ -254,7 +246,6 @@ pub struct Subnet {
 pub struct Event {
     /// Its number, which grows. Numbers of different servers are not related.
     pub number: u64,
-    /// When.
     pub time: Timestamp,
     /// The zone, member, switch or client that it is about.
     pub subject: String,

@@ -44,9 +44,7 @@ pub fn next_role(options: &Options) -> Option<ProcessRole> {
     }
 }
 
-/// The result of starting a process.
 enum StartResult {
-    /// The server is ready.
     Ready(Child),
     /// The process has ended. It has reported the reason itself.
     Exited(ExitStatus),

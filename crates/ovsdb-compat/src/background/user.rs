@@ -8,9 +8,7 @@ use std::ffi::CString;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunAsUser {
     name: String,
-    /// The user ID.
     pub uid: Uid,
-    /// The group ID.
     pub gid: Gid,
 }
 

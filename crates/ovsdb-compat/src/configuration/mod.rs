@@ -12,7 +12,6 @@ use ovsdb_server::remotes::DesiredRemotes;
 
 pub use json::{MAX_SIZE, parse, write};
 
-/// The service model of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ServiceModel {
     /// The data is in a file of this server.
@@ -75,7 +74,6 @@ impl ServiceModel {
 pub struct Upstream {
     /// The remotes of the server, with commas between them.
     pub remotes: String,
-    /// The options of the connection.
     pub options: SessionOptions,
 }
 
@@ -93,7 +91,6 @@ impl Upstream {
     }
 }
 
-/// The configuration of a database.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DatabaseConfig {
     /// The service model; `None` for that of the file, standalone or clustered.
@@ -117,7 +114,6 @@ pub struct SyncConfig {
     pub backup: bool,
 }
 
-/// The configuration of a server.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Configuration {
     /// The remotes as they are configured, with those of the form `db:`.

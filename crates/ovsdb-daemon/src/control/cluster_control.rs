@@ -51,7 +51,6 @@ fn argument(arguments: &[String], index: usize) -> &str {
     arguments.get(index).map_or("", String::as_str)
 }
 
-/// Adds the commands.
 pub fn register(commands: &mut Commands, members: &Arc<LocalMembers>) {
     for (name, usage, count, command) in MEMBER_COMMANDS {
         let members = Arc::clone(members);

@@ -17,11 +17,8 @@ pub type Totals = BTreeMap<String, u64>;
 /// Function that returns the current totals.
 type Source = Box<dyn Fn() -> Totals + Send + Sync>;
 
-/// Interval of snapshots.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_secs(5);
-/// Number of snapshots per minute.
 const SNAPSHOTS_PER_MINUTE: usize = 12;
-/// Number of minutes per hour.
 const MINUTES_PER_HOUR: usize = 60;
 
 /// Snapshots of the last hour.

@@ -46,7 +46,6 @@ pub struct Commands {
     counters: Arc<ControlCounters>,
 }
 
-/// Counters of a control socket.
 #[derive(Debug, Default)]
 pub struct ControlCounters {
     /// Number of requests received.
@@ -111,7 +110,6 @@ impl Commands {
         );
     }
 
-    /// Returns the counters of the commands.
     pub fn counters(&self) -> &Arc<ControlCounters> {
         &self.counters
     }
@@ -123,7 +121,6 @@ impl Commands {
         }
     }
 
-    /// Executes a command.
     pub async fn execute(&self, name: &str, params: Json<'_>) -> CommandOutput {
         let command = self.commands.get(name);
         let Some(command) = command.filter(|command| (command.offered)()) else {

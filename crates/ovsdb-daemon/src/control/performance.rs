@@ -11,7 +11,6 @@ use crate::control::Commands;
 /// Number of executions and their total time, by name.
 pub type Timings = BTreeMap<String, (u64, Duration)>;
 
-/// Adds the commands.
 pub fn register(commands: &mut Commands, source: impl Fn() -> Timings + Send + Sync + 'static) {
     let source = Arc::new(source);
     // Values at the last `perf-counters-clear`, which are subtracted.

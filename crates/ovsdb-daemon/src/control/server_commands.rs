@@ -27,7 +27,6 @@ const BUILT_IN_DATABASE: &str = "_Server";
 
 /// The state of one server that its control commands read and change.
 pub struct ServerContext {
-    /// The service.
     pub service: Arc<Service>,
     /// The databases that have files.
     pub databases: Arc<Databases>,

@@ -17,7 +17,6 @@ use crate::control::performance::Timings;
 use crate::control::table_log_control;
 use crate::control::{CommandOutput, Commands, ControlCounters};
 
-/// The sources of the statistics.
 #[derive(Clone)]
 struct StatisticsSources {
     service: Arc<Service>,

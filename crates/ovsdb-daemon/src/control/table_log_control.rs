@@ -6,7 +6,6 @@ use ovsdb_server::service::Service;
 
 use crate::control::{CommandOutput, Commands};
 
-/// Adds the commands.
 pub fn register(commands: &mut Commands, service: &Arc<Service>) {
     let about = Arc::clone(service);
     let usage = Some("DB:TABLE on|off");

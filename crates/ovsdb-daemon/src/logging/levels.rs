@@ -50,7 +50,6 @@ impl Levels {
         }
     }
 
-    /// Returns the level of a module.
     pub(crate) fn of(&self, module: usize) -> Level {
         let number = usize::from(self.0[module].load(Ordering::Relaxed));
         Level::ALL[number.min(Level::ALL.len() - 1)]

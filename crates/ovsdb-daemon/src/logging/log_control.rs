@@ -2,16 +2,12 @@
 
 use crate::logging::names::{Destination, Facility, Level};
 
-/// The levels of a module.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ModuleLevels {
-    /// Name of the module.
     pub module: String,
-    /// Level for the console.
     pub console: Level,
     /// Level for the system log.
     pub syslog: Level,
-    /// Level for the log file.
     pub file: Level,
     /// Whether frequent warnings are suppressed.
     pub limited: bool,
@@ -21,7 +17,6 @@ pub struct ModuleLevels {
 pub trait LogControl: Send + Sync + 'static {
     /// Returns the names of all modules.
     fn modules(&self) -> &'static [&'static str];
-    /// Returns the levels of all modules.
     fn levels(&self) -> Vec<ModuleLevels>;
     /// Sets the level of a module, ignoring the case of its name, for a destination. `None` means all.
     fn set_level(&self, module: Option<&str>, destination: Option<Destination>, level: Level);

@@ -212,7 +212,6 @@ impl Logging {
         });
     }
 
-    /// Returns whether errors are logged to the console.
     pub fn console_shows_errors(&self) -> bool {
         self.sinks.console.levels.is_enabled(0, Level::ERROR)
     }

@@ -3,11 +3,9 @@
 /// A destination of log messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Destination {
-    /// The system log.
     Syslog,
     /// Standard error.
     Console,
-    /// The log file.
     File,
 }
 
@@ -39,13 +37,9 @@ pub enum Level {
     Off,
     /// Errors that stop the program.
     Emergency,
-    /// Errors.
     Error,
-    /// Warnings.
     Warning,
-    /// Information.
     Info,
-    /// Debug messages.
     Debug,
 }
 
@@ -120,12 +114,10 @@ impl Facility {
         self.0 << 3 | level.severity()
     }
 
-    /// Returns the number of the facility.
     pub fn number(self) -> u8 {
         self.0
     }
 
-    /// Returns the facility with a number.
     pub fn numbered(number: u8) -> Option<Facility> {
         (usize::from(number) < Facility::NAMES.len()).then_some(Facility(number))
     }

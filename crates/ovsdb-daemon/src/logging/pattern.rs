@@ -100,7 +100,6 @@ impl Pattern {
         Pattern { text, parts }
     }
 
-    /// Returns the text of the pattern.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }

@@ -24,12 +24,10 @@ const LINE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum time that [`LineQueue::flush`] waits for all lines.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The output that a line is written to.
 #[derive(Debug, Clone)]
 pub(crate) enum LineOutput {
     /// Standard error. Another file may take its place at any time.
     Console,
-    /// An open file.
     File(Arc<File>),
 }
 

@@ -25,7 +25,6 @@ use crate::logging::rate_limit::{LineRateLimit, RateDecision};
 use crate::logging::syslog::{Method, SyslogSender, TARGET_PATTERN};
 use crate::logging::{ALWAYS_ENABLED, Shape};
 
-/// The line format of a destination.
 pub(crate) enum LineFormat {
     Json,
     Pattern(Pattern),
@@ -63,7 +62,6 @@ pub(crate) struct FileSink {
     queue: LineQueue,
 }
 
-/// The state of a log file.
 #[derive(Default)]
 pub(crate) struct LogFile {
     /// The path; `None` if no log file is configured.

@@ -43,7 +43,6 @@ impl std::error::Error for SettingError {}
 pub struct Given {
     /// The name of the flag or variable.
     pub source: &'static str,
-    /// The value.
     pub value: String,
 }
 
@@ -105,7 +104,6 @@ impl Given {
 
 /// The sources of settings: flags, and environment variables for those that are not given.
 pub struct Sources<'a> {
-    /// The environment variables.
     pub environment: &'a Environment<'a>,
 }
 

@@ -10,7 +10,6 @@ use ovsdb::{ColumnId, Condition, TableId};
 
 use crate::version::Version;
 
-/// The format of a monitor's updates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum UpdateFormat {
     /// `monitor` and `update`: old and new values.
@@ -53,7 +52,6 @@ impl Select {
     }
 }
 
-/// A monitored column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct MonitoredColumn {
     pub(crate) column: ColumnId,
@@ -83,7 +81,6 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    /// Returns the format of the updates.
     pub fn format(&self) -> UpdateFormat {
         self.format
     }
@@ -105,7 +102,6 @@ impl Monitor {
         tables.map(|(id, _)| version.table(*id).size()).sum()
     }
 
-    /// Returns the monitored tables.
     pub fn tables(&self) -> impl Iterator<Item = TableId> {
         self.tables.keys().copied()
     }

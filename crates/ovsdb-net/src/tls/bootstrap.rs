@@ -27,12 +27,7 @@ const FILE_MODE: u32 = 0o444;
 pub enum BootstrapError {
     /// The file cannot be created.
     #[error("could not bootstrap CA cert: creating {} failed: {error}", path.display())]
-    Write {
-        /// The file.
-        path: PathBuf,
-        /// The system's error.
-        error: io::Error,
-    },
+    Write { path: PathBuf, error: io::Error },
     /// The file was created, by this server or by another process, but cannot be used.
     #[error("could not bootstrap CA cert: {0}")]
     Load(LoadError),

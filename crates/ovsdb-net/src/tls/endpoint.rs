@@ -25,7 +25,6 @@ use crate::tls::parameters::TlsParameters;
 use crate::tls::rejection::CertificateRejection;
 use crate::tls::verifier::PeerCheck;
 
-/// The supported protocol versions.
 const VERSIONS: &[&SupportedProtocolVersion] = &[&rustls::version::TLS13, &rustls::version::TLS12];
 /// The maximum time for which data of a rejected peer is read and discarded. Closing a socket with
 /// unread data would reset the connection, and the peer might not receive the TLS alert.
@@ -58,10 +57,8 @@ pub enum HandshakeError {
     /// The authority could not be bootstrapped from this peer.
     #[error(transparent)]
     NotBootstrapped(BootstrapError),
-    /// The handshake has timed out.
     #[error("the TLS handshake took longer than {} s", .0.as_secs_f32())]
     TimedOut(Duration),
-    /// Another error.
     #[error("{0}")]
     Other(io::Error),
 }
@@ -178,7 +175,6 @@ impl Tls {
         }))
     }
 
-    /// Returns the current keys.
     pub fn current(&self) -> Arc<KeySet> {
         self.current.load_full()
     }

@@ -10,9 +10,7 @@ const SECONDS_PER_DAY: i64 = 86_400;
 /// A log line about the expiry of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ExpiryWarning {
-    /// The certificate expires soon.
     ExpiresSoon(String),
-    /// The certificate has expired.
     Expired(String),
 }
 

@@ -46,11 +46,8 @@ pub struct Files {
 /// The purpose of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PemFileRole {
-    /// The private key.
     Key,
-    /// The certificate.
     Certificate,
-    /// The authorities.
     Authorities,
 }
 
@@ -67,17 +64,14 @@ impl fmt::Display for PemFileRole {
 /// The reason why files cannot be used, with advice.
 #[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// The file cannot be read.
     #[error(
         "{}: {role} cannot be read: {error}; make it readable for this user, or configure another path",
         name(path)
     )]
     Read {
-        /// The file.
         path: PathBuf,
         /// The expected content.
         role: PemFileRole,
-        /// The system's error.
         error: io::Error,
     },
     /// The content of a file was configured in place of its path.
@@ -91,7 +85,6 @@ pub enum LoadError {
     /// The file does not have the expected content.
     #[error("{}: is not {role} in PEM form: {why}", name(path))]
     InvalidContent {
-        /// The file.
         path: PathBuf,
         /// The expected content.
         role: PemFileRole,
@@ -109,31 +102,23 @@ pub enum LoadError {
         key: PathBuf,
         /// The file of the certificate.
         certificate: PathBuf,
-        /// The subject of the certificate.
         subject: String,
     },
-    /// The certificate has expired.
     #[error(
         "{}: the certificate \"{subject}\" expired on {end}; renew it",
         name(path)
     )]
     Expired {
-        /// The file.
         path: PathBuf,
-        /// The subject of the certificate.
         subject: String,
-        /// The end of its validity.
         end: String,
     },
-    /// The certificate is not valid yet.
     #[error(
         "{}: the certificate \"{subject}\" is not valid before {begin}; check this machine's clock, or renew the certificate",
         name(path)
     )]
     NotYetValid {
-        /// The file.
         path: PathBuf,
-        /// The subject of the certificate.
         subject: String,
         /// The beginning of its validity.
         begin: String,
@@ -256,7 +241,6 @@ impl KeySet {
         self.trust.authorities().is_empty()
     }
 
-    /// Returns the own certificate.
     pub fn certificate(&self) -> &Certificate {
         &self.certificate
     }

@@ -13,20 +13,12 @@ pub enum CertificateRejection {
     /// The certificate cannot be parsed.
     #[error("its certificate cannot be parsed: {0}")]
     Unreadable(String),
-    /// The certificate has expired.
     #[error("the certificate \"{subject}\" expired on {end}")]
-    Expired {
-        /// The subject of the certificate.
-        subject: String,
-        /// The end of its validity.
-        end: String,
-    },
-    /// The certificate is not valid yet.
+    Expired { subject: String, end: String },
     #[error(
         "the certificate \"{subject}\" is not valid before {begin}; check this machine's clock"
     )]
     NotYetValid {
-        /// The subject of the certificate.
         subject: String,
         /// The beginning of its validity.
         begin: String,
@@ -34,7 +26,6 @@ pub enum CertificateRejection {
     /// No trusted authority has issued the certificate.
     #[error("the certificate \"{subject}\" is of a CA that is not trusted here: \"{issuer}\"")]
     UntrustedAuthority {
-        /// The subject of the certificate.
         subject: String,
         /// The issuer that the certificate names.
         issuer: String,
@@ -44,29 +35,21 @@ pub enum CertificateRejection {
         "the certificate \"{subject}\" has a wrong signature: its CA \"{issuer}\" has the name of one that is trusted here, but another key"
     )]
     BadSignature {
-        /// The subject of the certificate.
         subject: String,
         /// The issuer that the certificate names.
         issuer: String,
     },
     /// The type or size of the certificate's key is not supported.
     #[error("the certificate \"{subject}\" has an unsupported key (supported: {SUPPORTED_KEYS})")]
-    UnsupportedKey {
-        /// The subject of the certificate.
-        subject: String,
-    },
+    UnsupportedKey { subject: String },
     /// The type of the signature is not supported.
     #[error(
         "the certificate \"{subject}\" has an unsupported signature algorithm (supported: SHA-256, -384 and -512, and Ed25519; RSA-PSS only with a salt of the digest's length)"
     )]
-    UnsupportedAlgorithm {
-        /// The subject of the certificate.
-        subject: String,
-    },
+    UnsupportedAlgorithm { subject: String },
     /// The certificate must not be used for this purpose.
     #[error("the certificate \"{subject}\" must not be used for this purpose: {what}")]
     WrongPurpose {
-        /// The subject of the certificate.
         subject: String,
         /// The violated rule.
         what: &'static str,
@@ -76,7 +59,6 @@ pub enum CertificateRejection {
         "the certificate \"{subject}\" violates the name constraints of \"{authority}\" with {name}"
     )]
     NameNotPermitted {
-        /// The subject of the certificate.
         subject: String,
         /// The subject of the authority.
         authority: String,
@@ -86,7 +68,6 @@ pub enum CertificateRejection {
     /// An extension that restricts the certificate cannot be parsed, or is repeated.
     #[error("the certificate \"{subject}\" has a malformed or repeated extension {extension}")]
     MalformedExtension {
-        /// The subject of the certificate.
         subject: String,
         /// The object identifier of the extension.
         extension: String,
@@ -94,7 +75,6 @@ pub enum CertificateRejection {
     /// webpki rejects the chain, although it meets the rules of OpenSSL.
     #[error("the chain of the certificate \"{subject}\" is invalid: {why}")]
     InvalidChain {
-        /// The subject of the certificate.
         subject: String,
         /// The violated rule.
         why: &'static str,
@@ -102,7 +82,6 @@ pub enum CertificateRejection {
     /// The certificate has an extension that this program neither supports nor may ignore.
     #[error("the certificate \"{subject}\" has the unsupported extension {extension}")]
     UnsupportedExtension {
-        /// The subject of the certificate.
         subject: String,
         /// The name or object identifier of the extension.
         extension: String,
@@ -113,7 +92,6 @@ pub enum CertificateRejection {
         if *.is_only_one { "; it shows no other, so it is probably not configured to send its CA certificate" } else { "" }
     )]
     NoCaCertificate {
-        /// The subject of the certificate.
         subject: String,
         /// The issuer that the certificate names.
         issuer: String,
@@ -124,16 +102,10 @@ pub enum CertificateRejection {
     #[error(
         "the certificate \"{subject}\" cannot be checked: this program has not bootstrapped its CA certificate yet"
     )]
-    NotBootstrapped {
-        /// The subject of the certificate.
-        subject: String,
-    },
+    NotBootstrapped { subject: String },
     /// The chain is too long, or has too many candidates for its issuers.
     #[error("the chain of the certificate \"{subject}\" is too long")]
-    ChainTooLong {
-        /// The subject of the certificate.
-        subject: String,
-    },
+    ChainTooLong { subject: String },
 }
 
 impl CertificateRejection {

@@ -26,7 +26,6 @@ impl AdminError {
 /// No function waits. Longer operations continue in the background, and the status shows their progress. The status may
 /// have changed since a command was checked. In this case the function returns an error.
 pub trait MemberAdmin: Send + Sync {
-    /// Returns the current status.
     fn status(&self) -> MemberStatus;
 
     /// Starts to remove another member. This server must be the leader.

@@ -19,7 +19,6 @@ pub const ELECTION_TIMER_RANGE: std::ops::RangeInclusive<u64> = 100..=600_000;
 /// Reason why a file cannot be created.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CreateError {
-    /// An address is invalid.
     #[error(transparent)]
     Address(#[from] AddressError),
     /// There is no remote address besides the server's own.
@@ -47,7 +46,6 @@ pub struct NewLogFile {
 pub struct NewClusterSpec {
     /// ID of the first member.
     pub server_id: ServerId,
-    /// ID of the cluster.
     pub cluster_id: Uuid,
     /// ID of the initial data, like that of a transaction.
     pub eid: Uuid,
@@ -186,7 +184,6 @@ pub fn without_ephemeral(schema: &Schema) -> Schema {
 pub struct LogTail {
     /// Entries after the snapshot, committed or not.
     pub entries: Vec<Arc<Entry>>,
-    /// Current term.
     pub term: Term,
     /// Server that received this server's vote in the current term, if any.
     pub vote: Option<ServerId>,

@@ -11,9 +11,7 @@ use crate::entry::{Entry, Index, Payload, Servers, Term};
 /// Position of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Position {
-    /// Term of the entry.
     pub term: Term,
-    /// Index of the entry.
     pub index: Index,
 }
 
@@ -45,7 +43,6 @@ impl Entries {
         self.entries.back().map_or(self.preceding, |e| position(e))
     }
 
-    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
@@ -89,7 +86,6 @@ impl Entries {
         found
     }
 
-    /// Returns the entries after `index`.
     pub fn entries_after(&self, index: Index) -> Vec<Arc<Entry>> {
         let skipped = index.saturating_sub(self.preceding.index);
         let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
@@ -204,7 +200,6 @@ pub enum EntryOrderError {
     /// The entry does not have the next index.
     #[error("an entry with index {index} does not follow index {last}")]
     Index {
-        /// Index of the entry.
         index: Index,
         /// Index of the preceding entry.
         last: Index,
@@ -214,9 +209,7 @@ pub enum EntryOrderError {
         "the entry with index {index} has term {term}, which precedes the previous entry's term {previous}"
     )]
     Term {
-        /// Index of the entry.
         index: Index,
-        /// Term of the entry.
         term: Term,
         /// Term of the preceding entry.
         previous: Term,

@@ -12,11 +12,9 @@ use crate::fields;
 /// Identity of the server that a file belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// ID of the server.
     pub server_id: ServerId,
     /// ID of the cluster, or `None` if the server has yet to join and does not know it.
     pub cluster_id: Option<Uuid>,
-    /// Name of the database.
     pub name: String,
     /// Address at which the server accepts connections from other members, as originally written.
     pub local_address: String,
@@ -46,7 +44,6 @@ pub struct Snapshot {
     pub data: Bytes,
 }
 
-/// Start of a file's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogStart {
     /// No log yet: the server is to join the cluster of the members at these addresses.
@@ -63,12 +60,10 @@ pub enum LogStart {
 pub struct Header {
     /// Identity of the server that the file belongs to.
     pub identity: Identity,
-    /// Start of the log.
     pub origin: LogStart,
 }
 
 impl Header {
-    /// Parses a header.
     pub fn parse(json: Json<'_>) -> Result<Header, Error> {
         let members = Members::new(json, &"raft header");
         let server_id = fields::required_uuid(&members, "server_id");

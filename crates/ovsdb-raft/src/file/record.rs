@@ -14,16 +14,13 @@ pub const LEFT: &str = "left";
 /// Note of a leader that asked another server to take over the leadership.
 pub const TRANSFER_LEADERSHIP: &str = "transfer leadership";
 
-/// Content of a record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecordBody {
     /// A log entry. It replaces an existing entry with the same index and all entries after that.
     Entry(Entry),
     /// A new term in which the server has not voted.
     Term(Term),
-    /// A vote of the server.
     Vote {
-        /// Term of the vote.
         term: Term,
         /// Candidate that receives the vote.
         server: ServerId,
@@ -44,7 +41,6 @@ pub enum RecordBody {
 /// A record after the header.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
-    /// Content of the record.
     pub body: RecordBody,
     /// Reason for the record, for people who read the file.
     pub comment: Option<String>,
@@ -60,7 +56,6 @@ impl From<RecordBody> for Record {
 }
 
 impl Record {
-    /// Parses a record.
     pub fn parse(json: Json<'_>) -> Result<Record, Error> {
         let members = Members::new(json, &"raft log record");
         let comment = fields::optional_string(&members, "comment").filter(|text| !text.is_empty());

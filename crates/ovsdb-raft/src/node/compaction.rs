@@ -167,7 +167,6 @@ impl Node {
         Some(self.member.instance()?.store.status())
     }
 
-    /// Returns the path of the file.
     pub fn path(&self) -> &std::path::Path {
         &self.member.path
     }

@@ -18,7 +18,6 @@ pub struct Counters {
     pub elections_by_timeout: Counter,
     /// Elections that the member has started because the leader transferred its leadership.
     pub elections_by_transfer: Counter,
-    /// Elections that the member has won.
     pub elections_won: Counter,
     /// Changes of the leader that the member has seen, including those to itself.
     pub leader_changes: Counter,
@@ -38,7 +37,6 @@ pub struct Counters {
 }
 
 impl Counters {
-    /// Stores the leader's commit index.
     pub(super) fn note_leader_commit(&self, index: Index) {
         self.leader_commit.store(index, Ordering::Relaxed);
     }
@@ -77,7 +75,6 @@ impl RoundTrips {
 }
 
 impl Node {
-    /// Returns the member's counters.
     pub fn counters(&self) -> &Counters {
         &self.member.counters
     }

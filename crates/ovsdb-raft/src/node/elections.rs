@@ -30,7 +30,6 @@ impl RaftInstance {
         }
     }
 
-    /// Returns whether this server is the leader.
     pub(super) fn is_leader(&self) -> bool {
         self.raft.metrics().borrow_watched().state == ServerState::Leader
     }

@@ -28,7 +28,6 @@ pub(super) const MAX_ELECTION_TIMER_MS: u64 = 24 * 3600 * 1000;
 /// Reason for which a `RaftInstance` has ended.
 #[derive(Debug)]
 pub(super) enum ExitReason {
-    /// The server is stopping.
     Stopped,
     /// The file has failed, or its data is invalid.
     Failed(String),

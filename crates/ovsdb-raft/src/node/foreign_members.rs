@@ -14,7 +14,6 @@ const MAX_FOREIGN_MEMBERS: usize = 32;
 pub struct ForeignMember {
     /// Address at which it accepts connections from other members, or the connection's address if it has not sent one.
     pub address: String,
-    /// ID of its cluster.
     pub cluster: ClusterId,
     /// Its announcement, or `None` if it is an `ovsdb-server`.
     pub announcement: Option<Announcement>,

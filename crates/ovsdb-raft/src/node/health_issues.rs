@@ -16,7 +16,6 @@ pub(super) struct HealthIssues {
 }
 
 impl HealthIssues {
-    /// Sets the text for a subject.
     pub(super) fn insert(&mut self, subject: &str, text: String) {
         self.insertions += 1;
         self.by_subject

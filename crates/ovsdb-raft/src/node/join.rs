@@ -68,7 +68,6 @@ impl RunningMember {
         }
     }
 
-    /// Sends a request to join on a connection.
     pub(super) fn request_join_on(&self, link: ConnectionId) {
         let request = Body::AddServerRequest(AddServerRequest {
             address: self.identity.local_address.clone(),

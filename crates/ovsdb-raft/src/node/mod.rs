@@ -239,7 +239,6 @@ impl Node {
         self.member.wire.peers.last_announcement(server)
     }
 
-    /// Sets the announcement of this member.
     pub fn announce(&self, announcement: Announcement) {
         self.member.wire.peers.set_announcement(announcement);
     }

@@ -16,7 +16,6 @@ const NO_MEMBER: &str = "no-member";
 /// Kind of the same message from a follower. Older versions ignore it: they do not check the sender's log index, and a
 /// lagging follower may not know yet that the server was added.
 const NO_MEMBER_BY_FOLLOWER: &str = "no-member-by-follower";
-/// Subject of the reported issue.
 const ISSUE_SUBJECT: &str = "no member";
 
 impl RunningMember {

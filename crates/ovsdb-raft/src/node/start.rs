@@ -31,7 +31,6 @@ const MAX_QUEUED_EVENTS: usize = 1024;
 /// Maximum number of peers' requests in progress. Further requests are dropped, and the peers repeat them.
 const MAX_PEER_REQUESTS: usize = 64;
 
-/// Configuration of a member.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// Name of the database in log lines (field `db`).
@@ -58,7 +57,6 @@ pub enum StartError {
     /// The file contains invalid data.
     #[error("{file}: {error}")]
     Contents {
-        /// Path of the file.
         file: PathBuf,
         /// What is wrong with the data.
         error: ovsdb::Error,

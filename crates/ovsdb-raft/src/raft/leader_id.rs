@@ -14,7 +14,6 @@ use crate::entry::{ServerId, Term};
 /// every server of the same term. Two servers of one term are not comparable, as Raft requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LeaderId {
-    /// Term of the vote.
     pub term: Term,
     /// Server that the vote is for, or nil if there is no vote.
     pub server: ServerId,

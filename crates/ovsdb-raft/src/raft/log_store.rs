@@ -14,7 +14,6 @@ use super::types::{LogId, RaftEntry, TypeConfig, from_raft, to_raft};
 use crate::entry::{Entry, Index};
 use crate::file::{Position, RejectedWrite, Store, StoreError, TermRecord};
 
-/// Vote of openraft.
 pub type Vote = openraft::impls::Vote<super::LeaderId>;
 
 /// Approximate maximum size of the entries that are read at once for a peer, in bytes.

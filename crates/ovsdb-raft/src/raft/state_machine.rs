@@ -31,7 +31,6 @@ const YIELD_AFTER_ENTRIES: usize = 64;
 /// Last applied entry, and the settings of the cluster as of that entry.
 #[derive(Debug, Clone)]
 pub struct AppliedState {
-    /// Position of the last applied entry.
     pub last: Position,
     /// Members as of that entry.
     pub members: Servers,

@@ -42,7 +42,6 @@ impl openraft::RaftTypeConfig for TypeConfig {
 pub struct ProposalResponder<T>(Box<dyn FnOnce(T) + Send>);
 
 impl<T> ProposalResponder<T> {
-    /// Creates a responder that calls `call`.
     pub fn new(call: impl FnOnce(T) + Send + 'static) -> ProposalResponder<T> {
         ProposalResponder(Box::new(call))
     }
@@ -86,7 +85,6 @@ impl fmt::Display for ProposalCommand {
 /// Response to a proposal that was applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ApplyResponse {
-    /// Index of the entry.
     pub index: Index,
 }
 

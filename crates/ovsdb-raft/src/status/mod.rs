@@ -15,11 +15,9 @@ use crate::wire::ClusterId;
 /// Status of a cluster's member at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {
-    /// Name of the database.
     pub name: String,
     /// ID of the cluster, or `None` if the server is joining and does not know it yet.
     pub cluster_id: Option<ClusterId>,
-    /// ID of this server.
     pub server_id: ServerId,
     /// Address at which the server accepts connections from other members.
     pub address: String,
@@ -32,7 +30,6 @@ pub struct MemberStatus {
     pub changes: Vec<ServerStatus>,
     /// Role in the current term.
     pub role: Role,
-    /// Current term.
     pub term: Term,
     /// Leader of the current term, if known.
     pub leader: Option<ServerId>,
@@ -44,7 +41,6 @@ pub struct MemberStatus {
     pub election_timer: u64,
     /// New election timer in milliseconds, if an entry that changes it is not committed yet.
     pub next_election_timer: Option<u64>,
-    /// Positions in the log.
     pub log: LogStatus,
     /// Connections with other members, oldest first.
     pub connections: Vec<ConnectionStatus>,
@@ -65,10 +61,8 @@ pub struct MemberStatus {
     pub damage: Option<FileDamage>,
 }
 
-/// Damage of a member's file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileDamage {
-    /// The error, with the file and the offset.
     pub error: String,
     /// The command that lets the member continue with the readable part. `None` if it cannot.
     pub command: Option<String>,
@@ -79,7 +73,6 @@ pub struct FileDamage {
 /// The end of the log in the readable part of a damaged file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReadableLog {
-    /// ID of the cluster.
     pub cluster_id: ClusterId,
     /// Term of the last entry.
     pub term: Term,
@@ -95,9 +88,7 @@ pub enum MemberState {
     Joining,
     /// The server is a member, and has known a leader since its last lost election.
     Member,
-    /// The server is leaving.
     Leaving,
-    /// The server has left.
     Left,
     /// The server's disk has failed, or contained invalid data.
     Failed,
@@ -109,7 +100,6 @@ pub enum MemberState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// The member leads.
     Leader,
     /// The member has started an election.
     Candidate,
@@ -122,13 +112,11 @@ pub enum Role {
 pub struct Election {
     /// Time since the start of the election, in milliseconds.
     pub started: u64,
-    /// Reason for the election.
     pub reason: ElectionReason,
     /// Time since the election was won, in milliseconds. `None` if it was lost or is still in progress.
     pub won: Option<u64>,
 }
 
-/// Reason for an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ElectionReason {
@@ -170,7 +158,6 @@ pub struct ConnectionStatus {
 /// Status of a server, as known to the reporting member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerStatus {
-    /// ID of the server.
     pub id: ServerId,
     /// Address for other members.
     pub address: String,
@@ -214,7 +201,6 @@ pub enum Phase {
     Removing,
 }
 
-/// Progress of a server's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerLogProgress {
     /// Index of the next entry to send.
@@ -224,7 +210,6 @@ pub struct PeerLogProgress {
 }
 
 impl MemberStatus {
-    /// Returns the status of a server that has yet to join.
     pub fn joining(name: &str, server_id: ServerId, address: String) -> MemberStatus {
         MemberStatus {
             name: name.to_owned(),

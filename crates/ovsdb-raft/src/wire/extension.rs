@@ -27,7 +27,6 @@ const MAX_WORDS: usize = 64;
 /// Version, features and state that an ovn-ic-db member announces.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Announcement {
-    /// Protocol version.
     pub version: u32,
     /// Supported features. Unknown ones are ignored.
     pub features: BTreeSet<String>,

@@ -30,7 +30,6 @@ impl Frame {
         self.length == 0
     }
 
-    /// Returns the chunks in order.
     pub fn chunks(&self) -> &[Bytes] {
         &self.chunks
     }
@@ -67,7 +66,6 @@ impl FrameWriter {
         }
     }
 
-    /// Returns the finished frame.
     pub fn finish(mut self) -> Frame {
         self.push_tail();
         self.frame
@@ -106,7 +104,6 @@ pub struct SendBuffer {
 }
 
 impl SendBuffer {
-    /// Appends a frame.
     pub fn push(&mut self, frame: Frame) {
         self.length += frame.length;
         self.chunks.extend(frame.chunks);

@@ -34,7 +34,6 @@ pub(super) enum Event {
 /// The result of a transaction that this server has executed for a follower.
 pub(super) struct FollowerResult {
     pub(super) follower: Uuid,
-    /// The follower's incarnation.
     pub(super) incarnation: Uuid,
     pub(super) term: u64,
     pub(super) result: ForwardResult,

@@ -59,7 +59,6 @@ const MAX_QUEUED_REQUESTS: usize = 64;
 /// Maximum number of transactions of `ovsdb-server` followers in progress. Further ones are rejected.
 const MAX_LEGACY_REQUESTS: usize = 64;
 
-/// A clustered database.
 pub struct ClusteredDatabase {
     itself: Weak<ClusteredDatabase>,
     service: Arc<Service>,
@@ -105,7 +104,6 @@ impl ClusteredDatabase {
         Announcement::new([EXTENSION_MESSAGES, PRE_VOTE])
     }
 
-    /// Returns the database's name.
     pub fn name(&self) -> &str {
         &self.name
     }

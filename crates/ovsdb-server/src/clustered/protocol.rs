@@ -19,16 +19,13 @@ pub const TRANSACTIONS: &str = "transactions";
 /// Kind of the message with a [`ForwardReply`].
 pub const ANSWERS: &str = "answers";
 
-/// A forwarded transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedTransaction {
     /// Number that the follower has given to the transaction. Later transactions have larger numbers.
     pub number: u64,
-    /// Transaction ID for the log.
     pub id: Uuid,
     /// Time since the client's request arrived, in milliseconds.
     pub elapsed: u64,
-    /// Permissions of the client.
     pub permissions: ClientPermissions,
     /// The `params` of the client's request.
     pub text: Bytes,
@@ -104,11 +101,9 @@ pub enum ForwardOutcome {
 /// A leader's result for a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardResult {
-    /// Number of the transaction.
     pub number: u64,
     /// Index of the last entry that the leader had applied.
     pub index: u64,
-    /// Outcome of the transaction.
     pub verdict: ForwardOutcome,
 }
 
@@ -117,7 +112,6 @@ pub struct ForwardResult {
 pub struct ForwardReply {
     /// Incarnation of the follower, from its request.
     pub incarnation: Uuid,
-    /// Term of the request.
     pub term: u64,
     /// The results. An empty list means that the receiver of the request does not accept transactions now.
     pub all: Vec<ForwardResult>,

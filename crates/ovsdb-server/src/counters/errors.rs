@@ -5,10 +5,8 @@ use ovsdb::Tag;
 use ovsdb::json::{Document, Json};
 use ovsdb_util::counters::CounterLabel;
 
-/// The kind of an error reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// An OVSDB error.
     Ovsdb(Tag),
     /// Another error string, as for an unknown method or monitor.
     Other,

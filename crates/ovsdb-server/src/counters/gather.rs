@@ -6,21 +6,17 @@ use super::ServiceCounters;
 use crate::database::Database;
 use crate::service::Service;
 
-/// Statistics of a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DatabaseStats {
     /// Number of rows of each table, in the schema's order.
     pub rows: Vec<(String, u64)>,
-    /// Number of monitors.
     pub monitors: u64,
     /// Number of transactions with changes, whichever server has executed them.
     pub commits: u64,
-    /// Version of the schema.
     pub schema_version: String,
 }
 
 impl Service {
-    /// Returns the counters of clients.
     pub fn counters(&self) -> &Arc<ServiceCounters> {
         &self.counters
     }

@@ -13,7 +13,6 @@ pub use gather::DatabaseStats;
 pub use sessions::{ClientRejection, SessionEnd};
 pub use transactions::{Executed, TransactionCounters, TransactionEnd};
 
-/// Counters of a service's clients.
 #[derive(Debug, Default)]
 pub struct ServiceCounters {
     /// Number of sessions started.

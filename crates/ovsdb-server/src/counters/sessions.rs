@@ -3,7 +3,6 @@
 use ovsdb_net::tls::HandshakeError;
 use ovsdb_util::counters::CounterLabel;
 
-/// The reason for the end of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SessionEnd {
     /// The client has closed the connection, or its process or host has ended.
@@ -62,7 +61,6 @@ pub enum ClientRejection {
     Certificate,
     /// The client has rejected this server's certificate or parameters.
     Alert,
-    /// The handshake has timed out.
     TimedOut,
     /// The client has disconnected, or the handshake has failed for another reason.
     Handshake,

@@ -5,7 +5,6 @@ use ovsdb_util::counters::{CounterLabel, Histogram, LabeledCounters};
 
 use super::ErrorKind;
 
-/// The outcome of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TransactionEnd {
     /// The transaction was committed, with or without changes.
@@ -16,7 +15,6 @@ pub enum TransactionEnd {
     Failed,
     /// The transaction was aborted by its own `abort` operation.
     Aborted,
-    /// A `wait` has timed out.
     TimedOut,
     /// The client has canceled the transaction, or the schema has changed while it was blocked.
     Canceled,
@@ -67,7 +65,6 @@ impl CounterLabel for TransactionEnd {
 /// The server that has executed a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Executed {
-    /// This server.
     Here,
     /// The leader, to which this server has forwarded the transaction.
     ByLeader,
@@ -87,7 +84,6 @@ pub struct TransactionCounters {
 }
 
 impl TransactionCounters {
-    /// Counts the end of a client's transaction.
     pub(crate) fn count(&self, end: TransactionEnd, executed: Executed) {
         match executed {
             Executed::Here => self.here.count(end),

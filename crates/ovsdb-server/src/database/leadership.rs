@@ -260,7 +260,6 @@ impl Database {
 pub struct ExecutedTransaction {
     /// ID of the transaction before it. The transaction is only valid directly after that one.
     pub prerequisite: Uuid,
-    /// ID of this transaction.
     pub id: Uuid,
     /// Changes in the format of the log.
     pub data: Bytes,

@@ -10,7 +10,6 @@ use super::{Database, ExecutionSite};
 use crate::commit_log::CommitCallback;
 
 impl Database {
-    /// Compacts the log.
     pub fn compact(&self, done: CommitCallback) {
         let writer = self.writer();
         self.commit_log

@@ -93,7 +93,6 @@ impl ClientMemory {
 }
 
 impl Account {
-    /// Returns the memory of all clients.
     pub(crate) fn memory(&self) -> &ClientMemory {
         &self.memory
     }

@@ -58,7 +58,6 @@ impl Pacing {
 }
 
 impl ClientMemory {
-    /// Notes that a client has read bytes of its backlog.
     pub(crate) fn backlog_read(&self, bytes: usize) {
         self.pacing.read.fetch_add(bytes, Ordering::Relaxed);
     }

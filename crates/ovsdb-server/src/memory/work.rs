@@ -115,7 +115,6 @@ impl JobMemory {
         (transaction, memory)
     }
 
-    /// Executes the transaction with a meter.
     pub(crate) fn execute(&self, execute: impl FnOnce(&mut Meter<'_>) -> Outcome) -> Outcome {
         let mut reservation = self.reservation.lock();
         reservation.set(self.parsed);

@@ -108,7 +108,6 @@ impl MonitorRegistry {
         }
     }
 
-    /// Returns the number of subscriptions.
     pub(crate) fn subscription_count(&self) -> usize {
         let groups = self.groups.lock();
         let entries = groups.values().flat_map(Entries::values);

@@ -52,7 +52,6 @@ impl ColumnPath {
         }
     }
 
-    /// Returns the name of the database.
     pub fn database(&self) -> &str {
         &self.database
     }

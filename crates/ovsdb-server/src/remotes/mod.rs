@@ -55,7 +55,6 @@ pub struct DefaultOptions {
 }
 
 impl DefaultOptions {
-    /// The defaults of `ovsdb-server`.
     pub const OVSDB_SERVER: DefaultOptions = DefaultOptions {
         probe_interval: Some(probe::DEFAULT_INTERVAL),
         watch_hosts: false,
@@ -135,7 +134,6 @@ impl RemoteManager {
         }
     }
 
-    /// Returns the keys for TLS connections.
     pub fn keys(&self) -> &SharedTls {
         &self.keys
     }

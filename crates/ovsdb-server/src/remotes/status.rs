@@ -3,7 +3,6 @@
 
 use crate::locks::LockStatus;
 
-/// The status of a remote.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct RemoteStatus {
     /// Whether a client or server is connected.
@@ -16,7 +15,6 @@ pub struct RemoteStatus {
     pub since_disconnect: Option<u64>,
     /// Reason of the last disconnect or failed attempt.
     pub last_error: Option<String>,
-    /// Locks of the session.
     pub locks: LockStatus,
     /// Number of clients of a passive remote.
     pub connections: usize,

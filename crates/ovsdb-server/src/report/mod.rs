@@ -23,9 +23,7 @@ pub const MAX_SESSIONS: usize = 1000;
 /// A report on a database of a server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DatabaseStatus {
-    /// Name of the database.
     pub name: String,
-    /// Process of the server.
     pub process: ProcessReport,
     /// Data statistics. `None` before the server has joined its cluster.
     pub contents: Option<ContentsReport>,
@@ -48,12 +46,10 @@ pub struct DatabaseStatus {
     pub message_limit: Option<u64>,
 }
 
-/// A process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessReport {
     /// Name and version, for example `ovn-ic-db 1.0.0`.
     pub program: String,
-    /// Process ID.
     pub id: u32,
     /// Time since the start.
     pub uptime: u64,
@@ -103,12 +99,9 @@ pub struct ProblemReport {
     pub age: u64,
 }
 
-/// A database's file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileReport {
-    /// Path of the file.
     pub path: String,
-    /// Size of the file.
     pub size: u64,
     /// Size of the file after the last compaction.
     pub compact_size: u64,
@@ -120,7 +113,6 @@ pub struct FileReport {
     pub failure: Option<String>,
 }
 
-/// A client's session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SessionReport {
     /// Address of the client: `tcp:127.0.0.1:43210`, `unix#7`.
@@ -138,13 +130,10 @@ pub struct SessionReport {
 /// Information for a report that only the process has, not the service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProcessContext {
-    /// The process.
     pub process: ProcessReport,
     /// Last warning or error about the database.
     pub problem: Option<ProblemReport>,
-    /// File of the database.
     pub file: Option<FileReport>,
-    /// Status of the cluster member.
     pub member: Option<MemberStatus>,
 }
 

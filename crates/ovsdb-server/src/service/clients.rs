@@ -9,10 +9,8 @@ use crate::locks::SessionId;
 /// The host of clients on Unix domain sockets.
 const LOCAL_SOCKET: &str = "local socket";
 
-/// An open session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientSession {
-    /// The session's ID.
     pub id: SessionId,
     /// The client's host, see [`client_host`].
     pub host: String,

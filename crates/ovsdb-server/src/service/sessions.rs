@@ -18,7 +18,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of sessions on the service's own runtime. Further ones use the overflow runtime, if set.
 pub(super) const MAX_LOCAL_SESSIONS: usize = 8;
 
-/// The service's handle of a session.
 pub(super) struct SessionHandle {
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
@@ -119,7 +118,6 @@ impl Service {
             .count()
     }
 
-    /// Returns the number of sessions.
     pub fn session_count(&self) -> usize {
         self.sessions.lock().len()
     }

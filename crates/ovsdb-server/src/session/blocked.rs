@@ -8,7 +8,6 @@ use ovsdb::json::{Document, Json};
 
 use crate::service::ServedDatabase;
 
-/// A blocked transaction.
 pub(super) struct BlockedTransaction {
     /// ID of the request as JSON.
     pub(super) id: Vec<u8>,
@@ -82,7 +81,6 @@ impl BlockedTransactions {
         Some(blocked)
     }
 
-    /// Returns the blocked transaction with this request ID.
     pub(super) fn find(&self, id: Json<'_>) -> Option<(u64, &BlockedTransaction)> {
         if self.is_empty() {
             return None;

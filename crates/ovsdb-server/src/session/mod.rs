@@ -291,7 +291,6 @@ impl Session {
         self.remote.options().read_only
     }
 
-    /// Counts an error reply.
     fn count_error(&self, kind: ErrorKind) {
         self.service.counters.errors.count(kind);
     }

@@ -26,7 +26,6 @@ const MONITOR_SIZE: usize = 1 << 10;
 /// Length of a row in an update, in bytes. It only estimates whether a reply has to wait for memory.
 const TYPICAL_ROW_SIZE: usize = 400;
 
-/// A monitor of this session.
 struct SessionMonitor {
     /// Monitor ID that the client chose, as canonical JSON text.
     id: Vec<u8>,

@@ -23,7 +23,6 @@ const MAX_PENDING_BYTES: usize = 16 << 20;
 /// Maximum number of blocked transactions per session. Further transactions get an error.
 pub(super) const MAX_BLOCKED: usize = 10_000;
 
-/// Content of a reply.
 pub(super) enum ReplyBody {
     Results(Vec<u8>),
     /// Results that several sessions may share.
@@ -234,7 +233,6 @@ impl PendingTransactions {
         Some((found.served.clone(), number))
     }
 
-    /// Returns the transactions that are blocked in removed databases.
     pub(super) fn blocked_in_removed(&self) -> Vec<(Arc<ServedDatabase>, u64)> {
         let gone = self.blocked.iter();
         let gone = gone.filter(|(_, blocked)| blocked.served.removed.load(Ordering::Acquire));

@@ -12,7 +12,6 @@ use tracing::Span;
 #[derive(Debug)]
 pub(super) struct DiskHealth {
     file: PathBuf,
-    /// Span of its log lines.
     span: Span,
     /// The last failure. `None` if the disk accepts writes.
     failing: Option<Failing>,
@@ -64,7 +63,6 @@ impl DiskHealth {
         }
     }
 
-    /// Marks the disk as recovered.
     pub(super) fn recovered(&mut self) {
         if self.failing.take().is_some() {
             let file = self.file.display();

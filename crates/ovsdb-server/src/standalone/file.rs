@@ -22,11 +22,9 @@ pub enum OpenError {
     /// An invalid record.
     #[error("{path}: record at offset {offset}: {}", error.summary())]
     Record {
-        /// Path of the file.
         path: PathBuf,
         /// Offset of the record in the file, in bytes.
         offset: u64,
-        /// Reason.
         error: Error,
     },
 }
@@ -107,7 +105,6 @@ impl DatabaseFile {
         })
     }
 
-    /// Returns the data.
     pub fn version(&self) -> &Version {
         &self.version
     }

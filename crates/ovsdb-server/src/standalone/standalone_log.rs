@@ -82,7 +82,6 @@ impl StandaloneLog {
         }
     }
 
-    /// Returns the counters of the file.
     pub fn counters(&self) -> &Arc<ovsdb_file::Counters> {
         self.log.counters()
     }

@@ -23,7 +23,6 @@ pub(super) enum CallerKind {
     CanDoIo,
 }
 
-/// A task for the file's log.
 pub(super) enum LogTask {
     Write(Write),
     /// Rewrites the file with the same schema. It is not in the completion queue, as no proposal depends on it.
@@ -49,7 +48,6 @@ pub(super) enum Replacing {
 /// The state that the mutex of a standalone log protects.
 pub(super) struct State {
     pub(super) completions: CompletionQueue,
-    /// Span of its log lines.
     pub(super) span: Span,
     /// Whether a thread is calling callbacks. Other threads leave their outcomes to it.
     pub(super) is_calling_back: bool,

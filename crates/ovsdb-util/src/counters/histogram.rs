@@ -37,7 +37,6 @@ pub const BUCKET_BOUNDS: [Duration; 20] = [
     ms(60_000),
 ];
 
-/// A histogram of durations.
 #[derive(Debug, Default)]
 pub struct Histogram {
     buckets: [Counter; BUCKET_BOUNDS.len() + 1],
@@ -56,7 +55,6 @@ pub struct HistogramValues {
 }
 
 impl Histogram {
-    /// Counts one duration.
     pub fn observe(&self, duration: Duration) {
         let bucket = BUCKET_BOUNDS.partition_point(|bound| *bound < duration);
         self.buckets[bucket].increment();
@@ -64,7 +62,6 @@ impl Histogram {
             .add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
     }
 
-    /// Returns the current values.
     pub fn values(&self) -> HistogramValues {
         let mut count = 0;
         let mut next = |bucket: &Counter| {

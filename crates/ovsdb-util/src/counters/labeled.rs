@@ -40,12 +40,10 @@ impl<K: CounterLabel> LabeledCounters<K> {
         }
     }
 
-    /// Returns the count of a label.
     pub fn get(&self, label: K) -> u64 {
         self.counters.get(label.index()).map_or(0, Counter::get)
     }
 
-    /// Returns all labels with their counts.
     pub fn all(&self) -> impl Iterator<Item = (K, u64)> {
         let counts = self.counters.iter().map(Counter::get);
         K::ALL.iter().copied().zip(counts)

@@ -95,7 +95,6 @@ impl<'a> Json<'a> {
         &self.text[token.start as usize..token.end as usize]
     }
 
-    /// Returns the kind of the value.
     #[inline]
     pub fn kind(self) -> JsonKind {
         self.token().kind

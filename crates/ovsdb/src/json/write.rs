@@ -8,7 +8,6 @@ use super::string::plain_length;
 /// Length from which on room is made for what follows a string, in bytes.
 const LARGE_STRING: usize = 1 << 20;
 
-/// Appends an integer.
 pub fn integer(out: &mut Vec<u8>, value: i64) {
     out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
 }

@@ -26,7 +26,6 @@ const CONFLICT_GRACE: u64 = 10_000;
 /// the other, and Kube-OVN looks at its settings every few seconds.
 const MISSING_GRACE: u64 = 30_000;
 
-/// Returns all issues.
 pub fn find_issues(contents: &Contents) -> Vec<Issue> {
     let kinds = [
         overlaps::subnet_overlaps(contents),

@@ -134,7 +134,6 @@ impl Members {
         }
     }
 
-    /// Returns the members, by address.
     pub fn members(&self, now: Timestamp) -> Vec<Member> {
         let mut hosts = self.raft_hosts();
         hosts.extend(self.servers.keys().cloned());
@@ -156,7 +155,6 @@ impl Members {
             })
     }
 
-    /// Returns the report of this server.
     fn own_report(&self) -> Option<&MemberReport> {
         self.servers.get(&self.own)?.report.as_ref()
     }

@@ -22,7 +22,6 @@ pub struct World {
     last_id: u64,
 }
 
-/// A server.
 pub struct Server {
     pub host: String,
     pub observer: Observer,
@@ -140,7 +139,6 @@ impl World {
         zones.next().map(|(id, _)| *id)
     }
 
-    /// Returns a row by its key.
     pub fn row(&self, key: &str) -> Option<&Row> {
         let mut rows = self.rows.values();
         rows.find(|(found, _)| found == key).map(|(_, row)| row)

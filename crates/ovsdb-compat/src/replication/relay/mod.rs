@@ -52,7 +52,6 @@ impl std::fmt::Debug for Relay {
     }
 }
 
-/// The status of a relay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RelayStatus {
     /// Whether the relay is receiving updates from its source.
@@ -133,7 +132,6 @@ impl Relay {
         ))
     }
 
-    /// Returns the name of the database.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -157,7 +155,6 @@ impl Relay {
         self.wake.notify_one();
     }
 
-    /// Returns the status.
     pub fn status(&self) -> RelayStatus {
         let source_state = *self.source_state.borrow();
         RelayStatus {

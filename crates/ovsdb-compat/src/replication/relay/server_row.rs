@@ -14,7 +14,6 @@ use ovsdb_server::server_database::{Model, Status};
 /// changing servers because of a short interruption.
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// The state of the connection to the source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SourceState {
     /// The source has never sent its data.

@@ -13,7 +13,6 @@ use ovsdb_server::locks::SessionId;
 /// Number of unsent bytes at which no more requests are added to the connection.
 const HIGH_WATER: usize = 256 << 10;
 
-/// A request to the source.
 pub(super) enum SourceRequest {
     Transaction(Box<Job>),
     /// A conversion to the schema with this JSON text.

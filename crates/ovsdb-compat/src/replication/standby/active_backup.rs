@@ -26,7 +26,6 @@ impl ActiveServer {
     }
 }
 
-/// The role of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupRole {
     /// Clients can write to it.

@@ -24,7 +24,6 @@ use crate::replication::upstream::{UpstreamConfig, run};
 pub use active_backup::{ActiveBackup, ActiveServer, BackupRole};
 pub use excluded::ExcludedTables;
 
-/// The phase of a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
     /// The active server is not connected yet, or has not sent its data yet.
@@ -152,7 +151,6 @@ impl Replication {
         self.wake.notify_one();
     }
 
-    /// Returns the phase.
     pub fn phase(&self) -> Phase {
         self.phase.get()
     }

@@ -7,7 +7,6 @@ use ovsdb_net::address::Address;
 
 use ovsdb_server::dial;
 
-/// One address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SourceRemote {
     /// The configured text.

@@ -76,7 +76,6 @@ impl ServerRows {
         Ok(())
     }
 
-    /// Applies an update of the monitor.
     pub(super) fn apply_update(&mut self, update: Json<'_>) -> Result<(), Error> {
         let (version, _) = updates::apply(&self.version, update, UpdateEncoding::Differences)?;
         self.version = version;

@@ -40,7 +40,6 @@ impl ProtocolHarness {
         }
     }
 
-    /// Starts a connection.
     pub fn connect(&mut self) {
         self.out = Outgoing::default();
         self.out.record_appended(true);
@@ -72,7 +71,6 @@ impl ProtocolHarness {
         sent
     }
 
-    /// Closes the connection.
     pub fn disconnect(&mut self) {
         self.protocol.on_disconnect();
     }

@@ -15,7 +15,6 @@ use names::CanonicalName;
 /// The maximum number of characters of a name in messages. Longer names are cut off.
 const MAX_NAME_LENGTH: usize = 200;
 
-/// A parsed certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     /// The whole certificate.

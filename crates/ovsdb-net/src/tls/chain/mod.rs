@@ -43,7 +43,6 @@ pub struct TrustStore {
 }
 
 impl TrustStore {
-    /// Creates a store of these authorities.
     pub fn new(authorities: Vec<Certificate>, algorithms: WebPkiSupportedAlgorithms) -> TrustStore {
         TrustStore {
             authorities,
@@ -51,7 +50,6 @@ impl TrustStore {
         }
     }
 
-    /// Returns the authorities.
     pub fn authorities(&self) -> &[Certificate] {
         &self.authorities
     }

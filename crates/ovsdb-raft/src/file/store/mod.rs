@@ -40,7 +40,6 @@ pub enum StoreError {
     /// An earlier change failed.
     #[error("{0}")]
     Failed(Arc<LogError>),
-    /// The store is closed.
     #[error("the log is closed")]
     Closed,
     /// The change contradicts the state of the file.
@@ -50,7 +49,6 @@ pub enum StoreError {
 
 /// A rejected change, with its callback.
 pub struct RejectedWrite {
-    /// Reason of the rejection.
     pub reason: StoreError,
     /// Callback of the change. It has not been called.
     pub done: WriteCallback,
@@ -105,7 +103,6 @@ impl Store {
         *self.state().identity.cluster_id.get_or_insert(cluster_id) == cluster_id
     }
 
-    /// Returns the current term.
     pub fn term(&self) -> Term {
         self.state().term
     }

@@ -25,7 +25,6 @@ pub struct ClusterFile {
 }
 
 impl ClusterFile {
-    /// Reads the locked file.
     pub fn open(fs: Arc<dyn FileSystem>, lock: Lock) -> Result<ClusterFile, LogError> {
         let mut reader = Reader::open_durable(&*fs, &lock, Some(Magic::Cluster))?;
         let replayed = Replay::read(&mut reader, lock.file())?;

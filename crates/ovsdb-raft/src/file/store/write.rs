@@ -18,16 +18,13 @@ const SMALL_RECORD_SIZE: usize = 150;
 pub enum TermRecord {
     /// The term has begun, and the server has not voted in it.
     Term(Term),
-    /// The server votes in the term.
     Vote {
-        /// The term.
         term: Term,
         /// Candidate that receives the vote.
         server: ServerId,
     },
     /// The term has a leader.
     Leader {
-        /// The term.
         term: Term,
         /// ID of the leader.
         server: ServerId,

@@ -22,7 +22,6 @@ const MIN_SILENCE: Duration = Duration::from_secs(1);
 /// An election that this server has started.
 #[derive(Debug, Clone)]
 pub struct LastElection {
-    /// Time of its start.
     pub started: Instant,
     /// Time at which this server won it, or `None` if it did not.
     pub won: Option<Instant>,

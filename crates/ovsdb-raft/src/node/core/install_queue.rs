@@ -11,7 +11,6 @@ pub(in crate::node) struct ReceivedSnapshot {
     /// The leader.
     pub(in crate::node) from: ServerId,
     pub(in crate::node) request: InstallSnapshotRequest,
-    /// The memory that the message occupies.
     pub(in crate::node) _memory: MessageMemory,
 }
 
@@ -34,7 +33,6 @@ pub(in crate::node) struct InstallQueue {
 
 /// What the receiver does after a snapshot was queued.
 pub(in crate::node) enum InstallAction {
-    /// Install this snapshot.
     Install(ReceivedSnapshot),
     /// Nothing: the snapshot waits, or was received before.
     Nothing,

@@ -14,7 +14,6 @@ const MAX_FIRST_SNAPSHOTS: usize = 32;
 /// Reason why a change of membership failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReconfigureError {
-    /// This server is not the leader.
     #[error("not leader")]
     NotLeader,
     /// Another change is in progress.
@@ -38,9 +37,7 @@ pub(in crate::node) enum AddDecision {
     NotLeader,
     /// The server only wants to know about this cluster, and has not decided to join it.
     NotJoining,
-    /// The server is a member already.
     AlreadyMember,
-    /// The server is added.
     Add,
 }
 

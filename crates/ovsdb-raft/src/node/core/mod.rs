@@ -39,7 +39,6 @@ use crate::wire::transport::Progress;
 /// The state of openraft, the log and the connections at the time of an event.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RaftState {
-    /// Whether this server is the leader.
     pub is_leader: bool,
     /// The leader of `term`, if it is known.
     pub leader: Option<ServerId>,

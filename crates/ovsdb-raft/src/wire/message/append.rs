@@ -18,7 +18,6 @@ pub struct AppendRequest {
     pub prev_log_index: Index,
     /// Term of the entry at `prev_log_index`.
     pub prev_log_term: Term,
-    /// Commit index of the leader.
     pub leader_commit: Index,
     /// New entries.
     pub log: EntryBatch,

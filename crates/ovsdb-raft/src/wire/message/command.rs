@@ -92,7 +92,6 @@ impl CommandStatus {
 pub struct ExecuteCommandReply {
     /// ID of the transaction, as in the request.
     pub result: Uuid,
-    /// Status of the request.
     pub status: CommandStatus,
     /// Log index of the transaction, or 0 if it is not committed.
     pub commit_index: Index,

@@ -66,7 +66,6 @@ impl EntryBatch {
         out.as_mut().push(b']');
     }
 
-    /// Parses the entries that follow the index `previous`.
     pub(super) fn parse(
         array: Json<'_>,
         text: &Bytes,

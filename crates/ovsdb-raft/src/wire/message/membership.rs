@@ -76,7 +76,6 @@ impl AddServerReply {
 /// Request to remove a member: the sender itself, or another one on behalf of an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RemoveServerRequest {
-    /// ID of the member to remove.
     pub server_id: ServerId,
 }
 

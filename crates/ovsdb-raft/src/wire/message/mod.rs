@@ -62,7 +62,6 @@ impl From<Error> for MessageError {
 pub struct Head {
     /// ID of the sender's cluster. Only an add_server_request or an [`ExtensionMessage`] may omit it.
     pub cluster: Option<ClusterId>,
-    /// ID of the sender.
     pub from: ServerId,
     /// ID of the receiver. Only a hello_request, an add_server_request or an [`ExtensionMessage`] may omit it.
     pub to: Option<ServerId>,
@@ -72,7 +71,6 @@ pub struct Head {
     pub comment: Option<String>,
 }
 
-/// Raft message.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// Sender, receiver and cluster.
@@ -88,29 +86,20 @@ pub enum Body {
     HelloRequest(HelloRequest),
     /// Log entries, or a heartbeat.
     AppendRequest(AppendRequest),
-    /// Reply to an append_request.
     AppendReply(AppendReply),
-    /// Request for a vote.
     VoteRequest(VoteRequest),
-    /// Reply to a vote_request.
     VoteReply(VoteReply),
     /// Request to add the sender to the cluster.
     AddServerRequest(AddServerRequest),
-    /// Reply to an add_server_request.
     AddServerReply(AddServerReply),
-    /// Request to remove a member.
     RemoveServerRequest(RemoveServerRequest),
-    /// Reply to a remove_server_request.
     RemoveServerReply(RemoveServerReply),
-    /// Snapshot for a follower.
     InstallSnapshotRequest(InstallSnapshotRequest),
-    /// Reply to an install_snapshot_request.
     InstallSnapshotReply(InstallSnapshotReply),
     /// Transfer of the leadership to the receiver.
     BecomeLeader(BecomeLeader),
     /// Transaction that a follower forwards to the leader.
     ExecuteCommandRequest(ExecuteCommandRequest),
-    /// Reply to an execute_command_request.
     ExecuteCommandReply(ExecuteCommandReply),
     /// Message that only ovn-ic-db members understand.
     Extension(ExtensionMessage),
@@ -273,7 +262,6 @@ fn members_of(json: Json<'_>) -> Result<Members<'_>, Error> {
     Ok(members)
 }
 
-/// Encodes a message.
 pub fn frame(head: &Head, body: &Body) -> Frame {
     let mut out = FrameWriter::default();
     envelope::notification(&mut out, body.method(), |out| {

@@ -52,7 +52,6 @@ pub struct VoteReply {
     pub term: Term,
     /// ID of the server that the voter voted for in `term`, or the nil UUID if it has not voted.
     pub vote: ServerId,
-    /// Whether this is the reply to a pre-vote.
     pub is_prevote: bool,
 }
 

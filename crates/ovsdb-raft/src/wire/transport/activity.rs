@@ -49,7 +49,6 @@ impl LastActivity {
         self.update();
     }
 
-    /// Returns the time since the last activity.
     pub(super) fn idle_time(&self) -> Duration {
         if self.paused.load(Ordering::Relaxed) {
             return Duration::ZERO;

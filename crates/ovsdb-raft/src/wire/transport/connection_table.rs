@@ -45,7 +45,6 @@ impl DialTarget {
     }
 }
 
-/// Open connection.
 #[derive(Debug)]
 pub(super) struct PeerConnection {
     /// ID of the peer, or `None` if it is unknown.

@@ -18,7 +18,6 @@ pub enum ConnectionEvent {
     /// A connection is ready for use. This does not prove that the peer's process responds, because its kernel accepts
     /// connections.
     Connected {
-        /// ID of the connection.
         link: ConnectionId,
         /// ID of the peer, or `None` if only its address is known.
         server: Option<ServerId>,
@@ -29,7 +28,6 @@ pub enum ConnectionEvent {
     },
     /// A message with a valid format, cluster, sender and receiver.
     Received {
-        /// ID of the connection.
         link: ConnectionId,
         /// Message, whose head contains the sender.
         message: Message,
@@ -39,13 +37,11 @@ pub enum ConnectionEvent {
     /// A connection was closed, and the messages that were queued or in flight on it are lost. When the peer's process
     /// ends, this event arrives immediately for all its connections.
     Disconnected {
-        /// ID of the connection.
         link: ConnectionId,
         /// ID of the peer, or `None` if it is unknown.
         server: Option<ServerId>,
         /// Address as in [`ConnectionEvent::Connected`].
         address: String,
-        /// Reason for closing the connection.
         why: CloseReason,
         /// Number of other open connections with the same server.
         remaining: usize,
@@ -56,7 +52,6 @@ pub enum ConnectionEvent {
         server: Option<ServerId>,
         /// Address that this server tried to connect to.
         address: String,
-        /// Error message.
         error: String,
         /// Whether the peer's host refused the connection, as no process is listening. Otherwise the host did not
         /// respond, there is no route to it, or TLS failed.
@@ -66,18 +61,15 @@ pub enum ConnectionEvent {
     },
     /// A peer was rejected. Its connection is being closed.
     Refused {
-        /// ID of the connection.
         link: ConnectionId,
         /// ID of the peer, or `None` if it is unknown.
         server: Option<ServerId>,
         /// Address as in [`ConnectionEvent::Connected`].
         address: String,
-        /// Reason for the rejection.
         refusal: PeerRejection,
     },
 }
 
-/// Reason for closing a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CloseReason {
     /// The peer closed the connection, or its process ended.

@@ -9,7 +9,6 @@ use ovsdb_net::address::same_address;
 pub struct LocalMember {
     /// Name of the database in log lines (their field `db`).
     pub db: String,
-    /// ID of this server.
     pub server: ServerId,
     /// ID of the cluster, or `None` if it is unknown. Until then no hello_request is sent, and any cluster is accepted.
     pub cluster: Option<ClusterId>,
@@ -22,7 +21,6 @@ pub struct LocalMember {
 /// Reason why a peer is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PeerRejection {
-    /// The peer sent invalid JSON.
     #[error("invalid JSON: {0}")]
     InvalidJson(String),
     /// The peer sent JSON that is not a valid message.

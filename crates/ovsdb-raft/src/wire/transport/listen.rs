@@ -15,7 +15,6 @@ use super::progress::limit_unsent_bytes;
 /// Maximum number of connections that the kernel queues until they are accepted.
 const LISTEN_BACKLOG: i32 = 128;
 
-/// Listening socket.
 #[derive(Debug)]
 pub(super) enum Listener {
     Tcp(TcpListener),
@@ -26,7 +25,6 @@ pub(super) enum Listener {
     Other(Mutex<Incoming>),
 }
 
-/// Accepted connection.
 pub(super) enum IncomingStream {
     /// TCP connection with its source address.
     Tcp(TcpStream, SocketAddr),

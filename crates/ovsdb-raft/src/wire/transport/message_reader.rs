@@ -27,7 +27,6 @@ pub(super) struct ReadLimits<'a> {
     pub(super) budget: &'a MemoryBudget,
 }
 
-/// Complete message.
 pub(super) struct ReceivedMessage {
     pub(super) document: Document<Bytes>,
     pub(super) held: MessageMemory,

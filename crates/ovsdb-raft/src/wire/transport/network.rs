@@ -10,7 +10,6 @@ use ovsdb_net::address::Address;
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 
-/// Address that a member listens on.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListenAddress {
     /// TCP address. An IPv6 address does not accept IPv4 connections.
@@ -45,6 +44,5 @@ pub trait Network: fmt::Debug + Send + Sync {
     /// Connects to another member.
     fn connect(&self, address: &Address) -> Connecting;
 
-    /// Starts to listen on an address.
     fn listen(&self, at: &ListenAddress) -> io::Result<Incoming>;
 }

@@ -34,7 +34,6 @@ pub enum SendError {
     /// There is no connection with the server.
     #[error("not connected")]
     NotConnected,
-    /// The send queue of the connection is full.
     #[error("send queue full: the peer is too slow")]
     QueueFull,
     /// The message exceeds the maximum length, which all members share.
@@ -51,10 +50,8 @@ pub enum SendError {
     NoExtensions,
 }
 
-/// Status of a connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectionInfo {
-    /// ID of the connection.
     pub link: ConnectionId,
     /// ID of the peer, or `None` if it is unknown.
     pub server: Option<ServerId>,
@@ -274,7 +271,6 @@ impl PeerConnections {
         all.fold(Progress::default(), Progress::merge)
     }
 
-    /// Returns whether there is a connection with a server.
     pub fn is_connected(&self, server: ServerId) -> bool {
         self.link_to(server).is_some()
     }

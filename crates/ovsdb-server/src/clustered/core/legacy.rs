@@ -20,7 +20,6 @@ pub struct ExecutedForLeader {
     pub job: Job,
     /// The changes, and the versions before and after them.
     pub executed: ExecutedTransaction,
-    /// The results for the client.
     pub results: Vec<u8>,
 }
 
@@ -37,7 +36,6 @@ pub struct LegacyQueue {
 }
 
 impl LegacyQueue {
-    /// Queues a job.
     pub fn push(&mut self, job: Job) {
         debug_assert!(!self.queue.contains_key(&job.order));
         self.queue.insert(job.order, job);
@@ -84,7 +82,6 @@ impl LegacyQueue {
         self.in_flight.take().map(|transaction| transaction.job)
     }
 
-    /// Returns the transaction in flight.
     pub fn in_flight(&self) -> Option<&ExecutedTransaction> {
         self.in_flight.as_ref().map(|it| &it.executed)
     }

@@ -73,7 +73,6 @@ impl RoleState {
         self.leader
     }
 
-    /// Returns whether this server is the leader in a term.
     pub fn is_leader_in(&self, term: u64) -> bool {
         self.role == Some(DatabaseRole::Leader(term))
     }

@@ -37,7 +37,6 @@ pub(super) enum LogEvidence {
 
 /// The place in the log at which the leader has executed a transaction.
 pub struct LoggedExecution {
-    /// Transaction ID.
     pub id: Uuid,
     /// Term in which the transaction was executed.
     pub term: u64,
