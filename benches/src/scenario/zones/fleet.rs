@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
@@ -54,24 +55,13 @@ struct Link {
 }
 
 impl Fleet {
-    /// Creates zones that connect and register themselves as soon as the fleet runs.
-    pub fn new(zones: usize, endpoints: Vec<Endpoint>) -> Result<Self> {
-        let client = |number| {
-            let mut zone = Zone::new();
-            zone.queue(requests::register(number));
-            Client {
-                zone,
-                redial: Redial::new(number, endpoints.len()),
-                link: None,
-            }
-        };
-        let now = Instant::now();
+    pub fn new(endpoints: Vec<Endpoint>) -> Result<Self> {
         Ok(Self {
             poll: Poll::new()?,
             events: Events::with_capacity(1024),
-            clients: (0..zones).map(client).collect(),
             endpoints,
-            dials: (0..zones).map(|number| Reverse((now, number))).collect(),
+            clients: Vec::new(),
+            dials: BinaryHeap::new(),
             readable: Vec::new(),
             scratch: vec![0; READ_BUFFER_SIZE],
             routes: 0,
@@ -80,12 +70,40 @@ impl Fleet {
         })
     }
 
-    /// Lets a zone write `count` new routes in one transaction, now or when it has a server.
-    pub fn advertise(&mut self, number: usize, count: usize) -> Result<()> {
+    /// Adds zones until there are `zones`. They connect as soon as the fleet runs.
+    pub fn grow_to(&mut self, zones: usize) {
+        for number in self.clients.len()..zones {
+            self.clients.push(Client {
+                zone: Zone::new(),
+                redial: Redial::new(number, self.endpoints.len()),
+                link: None,
+            });
+            self.dials.push(Reverse((Instant::now(), number)));
+        }
+    }
+
+    /// Lets the zone `writer` insert the rows of `zone`, and then its first routes.
+    pub fn register(&mut self, writer: usize, zone: usize, routes: usize) -> Result<()> {
+        self.write(writer, requests::register(zone))?;
+        let transaction = requests::advertise(zone, self.new_routes(routes));
+        self.write(writer, transaction)
+    }
+
+    /// Lets a zone insert one more route.
+    pub fn advertise(&mut self, zone: usize) -> Result<()> {
+        let transaction = requests::advertise(zone, self.new_routes(1));
+        self.write(zone, transaction)
+    }
+
+    fn new_routes(&mut self, count: usize) -> Range<usize> {
+        self.routes += count;
+        self.routes - count..self.routes
+    }
+
+    /// Sends a transaction now, or when the zone has a server.
+    fn write(&mut self, number: usize, transaction: String) -> Result<()> {
         let client = &mut self.clients[number];
-        let routes = self.routes..self.routes + count;
-        self.routes = routes.end;
-        client.zone.queue(requests::advertise(number, routes));
+        client.zone.queue(transaction);
         if let Some(link) = &mut client.link {
             client.zone.write(link.connection.outgoing());
             link.connection.flush()?;

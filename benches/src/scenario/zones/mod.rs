@@ -29,6 +29,9 @@ const ROUTES_PER_ZONE: usize = 20;
 /// Number of zones that get a new route while they have no server. Without these, resuming would have nothing to send.
 const ROUTES_IN_OUTAGE: usize = 10;
 
+/// Number of zones that connect at once in a gentle start. `ovsdb-server` lets 64 connections wait to be accepted.
+const GENTLE_GROUP: usize = 32;
+
 /// Time between two steps, in which a server finishes the work of the first.
 const REST: Duration = Duration::from_millis(500);
 
@@ -50,23 +53,19 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Runs the three steps on the same servers. Each needs current zones, so none follows an unfinished one.
+/// Runs the three steps, each on the zones that the one before has left current.
 fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<()> {
-    // The one row is the datapath of the transit switch.
-    let cluster = Cluster::start(run.programs, run.role, &run.dir, nodes, 1, run.unix)?;
-    let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
-    let mut trial = Trial {
-        fleet: Fleet::new(zones, endpoints.collect())?,
-        cluster,
-        zones,
-        deadline: run.zones.deadline,
-        dead: None,
-        peaks: vec![0; nodes],
-    };
+    let mut trial = Trial::start(run, zones, nodes)?;
     let cold_start = trial.cold_start()?;
-    let new_route = match cold_start.is_finished() {
+    let mut is_current = cold_start.is_finished();
+    if !is_current {
+        drop(trial);
+        trial = Trial::start(run, zones, nodes)?;
+        is_current = trial.gentle_start()?;
+    }
+    let new_route = match is_current {
         true => trial.new_routes(run.zones.new_routes)?,
-        false => Measurement::unfinished(),
+        false => Measurement::unfinished().remark("not even a gentle start made all zones current"),
     };
     let (recovery, bytes) = match new_route.is_finished() {
         true => trial.death()?,
@@ -74,8 +73,10 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
     };
     trial.note_peaks()?;
     let mut memory = Measurement::new(trial.peaks.iter().sum::<u64>() as f64 / MIB);
-    if !recovery.is_finished() {
-        memory = memory.remark("until the first unfinished step, after which none ran");
+    if !cold_start.is_finished() {
+        memory = memory.remark("without the cold start; new servers had a gentle start instead");
+    } else if !recovery.is_finished() {
+        memory = memory.remark("until the unfinished step");
     }
     let death = match nodes {
         1 => "kill and restart",
@@ -101,12 +102,27 @@ struct Trial {
 }
 
 impl Trial {
+    fn start(run: &Run<'_>, zones: usize, nodes: usize) -> Result<Self> {
+        // The one row is the datapath of the transit switch.
+        let cluster = Cluster::start(run.programs, run.role, &run.dir, nodes, 1, run.unix)?;
+        let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
+        Ok(Self {
+            fleet: Fleet::new(endpoints.collect())?,
+            cluster,
+            zones,
+            deadline: run.zones.deadline,
+            dead: None,
+            peaks: vec![0; nodes],
+        })
+    }
+
     /// All zones start at once, at servers that have no zone yet.
     fn cold_start(&mut self) -> Result<Measurement> {
         let is_cluster = !self.cluster.is_standalone();
         let first_term = is_cluster.then(|| self.cluster.term()).transpose()?;
+        self.fleet.grow_to(self.zones);
         for zone in 0..self.zones {
-            self.fleet.advertise(zone, ROUTES_PER_ZONE)?;
+            self.fleet.register(zone, zone, ROUTES_PER_ZONE)?;
         }
         let measured = self.until_current()?.lost(self.fleet.lost);
         let mut facts = Vec::from_iter(measured.remark.clone());
@@ -122,6 +138,23 @@ impl Trial {
         Ok(measured.remark(facts.join(", ")))
     }
 
+    /// Reaches the end of a cold start the easy way, so that a server that fails there still has the later figures: one
+    /// zone writes the rows of all, and then the others connect in small groups. Returns whether all are current.
+    fn gentle_start(&mut self) -> Result<bool> {
+        let deadline = Instant::now() + self.deadline;
+        self.fleet.grow_to(1);
+        for zone in 0..self.zones {
+            self.fleet.register(0, zone, ROUTES_PER_ZONE)?;
+        }
+        for zones in (1..self.zones).step_by(GENTLE_GROUP).chain([self.zones]) {
+            self.fleet.grow_to(zones);
+            if !self.fleet.run_until_current(deadline)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
     /// The zones take turns to write one route, each when the last zone has the one before.
     fn new_routes(&mut self, count: usize) -> Result<Measurement> {
         self.fleet.run_for(REST)?;
@@ -130,7 +163,7 @@ impl Trial {
         let (busy, begun) = (Busy::start(&self.pids())?, Instant::now());
         for route in 0..count {
             let sent = Instant::now();
-            self.fleet.advertise(route * self.zones / count, 1)?;
+            self.fleet.advertise(route * self.zones / count)?;
             if !self.fleet.run_until_current(begun + self.deadline)? {
                 let deadline = self.deadline;
                 let remark = format!("{route} of {count} routes reached all zones in {deadline:?}");
@@ -161,7 +194,7 @@ impl Trial {
             self.dead = Some(leader);
         }
         for zone in 0..self.zones.min(ROUTES_IN_OUTAGE) {
-            self.fleet.advertise(zone, 1)?;
+            self.fleet.advertise(zone)?;
         }
         let time = self.until_current()?;
         let bytes = match time.is_finished() {
