@@ -11,13 +11,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use mio::{Events, Interest, Poll, Token};
 
-use super::redial::{End, Redial};
+use super::redial::{End, Redial, Silence, Watch};
 use super::requests;
 use super::skim::Skimmer;
 use super::zone::Zone;
 use crate::connection::Connection;
 use crate::contender::Endpoint;
 use crate::swarm::READ_BUFFER_SIZE;
+
+/// Time between two searches for silent servers.
+const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Fleet {
     poll: Poll,
@@ -29,12 +32,15 @@ pub struct Fleet {
     /// The zones that may have unread bytes.
     readable: Vec<usize>,
     scratch: Vec<u8>,
+    next_watch: Instant,
     /// Number of routes that zones have written or want to write.
     routes: usize,
     /// Bytes that all zones have received.
     pub received: u64,
-    /// Number of connections that a server closed after it had sent something.
+    /// Number of connections that a server closed.
     pub lost: u64,
+    /// Number of times that a zone left a server that was silent or did not take the connection in time.
+    pub given_up: u64,
 }
 
 struct Client {
@@ -46,8 +52,7 @@ struct Client {
 struct Link {
     connection: Connection,
     skimmer: Skimmer,
-    dialled: Instant,
-    last_heard: Option<Instant>,
+    watch: Watch,
     /// Whether the zone is in [`Fleet::readable`].
     listed: bool,
     /// No further event follows the server's close, so reading must go on to the end even after a short read.
@@ -58,15 +63,17 @@ impl Fleet {
     pub fn new(endpoints: Vec<Endpoint>) -> Result<Self> {
         Ok(Self {
             poll: Poll::new()?,
-            events: Events::with_capacity(1024),
+            events: Events::with_capacity(16 << 10),
             endpoints,
             clients: Vec::new(),
             dials: BinaryHeap::new(),
             readable: Vec::new(),
             scratch: vec![0; READ_BUFFER_SIZE],
+            next_watch: Instant::now(),
             routes: 0,
             received: 0,
             lost: 0,
+            given_up: 0,
         })
     }
 
@@ -146,7 +153,7 @@ impl Fleet {
 
     /// Dials where it is time, waits for events until `latest`, and reads once for each zone that has bytes.
     fn turn(&mut self, latest: Instant) -> Result<()> {
-        let mut wake = latest;
+        let mut wake = latest.min(self.next_watch);
         while let Some(&Reverse((due, number))) = self.dials.peek() {
             if due > Instant::now() {
                 wake = wake.min(due);
@@ -155,8 +162,10 @@ impl Fleet {
             self.dials.pop();
             self.dial(number)?;
         }
+        // Silence is judged at a time before the poll, so that this program's own delays do not count as a server's.
+        let now = Instant::now();
         let wait = match self.readable.is_empty() {
-            true => wake.saturating_duration_since(Instant::now()),
+            true => wake.saturating_duration_since(now),
             false => Duration::ZERO,
         };
         match self.poll.poll(&mut self.events, Some(wait)) {
@@ -170,6 +179,9 @@ impl Fleet {
             };
             link.connection.flush()?;
             link.hung_up |= event.is_read_closed() || event.is_error();
+            if !link.hung_up && !link.watch.is_connected() {
+                link.watch.hear(Instant::now());
+            }
             if (event.is_readable() || link.hung_up) && !std::mem::replace(&mut link.listed, true) {
                 self.readable.push(number);
             }
@@ -178,6 +190,36 @@ impl Fleet {
             let end = self.read(number);
             if let Some(end) = end.with_context(|| format!("zone {number}"))? {
                 self.hang_up(number, end);
+            }
+        }
+        if now >= self.next_watch {
+            self.next_watch = now + WATCH_INTERVAL;
+            self.watch(now)?;
+        }
+        Ok(())
+    }
+
+    fn watch(&mut self, now: Instant) -> Result<()> {
+        for number in 0..self.clients.len() {
+            let Some(link) = self.clients[number]
+                .link
+                .as_mut()
+                .filter(|link| !link.listed)
+            else {
+                continue;
+            };
+            match link.watch.check(now) {
+                None => {}
+                Some(Silence::Probe) => {
+                    let probe = requests::probe();
+                    link.connection.outgoing().extend(probe.as_bytes());
+                    link.connection.flush()?;
+                }
+                Some(Silence::GiveUp) => {
+                    let end = link.watch.end();
+                    self.given_up += 1;
+                    self.hang_up(number, end);
+                }
             }
         }
         Ok(())
@@ -205,8 +247,7 @@ impl Fleet {
         client.link = Some(Link {
             connection,
             skimmer: Skimmer::default(),
-            dialled: Instant::now(),
-            last_heard: None,
+            watch: client.redial.watch(Instant::now()),
             listed: false,
             hung_up: false,
         });
@@ -222,12 +263,11 @@ impl Fleet {
             return Ok(None);
         };
         if length == 0 {
-            self.lost += u64::from(link.last_heard.is_some());
-            let closed = |last_heard| End::Closed(last_heard - link.dialled);
-            return Ok(Some(link.last_heard.map_or(End::Unsuitable, closed)));
+            self.lost += u64::from(link.watch.is_connected());
+            return Ok(Some(link.watch.end()));
         }
         self.received += length as u64;
-        link.last_heard = Some(Instant::now());
+        link.watch.hear(Instant::now());
         let mut piece = &self.scratch[..length];
         while let Some(message) = link.skimmer.next(&mut piece) {
             if let Some(end) = zone.receive(message, self.routes, link.connection.outgoing())? {

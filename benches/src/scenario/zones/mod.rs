@@ -1,12 +1,13 @@
 //! The work that zones cause: each monitors all of `OVN_IC_Southbound` and writes its routes, as `ovn-ic` does.
 //!
-//! Simulated: the requests with which Open vSwitch's client library connects, its monitor of `_Server`, leaving a
-//! server that does not lead, a shuffled list of remotes with the library's waits between tries, resuming from the last
-//! transaction, replies to probes, and one transaction in flight that is repeated if its connection is lost.
+//! Simulated, as Open vSwitch's client library does it: the requests after connecting, the monitor of `_Server`, leaving
+//! a server that does not lead, a shuffled list of remotes with waits between tries, the time limit for connecting,
+//! probes in both directions, resuming from the last transaction, and one transaction in flight that is repeated if its
+//! connection is lost.
 //!
 //! Not simulated: the northbound database; the second connection to the southbound, with a lock, that new versions of
-//! `ovn-ic` have; the time that a zone needs to parse and apply rows; a network's delay. A zone also has no probes of
-//! its own and no limit for connecting, so it never gives up on a server for being slow.
+//! `ovn-ic` have; leaving a server whose index is stale; the time that a zone needs to parse and apply rows; a network's
+//! delay and bandwidth.
 
 mod fleet;
 mod redial;
@@ -131,7 +132,8 @@ impl Trial {
             Err(error) => format!("elections unknown ({})", error.to_string().trim()),
         }));
         facts.push(format!(
-            "{:.0} MiB received, the load generator used {:.0} % of a CPU",
+            "zones gave up {} silent connections and received {:.0} MiB, the load generator used {:.0} % of a CPU",
+            self.fleet.given_up,
             self.fleet.received as f64 / MIB,
             measured.generator * 100.0
         ));

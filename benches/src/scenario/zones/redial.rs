@@ -1,18 +1,19 @@
-//! Which remote a zone tries next, and when. The waits are those of Open vSwitch's client library.
+//! When a zone gives up on a server, which remote it tries next, and when. The times are those of Open vSwitch's client library.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::dataset::scramble;
 
 const SHORTEST: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_secs(8);
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// The server refused the connection, or does not lead.
+    /// The server did not take the connection, or does not lead.
     Unsuitable,
-    /// The server closed a connection on which it had sent for this long.
+    /// The server closed the connection or fell silent, after it had sent for this long.
     Closed(Duration),
     /// The server announced that it leads no more, while the zone had its monitor.
     Deposed,
@@ -59,6 +60,61 @@ impl Redial {
         };
         self.wait
     }
+
+    /// Starts to watch the connection that is dialled now.
+    pub fn watch(&self, now: Instant) -> Watch {
+        Watch {
+            connected: None,
+            heard: now,
+            due: now + self.wait.max(SHORTEST),
+            probed: false,
+        }
+    }
+}
+
+/// Notices that a server is silent. Without it, a connection that overflowed the server's queue would be left to the
+/// kernel's retransmissions, which soon are minutes apart.
+#[derive(Debug)]
+pub struct Watch {
+    connected: Option<Instant>,
+    heard: Instant,
+    due: Instant,
+    probed: bool,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Silence {
+    Probe,
+    GiveUp,
+}
+
+impl Watch {
+    pub fn is_connected(&self) -> bool {
+        self.connected.is_some()
+    }
+
+    /// Records the end of the handshake, or received bytes.
+    pub fn hear(&mut self, now: Instant) {
+        self.connected.get_or_insert(now);
+        (self.heard, self.due, self.probed) = (now, now + PROBE_INTERVAL, false);
+    }
+
+    pub fn check(&mut self, now: Instant) -> Option<Silence> {
+        if now < self.due {
+            return None;
+        }
+        if self.probed || !self.is_connected() {
+            return Some(Silence::GiveUp);
+        }
+        (self.due, self.probed) = (now + PROBE_INTERVAL, true);
+        Some(Silence::Probe)
+    }
+
+    /// Returns the end of a connection that the server has closed or neglected.
+    pub fn end(&self) -> End {
+        let closed = |connected| End::Closed(self.heard - connected);
+        self.connected.map_or(End::Unsuitable, closed)
+    }
 }
 
 #[cfg(test)]
@@ -78,6 +134,22 @@ mod tests {
         );
         let [short, long] = [7, 8].map(|seconds| End::Closed(Duration::from_secs(seconds)));
         assert_eq!(waits(&mut redial, [short, long]), [8, 1]);
+    }
+
+    #[test]
+    fn silent_server_is_probed_and_then_left() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let mut watch = Redial::new(0, 1).watch(start);
+        assert_eq!(watch.check(at(1)), Some(Silence::GiveUp), "no handshake");
+        watch.hear(at(1));
+        assert_eq!(watch.check(at(6)), Some(Silence::Probe));
+        watch.hear(at(7));
+        assert_eq!(
+            [11, 12, 16, 17].map(|seconds| watch.check(at(seconds))),
+            [None, Some(Silence::Probe), None, Some(Silence::GiveUp)]
+        );
+        assert_eq!(watch.end(), End::Closed(Duration::from_secs(6)));
     }
 
     #[test]

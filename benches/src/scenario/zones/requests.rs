@@ -14,6 +14,7 @@ pub const SERVER_ID: usize = 2;
 pub const MONITOR_ID: usize = 3;
 pub const AWARE_ID: usize = 4;
 pub const WRITE_ID: usize = 5;
+pub const PROBE_ID: usize = 6;
 
 /// The text before the number of a route, in a request as in an update.
 pub const ROUTE_MARK: &[u8] = br#""ip_prefix":"10."#;
@@ -35,6 +36,10 @@ static EVERYTHING: LazyLock<String> = LazyLock::new(|| {
 
 pub fn server_schema() -> String {
     format!(r#"{{"method":"get_schema","params":["_Server"],"id":{SCHEMA_ID}}}"#)
+}
+
+pub fn probe() -> String {
+    format!(r#"{{"method":"echo","params":[],"id":{PROBE_ID}}}"#)
 }
 
 pub fn monitor_server() -> String {

@@ -7,7 +7,7 @@ use memchr::memmem;
 use serde_json::Value;
 
 use super::redial::End;
-use super::requests::{self, AWARE_ID, MONITOR_ID, SCHEMA_ID, SERVER_ID, WRITE_ID};
+use super::requests::{self, AWARE_ID, MONITOR_ID, PROBE_ID, SCHEMA_ID, SERVER_ID, WRITE_ID};
 use super::skim::Message;
 use crate::cluster::DATABASE;
 use crate::connection::answer_probe;
@@ -113,7 +113,7 @@ impl Zone {
                 }
                 SERVER_ID => return Ok(Some(End::Unsuitable)),
                 MONITOR_ID if has_error(text, &TRY_AGAIN) => return Ok(Some(End::Unsuitable)),
-                AWARE_ID => reply::check(text, Expect::Anything)?,
+                AWARE_ID | PROBE_ID => reply::check(text, Expect::Anything)?,
                 WRITE_ID => self.written(text)?,
                 _ => bail!("got {}", excerpt(text)),
             }
