@@ -24,12 +24,12 @@ use tokio::sync::mpsc;
 use crate::directories::Directories;
 use crate::hints;
 use crate::http::{HttpContext, HttpServer};
-use crate::member::ClusterMember;
 use crate::member::file;
 use crate::member::file::LocalFile;
 use crate::member::leadership_transfer;
 use crate::member::pending_decisions;
 use crate::member::pending_decisions::Decisions;
+use crate::member::{ClusterMember, Host, ThisHost};
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
 use crate::repair;
@@ -310,6 +310,7 @@ async fn load(
                     tls.clone(),
                     decisions.clone(),
                     context,
+                    Arc::new(ThisHost),
                 );
                 let task = member.start(local_file).await?;
                 let failed = failed.clone();
@@ -371,7 +372,7 @@ async fn open_file(
     path: PathBuf,
     cluster: Option<ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
-    let open = move || file::open(database, &path, cluster.as_ref());
+    let open = move || file::open(ThisHost.file_system(), database, &path, cluster.as_ref());
     tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
         .await?
 }

@@ -333,7 +333,8 @@ fn last_block(file: &dyn LogFile, path: &Path, end: u64) -> Result<(Vec<u8>, u64
     Ok((tail, at))
 }
 
-pub(crate) fn parent_dir(path: &Path) -> PathBuf {
+/// Returns the directory of a file, which is `.` for a bare name.
+pub fn parent_dir(path: &Path) -> PathBuf {
     path.parent()
         .filter(|p| !p.as_os_str().is_empty())
         .unwrap_or(Path::new("."))

@@ -12,7 +12,7 @@ use rustix::fs::{Advice, CWD, FlockOperation, FsWord, Mode, OFlags, RenameFlags}
 use rustix::io::Errno;
 
 use crate::append::parent_dir;
-use crate::{Access, FileSystem, LogFile, Replace};
+use crate::{Access, FileId, FileSystem, LogFile, Replace};
 
 /// The real file system of this host.
 #[derive(Clone, Copy, Debug, Default)]
@@ -76,6 +76,14 @@ impl FileSystem for Disk {
         }
     }
 
+    fn link(&self, file: &Path, name: &Path) -> io::Result<()> {
+        match std::fs::hard_link(file, name) {
+            // Not all file systems have hard links.
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => copy(file, name),
+            result => result,
+        }
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         std::fs::remove_file(path)
     }
@@ -86,6 +94,14 @@ impl FileSystem for Disk {
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(e) => Err(e),
         }
+    }
+
+    fn id(&self, path: &Path) -> io::Result<FileId> {
+        let metadata = std::fs::metadata(path)?;
+        Ok(FileId {
+            device: metadata.dev(),
+            inode: metadata.ino(),
+        })
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
@@ -108,6 +124,17 @@ impl FileSystem for Disk {
             other => Ok(other?),
         }
     }
+}
+
+fn copy(file: &Path, name: &Path) -> io::Result<()> {
+    let mut from = File::open(file)?;
+    let mut to = File::create_new(name)?;
+    let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
+    if copied.is_err() {
+        // The first error is the one to report.
+        let _ = std::fs::remove_file(name);
+    }
+    copied
 }
 
 /// Whether the warning about a directory that cannot be synced was logged.
@@ -242,5 +269,17 @@ mod tests {
         }
         let missing = sync_parent_dir(Path::new("/nowhere/a.db")).unwrap_err();
         assert_eq!(missing.kind(), io::ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn copy_does_not_replace_a_file() -> io::Result<()> {
+        let directory = tempfile::tempdir()?;
+        let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
+        std::fs::write(&from, "contents")?;
+        copy(&from, &to)?;
+        assert_eq!(std::fs::read_to_string(&to)?, "contents");
+        let error = copy(&from, &to).expect_err("exists");
+        assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
+        Ok(())
     }
 }

@@ -24,6 +24,13 @@ pub enum Replace {
     No,
 }
 
+/// Identifies a file under any of its names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileId {
+    pub device: u64,
+    pub inode: u64,
+}
+
 /// A file system. Only regular files can be opened.
 pub trait FileSystem: Debug + Send + Sync {
     /// Opens an existing file. Fails for directories and special files.
@@ -37,11 +44,18 @@ pub trait FileSystem: Debug + Send + Sync {
     /// Renames a file within its directory.
     fn rename(&self, from: &Path, to: &Path, replace: Replace) -> io::Result<()>;
 
+    /// Gives a file a second name, or copies it where that is not possible. Fails with `AlreadyExists`
+    /// if the name is in use.
+    fn link(&self, file: &Path, name: &Path) -> io::Result<()>;
+
     /// Removes a file. Fails with `NotFound` if there is none.
     fn remove(&self, path: &Path) -> io::Result<()>;
 
     /// Returns whether a file of any type exists at the path.
     fn exists(&self, path: &Path) -> io::Result<bool>;
+
+    /// Returns which file has this name now. Follows symbolic links.
+    fn id(&self, path: &Path) -> io::Result<FileId>;
 
     /// Syncs a directory, so that the creations, renames and removals in it are durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;

@@ -51,14 +51,14 @@ pub mod testing;
 mod torn_record;
 mod unthreaded;
 
-pub use append::Appender;
+pub use append::{Appender, parent_dir};
 pub use commit_permit::CommitPermit;
 pub use compaction_schedule::{CompactionSchedule, Model};
 pub use counters::Counters;
 pub use create::{RecordWriter, replace};
 pub use disk::{Disk, sync_parent_dir};
 pub use error::{Holder, LogError};
-pub use file_system::{Access, FileSystem, LogFile, Replace};
+pub use file_system::{Access, FileId, FileSystem, LogFile, Replace};
 pub use lock::Lock;
 pub use log::{Log, Options, Status, SyncPolicy};
 pub use queue_item::{Batch, CompactionStats, SubmitError, WriteCallback};

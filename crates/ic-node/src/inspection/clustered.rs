@@ -5,6 +5,7 @@ use std::path::Path;
 
 use ovsdb::json::Document;
 use ovsdb_engine::Version;
+use ovsdb_file::Disk;
 use ovsdb_raft::database_snapshot::{self, DatabaseSnapshot, apply};
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::{Header, LogStart, Record, RecordBody, Replay, Replayed};
@@ -59,7 +60,7 @@ pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replay
 /// # Errors
 /// If the first record is not the header of a clustered file, or the file cannot be read.
 pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
-    let mut records = Records::open(path, &|_| {})?;
+    let mut records = Records::open(&Disk, path, &|_| {})?;
     let (start, header) = records
         .next()?
         .unwrap_or((RecordLocation::START, Default::default()));

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use ovsdb_engine::Version;
-use ovsdb_file::{Disk, LogError, Magic, Reader, TornRecord};
+use ovsdb_file::{Disk, FileSystem, LogError, Magic, Reader, TornRecord};
 use ovsdb_raft::file::Replayed;
 
 pub use clustered::readable_log;
@@ -108,9 +108,18 @@ impl RecordLocation {
 /// # Errors
 /// If the file is damaged or cannot be read.
 pub fn inspect(path: &Path, on_progress: &dyn Fn(u64)) -> Result<Inspected, Problem> {
+    inspect_on(&Disk, path, on_progress)
+}
+
+/// Does the same as [`inspect`] on any file system.
+pub fn inspect_on(
+    fs: &dyn FileSystem,
+    path: &Path,
+    on_progress: &dyn Fn(u64),
+) -> Result<Inspected, Problem> {
     let mut attempt = 1;
     loop {
-        match read(path, on_progress) {
+        match read(fs, path, on_progress) {
             Err(Problem::Unreadable(LogError::Changed { .. })) if attempt < MAX_ATTEMPTS => {}
             result => return result,
         }
@@ -118,8 +127,8 @@ pub fn inspect(path: &Path, on_progress: &dyn Fn(u64)) -> Result<Inspected, Prob
     }
 }
 
-fn read(path: &Path, on_progress: &dyn Fn(u64)) -> Result<Inspected, Problem> {
-    let mut records = Records::open(path, on_progress)?;
+fn read(fs: &dyn FileSystem, path: &Path, on_progress: &dyn Fn(u64)) -> Result<Inspected, Problem> {
+    let mut records = Records::open(fs, path, on_progress)?;
     let (version, member, last) = match records.magic {
         Magic::Json => {
             let (version, last) = standalone::read(&mut records, u64::MAX)?;
@@ -144,8 +153,12 @@ struct Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    fn open(path: &Path, on_progress: &'a dyn Fn(u64)) -> Result<Records<'a>, Problem> {
-        let reader = Reader::open(&Disk, path, None).map_err(|error| classify(error, 0))?;
+    fn open(
+        fs: &dyn FileSystem,
+        path: &Path,
+        on_progress: &'a dyn Fn(u64),
+    ) -> Result<Records<'a>, Problem> {
+        let reader = Reader::open(fs, path, None).map_err(|error| classify(error, 0))?;
         Ok(Records {
             magic: reader.magic(),
             reader,

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use ovsdb::json::Document;
+use ovsdb_file::Disk;
 use ovsdb_file::Magic;
 use ovsdb_raft::entry::Payload;
 use ovsdb_raft::file::{Header, Record, RecordBody, Replay, Replayed};
@@ -86,7 +87,7 @@ pub fn recover(path: &Path, on_progress: &dyn Fn(u64)) -> Result<Recovered, Prob
         return Err(Problem::Fault(fault));
     };
     let mut recovery = Recovery {
-        records: Records::open(path, on_progress)?,
+        records: Records::open(&Disk, path, on_progress)?,
         lost: Lost::default(),
         damaged: false,
     };

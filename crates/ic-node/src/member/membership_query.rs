@@ -1,7 +1,6 @@
 //! Queries a server's cluster in `_Server`, which all OVSDB servers have.
 
 use ovsdb::Uuid;
-use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
 
@@ -18,12 +17,11 @@ pub struct Membership {
 /// set one.
 ///
 /// # Errors
-/// If the server cannot be reached or replies with an error.
+/// If the connection fails, or the server replies with an error.
 pub async fn query_membership(
-    remote: &Address,
+    mut client: Client,
     database: &str,
 ) -> Result<Option<Membership>, CallError> {
-    let mut client = Client::connect(remote).await?;
     let select = json!(["_Server", {
         "op": "select", "table": "Database", "where": [["name", "==", database]],
         "columns": ["cid", "connected"]

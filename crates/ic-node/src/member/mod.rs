@@ -1,6 +1,11 @@
 //! Runs the Raft member of one database: opens its file, discovers a cluster if necessary, and starts the member.
+//!
+//! While the member runs, [`other_clusters`] watches for a second cluster on the nodes. `give_way` renames the file to
+//! `FILE.gave-way-DATE` if that cluster wins.
 
 pub mod file;
+mod give_way;
+mod host;
 pub mod leadership_transfer;
 mod member_list;
 pub mod membership_query;
@@ -12,14 +17,13 @@ mod unjoined;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
-use ic_bootstrap::{ClusterData, Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use ic_bootstrap::{Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
 use ic_schemas::{IcDatabase, SchemaPolicy};
-use ovsdb::Uuid;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::address::Transport;
 use ovsdb_net::tls::{SharedTls, Tls};
@@ -27,15 +31,15 @@ use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
 use ovsdb_raft::node::{self, JoinConnections};
 use ovsdb_raft::wire::transport;
 use ovsdb_server::clustered::ClusteredDatabase;
+use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
 use tracing::Instrument;
 
 use crate::directories::Directories;
 use crate::hints;
-use crate::inspection::inspect;
-use crate::member::file::{BackupReason, FileBuilder, LocalFile};
+use crate::member::file::{FileBuilder, LocalFile};
+use crate::member::give_way::BackupReason;
 use crate::member::other_clusters::{ConflictContext, MembershipReply};
-use crate::member::own_contents::cluster_data;
 use crate::member::pending_decisions::{Decisions, RenamedFile};
 use crate::member::schema_upgrader::SchemaUpgrader;
 use crate::member::unjoined::UnjoinedMember;
@@ -44,6 +48,8 @@ use crate::repair::DamagedMember;
 use crate::settings::{ClusterSettings, Settings};
 use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::SwitchReconciler;
+
+pub use host::{Connecting, Host, ThisHost};
 
 /// The configuration and state of the Raft member of one database.
 pub struct ClusterMember {
@@ -65,6 +71,7 @@ pub struct ClusterMember {
     /// The decisions that wait for an administrator.
     decisions: Arc<Decisions>,
     context: Arc<ServerContext>,
+    host: Arc<dyn Host>,
 }
 
 impl ClusterMember {
@@ -76,6 +83,7 @@ impl ClusterMember {
         tls: Option<Arc<Tls>>,
         decisions: Arc<Decisions>,
         context: Arc<ServerContext>,
+        host: Arc<dyn Host>,
     ) -> Self {
         ClusterMember {
             database,
@@ -91,6 +99,7 @@ impl ClusterMember {
             tls,
             decisions,
             context,
+            host,
         }
     }
 
@@ -156,6 +165,7 @@ impl ClusterMember {
     fn transport_config(&self) -> transport::TransportConfig {
         transport::TransportConfig {
             keys: self.tls.clone().map(SharedTls::from).unwrap_or_default(),
+            network: self.host.member_network(),
             ..transport::TransportConfig::default()
         }
     }
@@ -188,7 +198,7 @@ impl ClusterMember {
                 }
             };
             let (reason, renamed) = self.run_member(&member).await?;
-            phase = self.start_over(&member, reason, renamed).await?;
+            phase = self.give_way(&member, reason, renamed).await?;
         }
     }
 
@@ -203,6 +213,7 @@ impl ClusterMember {
             decisions: Arc::clone(&self.decisions),
             run_directory: self.run_directory.clone(),
             replies: self.replies.lock().clone(),
+            host: Arc::clone(&self.host),
         }
     }
 
@@ -242,11 +253,6 @@ impl ClusterMember {
         let damage = damaged.as_ref().map(DamagedMember::report);
         let unjoined = Arc::new(UnjoinedMember::new(database, server, &cluster, damage));
         unjoined.register(&self.context);
-        let builder = FileBuilderArgs {
-            database,
-            cluster,
-            schemas: self.schemas,
-        };
         let may_continue = async {
             match &damaged {
                 Some(damaged) => damaged.wait_for_turn().await,
@@ -258,19 +264,18 @@ impl ClusterMember {
             .await
             .ok();
         let offset = damaged.as_ref().and_then(DamagedMember::withdraw_request);
+        let builder = self.file_builder()?;
         let (file, connections) = match found {
             None => {
                 let cut = move || repair::cut_member_file(database, local_file, offset);
                 (self.create_file(cut).await?, None)
             }
             Some(DiscoveryResult::CreateCluster) => {
-                let create =
-                    move || file::create_cluster(builder.at_current_time(), local_file, server);
+                let create = move || file::create_cluster(&builder, local_file, server);
                 (self.create_file(create).await?, None)
             }
             Some(DiscoveryResult::Join(connections)) => {
-                let create =
-                    move || file::join_cluster(builder.at_current_time(), local_file, server);
+                let create = move || file::join_cluster(&builder, local_file, server);
                 (self.create_file(create).await?, Some(connections))
             }
         };
@@ -355,62 +360,14 @@ impl ClusterMember {
         std::future::pending().await
     }
 
-    /// Stops the member, renames its file to a backup, and starts the discovery of a cluster as a new server does.
-    async fn start_over(
-        &self,
-        member: &Arc<ClusteredDatabase>,
-        reason: BackupReason,
-        renamed: Option<RenamedFile>,
-    ) -> anyhow::Result<MemberPhase> {
-        let name = self.database.database();
-        // A second decision would discard the new file.
-        self.decisions.withdraw(self.database);
-        self.context.remove_member(name, member).await;
-        let (database, path, switches) = (self.database, self.path.clone(), self.switches.clone());
-        let cluster = self.cluster.clone().context("no cluster is set")?;
-        let cluster_settings = cluster.clone();
-        let schemas = self.schemas;
-        let replace = move || -> anyhow::Result<ClusterFile> {
-            let local_file = file::open(database, &path, Some(&cluster))?;
-            let LocalFile::Clustered(file) = local_file else {
-                bail!("{}: is no longer the file of a member", path.display());
-            };
-            // A client may have written data since the decision. Entries that are not known to be committed count, too.
-            if matches!(reason, BackupReason::Discarded)
-                && !has_only_generated_switches(&path, &switches)
-            {
-                return Ok(*file);
-            }
-            let builder = FileBuilderArgs {
-                database,
-                cluster,
-                schemas,
-            };
-            let lock = file.into_lock();
-            let (file, backup) = file::replace_with_joining(
-                builder.at_current_time(),
-                lock,
-                reason,
-                Uuid::new_v4(),
-            )?;
-            if let Some(renamed) = renamed {
-                // The command that waits for the path may have timed out.
-                let _ = renamed.send(backup);
-            }
-            Ok(file)
-        };
-        let local_file = LocalFile::Clustered(Box::new(self.create_file(replace).await?));
-        match local_file {
-            LocalFile::Clustered(file)
-                if file.replayed().membership() != FileMembership::Joining =>
-            {
-                Ok(MemberPhase::Member(self.start_member(*file, None).await?))
-            }
-            local_file => {
-                let discovery = self.discover(&cluster_settings, &local_file)?;
-                Ok(MemberPhase::Discovery(Box::new(discovery), local_file))
-            }
-        }
+    fn file_builder(&self) -> anyhow::Result<FileBuilder> {
+        Ok(FileBuilder {
+            fs: self.host.file_system(),
+            database: self.database,
+            cluster: self.cluster.clone().context("no cluster is set")?,
+            schemas: self.schemas,
+            now: SystemTime::now(),
+        })
     }
 
     /// Runs `create` on a blocking thread. Adds a hint to an error of the disk.
@@ -418,17 +375,9 @@ impl ClusterMember {
         &self,
         create: impl FnOnce() -> anyhow::Result<ClusterFile> + Send + 'static,
     ) -> anyhow::Result<ClusterFile> {
-        let created = tokio::task::spawn_blocking(create).await?;
+        let created = spawn_blocking_work(create).await?;
         created.map_err(|error| hints::with_file_hint(error, &self.path))
     }
-}
-
-/// Returns whether the file contains no data but generated transit switches, in any entry of its log.
-fn has_only_generated_switches(path: &Path, switches: &DesiredSwitches) -> bool {
-    let inspected = inspect(path, &|_| {}).ok();
-    let version = inspected.and_then(|inspected| inspected.version);
-    version
-        .is_some_and(|version| cluster_data(&version, switches) == ClusterData::GeneratedSwitches)
 }
 
 /// The phase in which [`ClusterMember::run`] starts.
@@ -437,22 +386,4 @@ enum MemberPhase {
     Member(Arc<ClusteredDatabase>),
     /// This node has no cluster yet. The file is the one that it has now.
     Discovery(Box<Discovery>, LocalFile),
-}
-
-/// The owned arguments of a [`FileBuilder`], which can be sent to a blocking thread.
-struct FileBuilderArgs {
-    database: IcDatabase,
-    cluster: ClusterSettings,
-    schemas: SchemaPolicy,
-}
-
-impl FileBuilderArgs {
-    fn at_current_time(&self) -> FileBuilder<'_> {
-        FileBuilder {
-            database: self.database,
-            cluster: &self.cluster,
-            schemas: self.schemas,
-            now: SystemTime::now(),
-        }
-    }
 }

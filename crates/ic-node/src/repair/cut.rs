@@ -17,7 +17,7 @@ use crate::member::file::LocalFile;
 pub fn cut(lock: &Lock, offset: u64) -> anyhow::Result<PathBuf> {
     let path = lock.file();
     let mut reader = Reader::open(&Disk, path, None)?;
-    let copy = file::keep(path, "damaged", SystemTime::now())
+    let copy = file::keep(&Disk, path, "damaged", SystemTime::now())
         .with_context(|| format!("{}: cannot be saved under another name", path.display()))?;
     ovsdb_file::replace(&Disk, lock, reader.magic(), |writer| {
         loop {

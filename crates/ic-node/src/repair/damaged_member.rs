@@ -170,7 +170,8 @@ async fn query(remote: &Address, database: &str, cluster: ClusterId) -> anyhow::
     {
         // An `ovsdb-server` does not run with a damaged file.
         Err(CallError::UnknownMethod) => {
-            return Ok(match query_membership(remote, database).await? {
+            let client = Client::connect(remote).await?;
+            return Ok(match query_membership(client, database).await? {
                 Some(membership) if membership.cluster == cluster => NodeFile::Intact,
                 _ => NodeFile::Unknown,
             });

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use anyhow::{Context, bail};
-use ovsdb_file::{Disk, SyncPolicy};
+use ovsdb_file::SyncPolicy;
 use ovsdb_raft::file::ClusterFile;
 use ovsdb_raft::node::{self, JoinConnections};
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -13,6 +13,7 @@ use ovsdb_server::database_handles::{DatabaseHandle, Databases, StandaloneDataba
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::service::Service;
 use ovsdb_server::standalone::DatabaseFile;
+use ovsdb_util::blocking::spawn_blocking_work;
 
 use crate::control::cluster_control;
 use crate::control::statistics_commands;
@@ -89,12 +90,12 @@ impl ServerContext {
     ) -> anyhow::Result<Arc<ClusteredDatabase>> {
         let name = file.replayed().header.identity.name.clone();
         let save = move || (file.save_torn(), file);
-        let (dropped, file) = tokio::task::spawn_blocking(save).await?;
+        let (dropped, file) = spawn_blocking_work(save).await?;
         if let Some(dropped) = dropped {
             tracing::warn!(db = &*name, "{dropped}");
         }
         let service = Arc::clone(&self.service);
-        let disk = Arc::new(Disk);
+        let disk = file.file_system();
         let members = Arc::clone(&self.members);
         let member =
             ClusteredDatabase::start(service, members, file, disk, settings, connections).await?;

@@ -15,7 +15,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::{Access, FileSystem, Holder, Lock, LogError, LogFile, LogScheduler, Replace};
+use crate::{Access, FileId, FileSystem, Holder, Lock, LogError, LogFile, LogScheduler, Replace};
 use file_content::FileContent;
 use names::{NameChange, Names};
 pub use random::Random;
@@ -312,6 +312,18 @@ impl FileSystem for MountedDisk {
         Ok(())
     }
 
+    fn link(&self, file: &Path, name: &Path) -> io::Result<()> {
+        let mut state = self.operation()?;
+        let file = state.names.get(file).ok_or(io::ErrorKind::NotFound)?;
+        if state.names.get(name).is_some() {
+            return Err(io::ErrorKind::AlreadyExists.into());
+        }
+        state
+            .names
+            .change(NameChange::Create(name.to_path_buf(), file));
+        Ok(())
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         let mut state = self.operation()?;
         if state.names.get(path).is_none() {
@@ -323,6 +335,15 @@ impl FileSystem for MountedDisk {
 
     fn exists(&self, path: &Path) -> io::Result<bool> {
         Ok(self.state()?.names.get(path).is_some())
+    }
+
+    fn id(&self, path: &Path) -> io::Result<FileId> {
+        let inode = self
+            .state()?
+            .names
+            .get(path)
+            .ok_or(io::ErrorKind::NotFound)?;
+        Ok(FileId { device: 0, inode })
     }
 
     fn sync_dir(&self, _: &Path) -> io::Result<()> {

@@ -70,13 +70,18 @@ impl Client {
     pub async fn connect(remote: &Address) -> io::Result<Client> {
         let connected = connect(remote, Path::new(""), keys::get(), TIMEOUTS).await;
         let stream = connected.map_err(|failure| failure.error)?.into();
-        Ok(Client {
+        Ok(Client::on(stream))
+    }
+
+    /// Creates the client of a stream that is connected already.
+    pub fn on(stream: Stream) -> Client {
+        Client {
             stream,
             input: Framer::default(),
             last_id: 0,
             max_message: DEFAULT_MAX_REPLY,
             progress: ProgressCallback(Box::new(|_| {})),
-        })
+        }
     }
 
     /// Sets the maximum length of a received message, in bytes. Calls fail if the server sends a longer one.

@@ -65,6 +65,14 @@ impl FileSystem for SlowDisk {
         self.files.rename(from, to, replace)
     }
 
+    fn link(&self, file: &Path, name: &Path) -> io::Result<()> {
+        self.files.link(file, name)
+    }
+
+    fn id(&self, path: &Path) -> io::Result<ovsdb_file::FileId> {
+        self.files.id(path)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         self.files.remove(path)
     }

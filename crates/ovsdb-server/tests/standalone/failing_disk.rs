@@ -70,6 +70,14 @@ impl FileSystem for FailingDisk {
         Disk.rename(from, to, replace)
     }
 
+    fn link(&self, file: &Path, name: &Path) -> io::Result<()> {
+        Disk.link(file, name)
+    }
+
+    fn id(&self, path: &Path) -> io::Result<ovsdb_file::FileId> {
+        Disk.id(path)
+    }
+
     fn remove(&self, path: &Path) -> io::Result<()> {
         Disk.remove(path)
     }

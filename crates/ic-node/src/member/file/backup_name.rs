@@ -1,11 +1,10 @@
 //! Renames a file that is about to be replaced to a backup with the date in its name.
 
-use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use ovsdb_file::sync_parent_dir;
+use ovsdb_file::{FileSystem, parent_dir};
 
 /// Maximum number of backups with the same name and second. When reached, the next backup fails.
 const MAX_BACKUPS: u32 = 1000;
@@ -13,7 +12,7 @@ const MAX_BACKUPS: u32 = 1000;
 /// Gives the file a second name, `FILE.WORD-YYYYMMDDTHHMMSSZ`, and returns it. The second name is durable then.
 ///
 /// The first name stays until the caller replaces the file, so that the database file is never missing.
-pub fn keep(file: &Path, word: &str, now: SystemTime) -> io::Result<PathBuf> {
+pub fn keep(fs: &dyn FileSystem, file: &Path, word: &str, now: SystemTime) -> io::Result<PathBuf> {
     let base = format!("{word}-{}", stamp(now));
     for number in 0..MAX_BACKUPS {
         let mut name = file.as_os_str().to_owned();
@@ -23,9 +22,9 @@ pub fn keep(file: &Path, word: &str, now: SystemTime) -> io::Result<PathBuf> {
             name.push(format!(".{number}"));
         }
         let name = PathBuf::from(name);
-        match link_or_copy(file, &name) {
+        match fs.link(file, &name) {
             Ok(()) => {
-                sync_parent_dir(&name)?;
+                fs.sync_dir(&parent_dir(&name))?;
                 return Ok(name);
             }
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -36,25 +35,6 @@ pub fn keep(file: &Path, word: &str, now: SystemTime) -> io::Result<PathBuf> {
         io::ErrorKind::AlreadyExists,
         format!("{MAX_BACKUPS} files like {}.{base} exist", file.display()),
     ))
-}
-
-/// Copies the file if the file system does not support hard links.
-fn link_or_copy(file: &Path, name: &Path) -> io::Result<()> {
-    match fs::hard_link(file, name) {
-        Err(error) if !matches!(error.kind(), io::ErrorKind::AlreadyExists) => copy(file, name),
-        result => result,
-    }
-}
-
-fn copy(file: &Path, name: &Path) -> io::Result<()> {
-    let mut from = File::open(file)?;
-    let mut to = File::create_new(name)?;
-    let copied = io::copy(&mut from, &mut to).and_then(|_| to.sync_all());
-    if copied.is_err() {
-        // The first error is the one to report.
-        let _ = fs::remove_file(name);
-    }
-    copied
 }
 
 /// Returns date and time (UTC) in the basic format of ISO 8601, which has no special characters for file names.
@@ -94,6 +74,7 @@ fn date(mut days: u64) -> (u64, u64, u64) {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::time::Duration;
 
     use super::*;
@@ -129,7 +110,7 @@ mod tests {
             let new = directory.path().join("new");
             fs::write(&new, contents)?;
             fs::rename(&new, &file)?;
-            let backup = keep(&file, "damaged", at(0))?;
+            let backup = keep(&ovsdb_file::Disk, &file, "damaged", at(0))?;
             assert_eq!(backup, directory.path().join(format!("a.db.{end}")));
         }
         fs::write(directory.path().join("new"), "third")?;
@@ -138,18 +119,6 @@ mod tests {
         assert_eq!(read("a.db")?, "third");
         assert_eq!(read("a.db.damaged-19700101T000000Z")?, "first");
         assert_eq!(read("a.db.damaged-19700101T000000Z.1")?, "second");
-        Ok(())
-    }
-
-    #[test]
-    fn copy_does_not_replace_a_file() -> io::Result<()> {
-        let directory = tempfile::tempdir()?;
-        let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
-        fs::write(&from, "contents")?;
-        copy(&from, &to)?;
-        assert_eq!(fs::read_to_string(&to)?, "contents");
-        let error = copy(&from, &to).expect_err("exists");
-        assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
         Ok(())
     }
 }

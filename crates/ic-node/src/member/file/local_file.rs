@@ -45,12 +45,12 @@ pub struct DamagedFile {
 /// If the file is in use, contains another database, or cannot be read. With cluster settings, also if it belongs to a
 /// member at another address.
 pub fn open(
+    fs: Arc<dyn FileSystem>,
     database: IcDatabase,
     path: &Path,
     cluster: Option<&ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
-    let fs: Arc<dyn FileSystem> = Arc::new(Disk);
-    let lock = Lock::acquire(path)?;
+    let lock = fs.lock(path)?;
     let exists = fs
         .exists(lock.file())
         .with_context(|| format!("{}: cannot be accessed", lock.file().display()))?;
@@ -62,9 +62,10 @@ pub fn open(
         // Both functions release the lock when they fail.
         Ok(Magic::Json) => {
             drop(lock);
-            DatabaseFile::open_on(fs, path).map(|file| LocalFile::Standalone(Box::new(file)))
+            DatabaseFile::open_on(fs.clone(), path)
+                .map(|file| LocalFile::Standalone(Box::new(file)))
         }
-        Ok(Magic::Cluster) => ClusterFile::open(fs, lock)
+        Ok(Magic::Cluster) => ClusterFile::open(fs.clone(), lock)
             .map(|file| LocalFile::Clustered(Box::new(file)))
             .map_err(OpenError::from),
     };
@@ -73,7 +74,7 @@ pub fn open(
             found.check(database, cluster)?;
             Ok(found)
         }
-        Err(error) => check_damage(Lock::acquire(path)?, error, cluster),
+        Err(error) => check_damage(fs.lock(path)?, error, cluster),
     }
 }
 

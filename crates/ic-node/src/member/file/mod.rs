@@ -11,4 +11,4 @@ mod tests;
 
 pub use backup_name::keep;
 pub use local_file::{DamagedFile, LocalFile, is_clustered, open};
-pub use prepare::{BackupReason, FileBuilder, create_cluster, join_cluster, replace_with_joining};
+pub use prepare::{FileBuilder, create_cluster, join_cluster};

@@ -1,9 +1,5 @@
 //! Creates the file of a cluster's first member or of a joining server, in place of the file that the node has.
 
-use std::fmt;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,25 +8,25 @@ use ic_bootstrap::LocalFileState;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;
-use ovsdb_file::{Disk, FileSystem, Lock};
+use ovsdb_file::{FileSystem, Lock};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 use ovsdb_raft::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 use ovsdb_server::standalone::DatabaseFile;
 
-use super::backup_name;
 use super::local_file::LocalFile;
 use crate::backup::before_conversion;
+use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::settings::ClusterSettings;
 use ic_schemas::{IcDatabase, SchemaPolicy};
 
 /// The configuration of a new file.
-#[derive(Debug, Clone, Copy)]
-pub struct FileBuilder<'a> {
-    /// The database.
+#[derive(Debug, Clone)]
+pub struct FileBuilder {
+    pub fs: Arc<dyn FileSystem>,
     pub database: IcDatabase,
     /// The cluster settings of this node.
-    pub cluster: &'a ClusterSettings,
+    pub cluster: ClusterSettings,
     /// The policy that selects the schema of a new cluster.
     pub schemas: SchemaPolicy,
     /// The current time, for the names of backups and for the records.
@@ -47,7 +43,7 @@ pub struct FileBuilder<'a> {
 /// If the file cannot be written. Also if the existing one is damaged or belongs to a cluster, as its data must not be
 /// replaced by an empty database.
 pub fn create_cluster(
-    builder: FileBuilder<'_>,
+    builder: &FileBuilder,
     local_file: LocalFile,
     server_id: ServerId,
 ) -> anyhow::Result<ClusterFile> {
@@ -55,7 +51,7 @@ pub fn create_cluster(
     let schema = Schema::from_text(builder.schemas.of_new_database(database).as_bytes())
         .map(Arc::new)
         .with_context(|| format!("the schema of {}", database.database()))?;
-    let (state, fs) = (local_file.state(), disk());
+    let (state, fs) = (local_file.state(), builder.fs.clone());
     let file = match local_file {
         LocalFile::Missing(lock) => {
             let contents = builder.new_empty_cluster(schema, server_id)?;
@@ -91,14 +87,18 @@ pub fn create_cluster(
 /// Creates the file of a server that joins as `server_id` ([`LocalFile::candidate_id`]). An earlier file is renamed to
 /// a backup. Blocks.
 pub fn join_cluster(
-    builder: FileBuilder<'_>,
+    builder: &FileBuilder,
     local_file: LocalFile,
     server_id: ServerId,
 ) -> anyhow::Result<ClusterFile> {
     let state = local_file.state();
     match local_file {
         LocalFile::Missing(lock) => {
-            let file = ClusterFile::create(disk(), lock, &builder.new_joining_file(server_id)?)?;
+            let file = ClusterFile::create(
+                builder.fs.clone(),
+                lock,
+                &builder.new_joining_file(server_id)?,
+            )?;
             builder.log_joining(&file);
             Ok(file)
         }
@@ -123,97 +123,7 @@ pub fn join_cluster(
     }
 }
 
-/// The reason why a file is renamed to a backup.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BackupReason {
-    /// It is a standalone database, and the other nodes have a cluster.
-    Standalone {
-        /// The number of rows.
-        rows: usize,
-    },
-    /// It cannot be read.
-    Damaged,
-    /// The server has left its cluster, or was removed from it.
-    Left,
-    /// Its cluster is discarded for another one, as it has no data.
-    Discarded,
-    /// Its cluster is discarded for another one by decision of an administrator.
-    AdminDecision,
-}
-
-impl BackupReason {
-    /// Returns the word for the name of the backup.
-    fn word(self) -> &'static str {
-        match self {
-            BackupReason::Standalone { .. } => "standalone",
-            BackupReason::Damaged => "damaged",
-            BackupReason::Left => "left",
-            BackupReason::Discarded | BackupReason::AdminDecision => "gave-way",
-        }
-    }
-}
-
-impl fmt::Display for BackupReason {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            BackupReason::Standalone { rows } => write!(
-                out,
-                "is a standalone database of {rows} rows, replaced by the data of the cluster"
-            ),
-            BackupReason::Damaged => out.write_str("is damaged"),
-            BackupReason::Left => {
-                out.write_str("belongs to a server that was removed from its cluster")
-            }
-            BackupReason::Discarded => {
-                out.write_str("discarded for another cluster: only generated transit switches")
-            }
-            BackupReason::AdminDecision => {
-                out.write_str("discarded for another cluster by cluster/join-other")
-            }
-        }
-    }
-}
-
-/// Renames a file to a backup and creates the file of a joining server in its place. Returns the new file and the path
-/// of the backup. Blocks.
-pub fn replace_with_joining(
-    builder: FileBuilder<'_>,
-    lock: Lock,
-    reason: BackupReason,
-    server_id: ServerId,
-) -> anyhow::Result<(ClusterFile, PathBuf)> {
-    let contents = builder.new_joining_file(server_id)?;
-    let path = lock.file();
-    let backup = backup_name::keep(path, reason.word(), builder.now)
-        .with_context(|| format!("{}: cannot be renamed to a backup", path.display()))?;
-    let (path, metadata) = (path.to_owned(), fs::metadata(path));
-    let replaced = ClusterFile::replace(disk(), lock, &contents);
-    let file = replaced.inspect_err(|_| {
-        // Otherwise, each failed start would leave another backup. It stays if the original file is gone.
-        if metadata.is_ok_and(|metadata| is_same_file(&path, &metadata)) {
-            let _ = fs::remove_file(&backup);
-        }
-    })?;
-    tracing::warn!(
-        db = builder.database.short(),
-        "{}: {reason}; renamed to {}",
-        path.display(),
-        backup.display()
-    );
-    builder.log_joining(&file);
-    Ok((file, backup))
-}
-
-fn is_same_file(path: &Path, earlier: &fs::Metadata) -> bool {
-    let now = fs::metadata(path);
-    now.is_ok_and(|now| (now.dev(), now.ino()) == (earlier.dev(), earlier.ino()))
-}
-
-fn disk() -> Arc<dyn FileSystem> {
-    Arc::new(Disk)
-}
-
-impl FileBuilder<'_> {
+impl FileBuilder {
     /// Returns the first file of an empty cluster, whose log starts at index 1.
     ///
     /// Clients of an earlier cluster know a higher index and take this server for a stale one. So they do not use a
@@ -272,7 +182,10 @@ impl FileBuilder<'_> {
     }
 
     /// Returns the file of a joining server. It has no cluster ID, as the server may still join any cluster.
-    fn new_joining_file(&self, server_id: ServerId) -> anyhow::Result<NewLogFile> {
+    pub(in crate::member) fn new_joining_file(
+        &self,
+        server_id: ServerId,
+    ) -> anyhow::Result<NewLogFile> {
         let identity = Identity {
             server_id,
             cluster_id: None,
@@ -320,7 +233,7 @@ impl FileBuilder<'_> {
         Ok((version, file.into_lock()))
     }
 
-    fn log_joining(&self, file: &ClusterFile) {
+    pub(in crate::member) fn log_joining(&self, file: &ClusterFile) {
         let path = file.path();
         tracing::info!(
             db = self.database.short(),

@@ -89,6 +89,11 @@ impl ClusterFile {
         self.torn().map(|torn| torn.save(self.path()))
     }
 
+    /// Returns the file system that the file was opened on.
+    pub fn file_system(&self) -> Arc<dyn FileSystem> {
+        self.fs.clone()
+    }
+
     /// Returns the lock, for callers that do not use the file.
     pub fn into_lock(self) -> Lock {
         self.lock

@@ -106,7 +106,7 @@ fn is_confirmed() -> anyhow::Result<bool> {
 fn replace(lock: Lock, plan: &RecoveryPlan, now: SystemTime) -> anyhow::Result<()> {
     let disk: Arc<dyn FileSystem> = Arc::new(Disk);
     let path = lock.file().to_owned();
-    let saved = file::keep(&path, BACKUP_REASON, now)
+    let saved = file::keep(&Disk, &path, BACKUP_REASON, now)
         .with_context(|| format!("{}: the old file cannot be saved", path.display()))?;
     let file = ClusterFile::replace(Arc::clone(&disk), lock, &plan.file)?;
     sync_parent_dir(&path)

@@ -1,21 +1,24 @@
 //! Tests with existing files of all kinds.
 
+mod opening;
+
 use std::fs;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use ic_bootstrap::LocalFileState;
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
-use ovsdb_file::Options;
+use ovsdb_file::{Disk, Options};
 use ovsdb_raft::file::record::LEFT;
 use ovsdb_raft::file::{FileMembership, LogStart, Snapshot};
 
 use super::*;
 use crate::hints::with_file_hint;
+use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::settings::RunFlags;
 use crate::settings::{ClusterSettings, Environment, Settings};
 use ic_schemas::{IcDatabase, SchemaPolicy};
@@ -62,13 +65,14 @@ impl Node {
     }
 
     fn open(&self) -> Result<LocalFile> {
-        open(DATABASE, &self.path(), Some(&self.cluster))
+        open(Arc::new(Disk), DATABASE, &self.path(), Some(&self.cluster))
     }
 
-    fn builder(&self) -> FileBuilder<'_> {
+    fn builder(&self) -> FileBuilder {
         FileBuilder {
+            fs: Arc::new(Disk),
             database: DATABASE,
-            cluster: &self.cluster,
+            cluster: self.cluster.clone(),
             schemas: SchemaPolicy::Newest,
             now: now(),
         }
@@ -77,7 +81,7 @@ impl Node {
     fn create_cluster(&self) -> Result<ovsdb_raft::file::ClusterFile> {
         let local_file = self.open()?;
         let id = local_file.candidate_id();
-        let file = create_cluster(self.builder(), local_file, id)?;
+        let file = create_cluster(&self.builder(), local_file, id)?;
         assert_eq!(file.replayed().header.identity.server_id, id);
         Ok(file)
     }
@@ -85,7 +89,7 @@ impl Node {
     fn join(&self) -> Result<ovsdb_raft::file::ClusterFile> {
         let local_file = self.open()?;
         let id = local_file.candidate_id();
-        let file = join_cluster(self.builder(), local_file, id)?;
+        let file = join_cluster(&self.builder(), local_file, id)?;
         assert_eq!(file.replayed().header.identity.server_id, id);
         Ok(file)
     }
@@ -145,7 +149,7 @@ fn missing_file_becomes_a_new_cluster() -> Result<()> {
     // Only an ID in a file is used again.
     assert_ne!(local_file.candidate_id(), local_file.candidate_id());
     assert_eq!(node.files()?, Vec::<String>::new());
-    let file = create_cluster(node.builder(), local_file, Uuid::new_v4())?;
+    let file = create_cluster(&node.builder(), local_file, Uuid::new_v4())?;
     let replayed = file.replayed();
     assert_eq!(replayed.membership(), FileMembership::Member);
     assert_eq!(replayed.header.identity.local_address, "tcp:10.0.0.1:6647");
@@ -171,7 +175,7 @@ fn standalone_database_becomes_a_cluster_with_backup() -> Result<()> {
     let before = fs::read(node.path())?;
     let local_file = node.open()?;
     assert_eq!(local_file.state(), LocalFileState::Standalone);
-    let file = create_cluster(node.builder(), local_file, Uuid::new_v4())?;
+    let file = create_cluster(&node.builder(), local_file, Uuid::new_v4())?;
     let backup_file = "ovn_ic_nb_db.db.backup1.0.0-45589876";
     assert_eq!(node.files()?, ["ovn_ic_nb_db.db", backup_file]);
     assert_eq!(fs::read(node.directory.path().join(backup_file))?, before);
@@ -242,7 +246,7 @@ fn damaged_file_is_only_replaced_to_join_a_cluster() -> Result<()> {
     fs::write(node.path(), &bytes)?;
     let local_file = node.open()?;
     assert_eq!(local_file.state(), LocalFileState::Damaged);
-    let refused = text(create_cluster(node.builder(), local_file, Uuid::new_v4()));
+    let refused = text(create_cluster(&node.builder(), local_file, Uuid::new_v4()));
     assert!(refused.contains("damaged at offset 0"), "{refused}");
     assert_eq!(fs::read(node.path())?, bytes);
     let file = node.join()?;
@@ -253,34 +257,6 @@ fn damaged_file_is_only_replaced_to_join_a_cluster() -> Result<()> {
     assert_eq!(fs::read(node.directory.path().join(&backup_file))?, bytes);
     drop(file);
     assert_eq!(node.open()?.state(), LocalFileState::Joining);
-    Ok(())
-}
-
-#[test]
-fn unparsable_file_is_classified_as_damaged() -> Result<()> {
-    for contents in ["", "hello\n", "OVSDB JSON 5 0000"] {
-        let node = Node::new()?;
-        fs::write(node.path(), contents)?;
-        assert_eq!(node.open()?.state(), LocalFileState::Damaged, "{contents}");
-    }
-    // An intact record that cannot be applied.
-    let node = Node::new()?;
-    node.make_standalone()?;
-    let mut bytes = fs::read(node.path())?;
-    bytes.extend(framed(r#"{"Nothing":{}}"#));
-    fs::write(node.path(), bytes)?;
-    assert_eq!(node.open()?.state(), LocalFileState::Damaged);
-    Ok(())
-}
-
-#[test]
-fn damage_without_other_nodes_is_an_error() -> Result<()> {
-    let mut node = Node::new()?;
-    node.cluster = cluster("10.0.0.1", "10.0.0.1");
-    fs::write(node.path(), "hello\n")?;
-    let error = text(node.open());
-    assert!(error.contains("not an OVSDB file"), "{error}");
-    assert_eq!(node.files()?, ["ovn_ic_nb_db.db"]);
     Ok(())
 }
 
@@ -320,7 +296,7 @@ fn member_is_not_replaced_until_it_has_left() -> Result<()> {
 
 impl Node {
     fn join_again(&self) -> Result<ovsdb_raft::file::ClusterFile> {
-        join_cluster(self.builder(), self.open()?, Uuid::new_v4())
+        join_cluster(&self.builder(), self.open()?, Uuid::new_v4())
     }
 }
 
@@ -330,7 +306,7 @@ fn discarded_cluster_is_backed_up() -> Result<()> {
     let lock = node.create_cluster()?.into_lock();
     let before = fs::read(node.path())?;
     let id = Uuid::new_v4();
-    let (file, backup) = replace_with_joining(node.builder(), lock, BackupReason::Discarded, id)?;
+    let (file, backup) = replace_with_joining(&node.builder(), lock, BackupReason::Discarded, id)?;
     assert_eq!(file.replayed().header.identity.server_id, id);
     let backup_file = format!("ovn_ic_nb_db.db.gave-way-{STAMP}");
     assert_eq!(node.files()?, ["ovn_ic_nb_db.db", &backup_file]);
@@ -358,65 +334,5 @@ fn failed_replacement_leaves_no_backup() -> Result<()> {
     assert_eq!(fs::read(node.path())?, before);
     fs::remove_dir(in_the_way)?;
     drop(node.join()?);
-    Ok(())
-}
-
-#[test]
-fn file_of_another_database_or_node_is_rejected() -> Result<()> {
-    let node = Node::new()?;
-    drop(node.create_cluster()?);
-    let before = fs::read(node.path())?;
-    // The file of the other database.
-    let error = text(open(
-        IcDatabase::Southbound,
-        &node.path(),
-        Some(&node.cluster),
-    ));
-    let expected = "holds the database OVN_IC_Northbound, not OVN_IC_Southbound";
-    assert!(error.contains(expected), "{error}");
-    // The file of another node.
-    let other = cluster("10.0.0.2", "10.0.0.1,10.0.0.2,10.0.0.3");
-    let error = text(open(DATABASE, &node.path(), Some(&other)));
-    let expected = "is the file of the member at tcp:10.0.0.1:6647, but this node's address is tcp:10.0.0.2:6647";
-    assert!(error.contains(expected), "{error}");
-    // Without cluster settings, any address is accepted.
-    let local_file = open(DATABASE, &node.path(), None)?;
-    assert_eq!(local_file.state(), LocalFileState::Member);
-    // A file in use.
-    let error = text(node.open());
-    assert!(error.contains("is locked by this process"), "{error}");
-    drop(local_file);
-    assert_eq!(fs::read(node.path())?, before);
-    assert_eq!(node.files()?, ["ovn_ic_nb_db.db"]);
-    Ok(())
-}
-
-#[test]
-fn address_in_file_of_ovsdb_server_may_have_brackets() -> Result<()> {
-    for address in ["tcp:10.0.0.1:6647", "tcp:[10.0.0.1]:6647"] {
-        let node = Node::new()?;
-        let path = node.path().display().to_string();
-        let remote = "tcp:[10.0.0.2]:6647";
-        tool(
-            &["join-cluster", &path, DATABASE.database(), address],
-            Path::new(remote),
-        )?;
-        let local_file = node.open()?;
-        assert_eq!(local_file.state(), LocalFileState::Joining);
-        let asked: Vec<IpAddr> = local_file.remotes();
-        assert_eq!(asked, ["10.0.0.2".parse::<IpAddr>()?]);
-    }
-    Ok(())
-}
-
-#[test]
-fn first_line_identifies_clustered_file() -> Result<()> {
-    let node = Node::new()?;
-    assert!(!is_clustered(&node.path()));
-    node.make_standalone()?;
-    assert!(!is_clustered(&node.path()));
-    fs::remove_file(node.path())?;
-    node.join()?;
-    assert!(is_clustered(&node.path()));
     Ok(())
 }

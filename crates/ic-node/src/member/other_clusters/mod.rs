@@ -1,6 +1,9 @@
-//! Announces a member's cluster to other nodes, and handles members of other clusters on the configured nodes.
+//! Notices members of other clusters on the configured nodes, and decides when a member has to give way.
 //!
 //! [`ConflictDetector`] decides which cluster wins. This module collects its input and executes its decisions.
+
+mod queries;
+mod reports;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,38 +11,32 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ic_bootstrap::conflict::{
-    ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
-};
-use ic_bootstrap::{ClusterData, NodeReport, connected_nodes};
-use ovsdb_net::address::{Address, Host, Transport};
+use ic_bootstrap::conflict::{ClusterSummary, ConflictAction, ConflictDetector};
+use ic_bootstrap::{ClusterData, connected_nodes};
+use ic_schemas::IcDatabase;
+use ovsdb_net::address::Address;
 use ovsdb_raft::node::Node;
-use ovsdb_raft::wire::{Announcement, ClusterId};
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_util::blocking::block_if_many_rows;
+use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::inspection::inspect;
-use crate::member::file::BackupReason;
+pub use self::queries::MembershipReply;
+use self::reports::ReportedState;
+use crate::inspection::inspect_on;
+use crate::member::Host;
+use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
-use crate::member::membership_query::{Membership, query_membership};
+use crate::member::membership_query::Membership;
 use crate::member::own_contents::{cluster_data, describe};
-use crate::member::pending_decisions::{Decisions, PendingDecision, RenamedFile};
+use crate::member::pending_decisions::{Decisions, RenamedFile};
 use crate::settings::ClusterSettings;
 use crate::transit_switches::plan::DesiredSwitches;
-use ic_schemas::IcDatabase;
 
 /// Interval between two checks for other clusters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Interval between two queries to nodes that have not announced their cluster.
 const QUERY_INTERVAL: Duration = Duration::from_secs(3);
-/// Time limit for the reply to a query. A node that does not reply in time is queried again after [`QUERY_INTERVAL`].
-const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time that the start of a member waits for replies.
-const MAX_START_DELAY: Duration = Duration::from_secs(1);
-/// Subject of the issue that `status` reports.
-const ISSUE_SUBJECT: &str = "another cluster";
 
 /// Configuration of the conflict check for one member.
 pub struct ConflictContext {
@@ -61,22 +58,7 @@ pub struct ConflictContext {
     pub run_directory: PathBuf,
     /// The replies of members of other clusters from before the member was started.
     pub replies: Vec<MembershipReply>,
-}
-
-/// The address of a node, and the cluster that its server belongs to.
-pub type MembershipReply = (IpAddr, Membership);
-
-/// The state that was last reported to the node, to other members and in the log.
-#[derive(Default)]
-struct ReportedState {
-    announcement: Option<Announcement>,
-    /// Whether this member connects to all configured nodes, members or not.
-    dials: bool,
-    /// The nodes that this member does not connect to.
-    avoided: BTreeSet<IpAddr>,
-    /// Whether clients are told to use other servers.
-    suspended: bool,
-    conflict: Option<ClusterConflict>,
+    pub host: Arc<dyn Host>,
 }
 
 /// The data in the database file of this member.
@@ -88,7 +70,7 @@ struct FileData {
 impl ConflictContext {
     /// Runs until the member's file has to be renamed to a backup. Returns the reason. If an administrator has decided
     /// it, also returns the channel that expects the path of the backup.
-    pub async fn watch(
+    pub(super) async fn watch(
         &self,
         member: &Arc<ClusteredDatabase>,
     ) -> (BackupReason, Option<RenamedFile>) {
@@ -207,33 +189,6 @@ impl ConflictContext {
         }
     }
 
-    /// Queries all nodes before a member is started, and returns those with members of other clusters. The new member
-    /// does not connect to them.
-    ///
-    /// Returns as soon as a node of this cluster is connected to its quorum, as that one handles conflicts already.
-    pub async fn find_foreign_members(&self, own: ClusterId) -> Vec<MembershipReply> {
-        let nodes = self.cluster.iter().flat_map(|cluster| {
-            let others = cluster
-                .nodes
-                .all
-                .iter()
-                .filter(|ip| **ip != cluster.nodes.own);
-            others.copied()
-        });
-        let mut queries: JoinSet<Option<MembershipReply>> =
-            nodes.map(|ip| self.query(ip)).collect();
-        let mut foreign = Vec::new();
-        let deadline = tokio::time::Instant::now() + MAX_START_DELAY;
-        while let Ok(Some(reply)) = tokio::time::timeout_at(deadline, queries.join_next()).await {
-            match reply {
-                Ok(Some(reply)) if reply.1.cluster != own => foreign.push(reply),
-                Ok(Some((_, membership))) if membership.connected => break,
-                _ => {}
-            }
-        }
-        foreign
-    }
-
     /// Returns the Raft addresses of the members on `nodes`.
     pub fn members_at(&self, nodes: &BTreeSet<IpAddr>) -> BTreeSet<Address> {
         let Some(cluster) = &self.cluster else {
@@ -276,128 +231,12 @@ impl ConflictContext {
         conflicts.as_mut()
     }
 
-    /// Announces this member's cluster to other nodes.
-    ///
-    /// Only a cluster that has the majority of the nodes connects to non-members. Older versions of this program would
-    /// discard their cluster for any other one, even for a smaller one.
-    fn announce_cluster(
-        &self,
-        node: &Node,
-        member: &ClusteredDatabase,
-        own: &ClusterSummary,
-        reported: &mut ReportedState,
-    ) {
-        let leadership = member.leadership().borrow().clone();
-        // A failed leader remains the known leader until the next election.
-        let has_leader = !own.connected.is_empty()
-            && (leadership.leading.is_some() || leadership.leader.is_some());
-        let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes.all);
-        let nodes = nodes.map(|nodes| nodes.iter().copied().collect());
-        let has_majority = are_majority(&own.connected, nodes.as_ref().unwrap_or(&own.members));
-        let data = match has_majority {
-            // Older versions join the cluster that has data, and discard their own for it.
-            true => ClusterData::Other,
-            false => own.data,
-        };
-        let report = NodeReport::member(own.id, data, has_leader, own.connected.clone());
-        let announcement = report.announce(ClusteredDatabase::announcement());
-        if reported.announcement.as_ref() != Some(&announcement) {
-            node.announce(announcement.clone());
-            reported.announcement = Some(announcement);
-        }
-        if reported.dials != has_majority {
-            reported.dials = has_majority;
-            let others = self.cluster.as_ref().filter(|_| has_majority);
-            let others = others.map(|cluster| cluster.other_addresses(self.database));
-            node.dial_also(others.unwrap_or_default());
-        }
-    }
-
-    /// Executes the part of `action` that does not stop the member, and reports the conflict if it has changed.
-    #[expect(
-        clippy::too_many_arguments,
-        reason = "all of them are state of one check"
-    )]
-    fn apply_action(
-        &self,
-        node: &Node,
-        action: ConflictAction,
-        own: &ClusterSummary,
-        conflicts: &ConflictDetector,
-        description: &str,
-        reported: &mut ReportedState,
-        join_other: &mpsc::Sender<RenamedFile>,
-    ) {
-        if reported.suspended != action.rejects_clients() {
-            reported.suspended = action.rejects_clients();
-            node.suspend(reported.suspended);
-        }
-        let (other, needs_administrator) = match action {
-            ConflictAction::Keep => {
-                if reported.conflict.take().is_some() {
-                    node.clear_issue(ISSUE_SUBJECT);
-                    node.set_decision(None);
-                    self.decisions.withdraw(self.database);
-                    tracing::info!(
-                        db = self.database.short(),
-                        "cluster {}: conflict resolved, no other cluster on its nodes",
-                        own.id
-                    );
-                }
-                return;
-            }
-            ConflictAction::Suspend(other) | ConflictAction::Discard(other) => (other, false),
-            ConflictAction::NoMajority(other) | ConflictAction::AskAdministrator(other) => {
-                (other, true)
-            }
-        };
-        let nodes = conflicts.nodes_of(other);
-        let reported_conflict = reported.conflict.as_ref();
-        // A changed list of nodes alone is not reported again.
-        if reported_conflict.is_some_and(|reported_conflict| reported_conflict.action == action) {
-            return;
-        }
-        let commands = self.cluster.as_ref();
-        let commands =
-            commands.map(|_| self.decisions.commands(self.database, &self.run_directory));
-        let conflict = ClusterConflict {
-            action,
-            own: own.id,
-            nodes: nodes.clone(),
-            contents: description.to_owned(),
-            commands,
-        };
-        let text = conflict.to_string();
-        match action {
-            ConflictAction::AskAdministrator(_) => {
-                tracing::error!(db = self.database.short(), "{text}")
-            }
-            _ => tracing::warn!(db = self.database.short(), "{text}"),
-        }
-        node.set_decision(needs_administrator.then(|| text.clone()));
-        node.report_issue(ISSUE_SUBJECT, text);
-        reported.conflict = Some(conflict);
-        match needs_administrator && self.cluster.is_some() {
-            true => self.decisions.offer(
-                self.database,
-                PendingDecision {
-                    file: self.path.clone(),
-                    servers: nodes
-                        .into_iter()
-                        .map(|ip| self.server(ip, self.tls))
-                        .collect(),
-                    join: join_other.clone(),
-                },
-            ),
-            false => self.decisions.withdraw(self.database),
-        }
-    }
-
     /// Reads the database file with all entries of its log, including those that are not known to be committed.
     async fn read_file(&self) -> FileData {
         let (path, switches) = (self.path.clone(), self.switches.clone());
-        let read = tokio::task::spawn_blocking(move || {
-            let version = inspect(&path, &|_| {}).ok()?.version?;
+        let fs = self.host.file_system();
+        let read = spawn_blocking_work(move || {
+            let version = inspect_on(&*fs, &path, &|_| {}).ok()?.version?;
             Some(FileData {
                 data: cluster_data(&version, &switches),
                 description: describe(&version),
@@ -408,38 +247,6 @@ impl ConflictContext {
             description: "unreadable data".to_owned(),
         };
         read.await.ok().flatten().unwrap_or_else(unreadable)
-    }
-
-    /// Asks the server on a node which cluster it belongs to. Returns `None` if it does not reply or has no cluster.
-    fn query(&self, ip: IpAddr) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
-        let remotes = [Some(false), self.tls.then_some(true)];
-        let remotes = remotes.into_iter().flatten();
-        let remotes: Vec<Address> = remotes.map(|tls| self.server(ip, tls)).collect();
-        let database = self.database.database();
-        async move {
-            for remote in remotes {
-                let query = query_membership(&remote, database);
-                if let Ok(Ok(membership)) = tokio::time::timeout(REPLY_TIMEOUT, query).await {
-                    return membership.map(|membership| (ip, membership));
-                }
-            }
-            None
-        }
-    }
-
-    /// Returns the client address of the server on a node.
-    pub fn server(&self, ip: IpAddr, tls: bool) -> Address {
-        Address::Network {
-            transport: match tls {
-                true => Transport::Ssl,
-                false => Transport::Tcp,
-            },
-            host: match ip {
-                IpAddr::V4(ip) => Host::V4(ip),
-                IpAddr::V6(ip) => Host::V6(ip, None),
-            },
-            port: self.client_port,
-        }
     }
 }
 

@@ -1,0 +1,169 @@
+//! Gives up a database file for another cluster: renames it to `FILE.gave-way-DATE`, and starts over as a new server.
+//!
+//! [`other_clusters`](super::other_clusters) decides when. The file of a removed server, a damaged file and a
+//! standalone database are replaced in the same way, under other names.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use ic_bootstrap::ClusterData;
+use ovsdb::Uuid;
+use ovsdb_file::{FileSystem, Lock};
+use ovsdb_raft::entry::ServerId;
+use ovsdb_raft::file::{ClusterFile, FileMembership};
+use ovsdb_server::clustered::ClusteredDatabase;
+
+use super::file::{self, FileBuilder, LocalFile};
+use super::own_contents::cluster_data;
+use super::pending_decisions::RenamedFile;
+use super::{ClusterMember, MemberPhase};
+use crate::inspection::inspect_on;
+use crate::transit_switches::plan::DesiredSwitches;
+
+/// The reason why a file is renamed to a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupReason {
+    /// It is a standalone database, and the other nodes have a cluster.
+    Standalone {
+        /// The number of rows.
+        rows: usize,
+    },
+    /// It cannot be read.
+    Damaged,
+    /// The server has left its cluster, or was removed from it.
+    Left,
+    /// Its cluster is discarded for another one, as it has no data.
+    Discarded,
+    /// Its cluster is discarded for another one by decision of an administrator.
+    AdminDecision,
+}
+
+impl BackupReason {
+    /// Returns the word for the name of the backup.
+    fn word(self) -> &'static str {
+        match self {
+            BackupReason::Standalone { .. } => "standalone",
+            BackupReason::Damaged => "damaged",
+            BackupReason::Left => "left",
+            BackupReason::Discarded | BackupReason::AdminDecision => "gave-way",
+        }
+    }
+}
+
+impl fmt::Display for BackupReason {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            BackupReason::Standalone { rows } => write!(
+                out,
+                "is a standalone database of {rows} rows, replaced by the data of the cluster"
+            ),
+            BackupReason::Damaged => out.write_str("is damaged"),
+            BackupReason::Left => {
+                out.write_str("belongs to a server that was removed from its cluster")
+            }
+            BackupReason::Discarded => {
+                out.write_str("discarded for another cluster: only generated transit switches")
+            }
+            BackupReason::AdminDecision => {
+                out.write_str("discarded for another cluster by cluster/join-other")
+            }
+        }
+    }
+}
+
+impl ClusterMember {
+    /// Stops the member, renames its file to a backup, and starts the discovery of a cluster as a new server does.
+    /// Starts the member again instead if its file has got data that only an administrator may discard.
+    pub(super) async fn give_way(
+        &self,
+        member: &Arc<ClusteredDatabase>,
+        reason: BackupReason,
+        renamed: Option<RenamedFile>,
+    ) -> anyhow::Result<MemberPhase> {
+        let name = self.database.database();
+        // A second decision would discard the new file.
+        self.decisions.withdraw(self.database);
+        self.context.remove_member(name, member).await;
+        let (path, switches) = (self.path.clone(), self.switches.clone());
+        let builder = self.file_builder()?;
+        let cluster = builder.cluster.clone();
+        let replace = move || -> anyhow::Result<ClusterFile> {
+            let local_file = file::open(
+                builder.fs.clone(),
+                builder.database,
+                &path,
+                Some(&builder.cluster),
+            )?;
+            let LocalFile::Clustered(file) = local_file else {
+                bail!("{}: is no longer the file of a member", path.display());
+            };
+            // A client may have written data since the decision. Entries that are not known to be committed count, too.
+            if matches!(reason, BackupReason::Discarded)
+                && !has_only_generated_switches(&*builder.fs, &path, &switches)
+            {
+                return Ok(*file);
+            }
+            let (file, backup) =
+                replace_with_joining(&builder, file.into_lock(), reason, Uuid::new_v4())?;
+            if let Some(renamed) = renamed {
+                // The command that waits for the path may have timed out.
+                let _ = renamed.send(backup);
+            }
+            Ok(file)
+        };
+        let file = self.create_file(replace).await?;
+        if file.replayed().membership() != FileMembership::Joining {
+            return Ok(MemberPhase::Member(self.start_member(file, None).await?));
+        }
+        let local_file = LocalFile::Clustered(Box::new(file));
+        let discovery = self.discover(&cluster, &local_file)?;
+        Ok(MemberPhase::Discovery(Box::new(discovery), local_file))
+    }
+}
+
+/// Returns whether the file contains no data but generated transit switches, in any entry of its log.
+fn has_only_generated_switches(
+    fs: &dyn FileSystem,
+    path: &Path,
+    switches: &DesiredSwitches,
+) -> bool {
+    let inspected = inspect_on(fs, path, &|_| {}).ok();
+    let version = inspected.and_then(|inspected| inspected.version);
+    version
+        .is_some_and(|version| cluster_data(&version, switches) == ClusterData::GeneratedSwitches)
+}
+
+/// Renames a file to a backup and creates the file of a joining server in its place. Returns the new file and the path
+/// of the backup. Blocks.
+///
+/// The backup is durable before the new file takes the name in one step. So a crash leaves the old file under one or
+/// both names, and never a node without a file, which could create yet another cluster.
+pub fn replace_with_joining(
+    builder: &FileBuilder,
+    lock: Lock,
+    reason: BackupReason,
+    server_id: ServerId,
+) -> anyhow::Result<(ClusterFile, PathBuf)> {
+    let contents = builder.new_joining_file(server_id)?;
+    let (fs, path) = (&builder.fs, lock.file().to_owned());
+    let backup = file::keep(&**fs, &path, reason.word(), builder.now)
+        .with_context(|| format!("{}: cannot be renamed to a backup", path.display()))?;
+    let original = fs.id(&path);
+    let replaced = ClusterFile::replace(fs.clone(), lock, &contents);
+    let file = replaced.inspect_err(|_| {
+        // Otherwise, each failed start would leave another backup. It stays if the original file is gone.
+        if original.is_ok_and(|original| fs.id(&path).ok() == Some(original)) {
+            let _ = fs.remove(&backup);
+        }
+    })?;
+    tracing::warn!(
+        db = builder.database.short(),
+        "{}: {reason}; renamed to {}",
+        path.display(),
+        backup.display()
+    );
+    builder.log_joining(&file);
+    Ok((file, backup))
+}

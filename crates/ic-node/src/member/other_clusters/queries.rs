@@ -1,0 +1,85 @@
+//! Asks other nodes at their client ports which cluster they belong to. An `ovsdb-server` answers that, too.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_raft::wire::ClusterId;
+use tokio::task::JoinSet;
+
+use super::ConflictContext;
+use crate::member::membership_query::{Membership, query_membership};
+
+/// Time limit for the reply to a query. A node that does not reply in time is queried again later.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Maximum time that the start of a member waits for replies.
+const MAX_START_DELAY: Duration = Duration::from_secs(1);
+
+/// The address of a node, and the cluster that its server belongs to.
+pub type MembershipReply = (IpAddr, Membership);
+
+impl ConflictContext {
+    /// Queries all nodes before a member is started, and returns those with members of other clusters. The new member
+    /// does not connect to them.
+    ///
+    /// Returns as soon as a node of this cluster is connected to its quorum, as that one handles conflicts already.
+    pub async fn find_foreign_members(&self, own: ClusterId) -> Vec<MembershipReply> {
+        let nodes = self.cluster.iter().flat_map(|cluster| {
+            let others = cluster
+                .nodes
+                .all
+                .iter()
+                .filter(|ip| **ip != cluster.nodes.own);
+            others.copied()
+        });
+        let mut queries: JoinSet<Option<MembershipReply>> =
+            nodes.map(|ip| self.query(ip)).collect();
+        let mut foreign = Vec::new();
+        let deadline = tokio::time::Instant::now() + MAX_START_DELAY;
+        while let Ok(Some(reply)) = tokio::time::timeout_at(deadline, queries.join_next()).await {
+            match reply {
+                Ok(Some(reply)) if reply.1.cluster != own => foreign.push(reply),
+                Ok(Some((_, membership))) if membership.connected => break,
+                _ => {}
+            }
+        }
+        foreign
+    }
+
+    /// Asks the server on a node which cluster it belongs to. Returns `None` if it does not reply or has no cluster.
+    pub(super) fn query(
+        &self,
+        ip: IpAddr,
+    ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
+        let remotes = [Some(false), self.tls.then_some(true)];
+        let remotes = remotes.into_iter().flatten();
+        let remotes: Vec<Address> = remotes.map(|tls| self.server(ip, tls)).collect();
+        let (database, host) = (self.database.database(), Arc::clone(&self.host));
+        async move {
+            for remote in remotes {
+                let query =
+                    async { query_membership(host.connect(&remote).await?, database).await };
+                if let Ok(Ok(membership)) = tokio::time::timeout(REPLY_TIMEOUT, query).await {
+                    return membership.map(|membership| (ip, membership));
+                }
+            }
+            None
+        }
+    }
+
+    /// Returns the client address of the server on a node.
+    pub fn server(&self, ip: IpAddr, tls: bool) -> Address {
+        Address::Network {
+            transport: match tls {
+                true => Transport::Ssl,
+                false => Transport::Tcp,
+            },
+            host: match ip {
+                IpAddr::V4(ip) => Host::V4(ip),
+                IpAddr::V6(ip) => Host::V6(ip, None),
+            },
+            port: self.client_port,
+        }
+    }
+}

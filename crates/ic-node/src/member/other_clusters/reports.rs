@@ -1,0 +1,151 @@
+//! Tells other nodes about a member's cluster, and clients and the administrator about a conflict.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use ic_bootstrap::conflict::{
+    ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
+};
+use ic_bootstrap::{ClusterData, NodeReport};
+use ovsdb_raft::node::Node;
+use ovsdb_raft::wire::Announcement;
+use ovsdb_server::clustered::ClusteredDatabase;
+use tokio::sync::mpsc;
+
+use super::ConflictContext;
+use crate::member::pending_decisions::{PendingDecision, RenamedFile};
+
+/// Subject of the issue that `status` reports.
+const ISSUE_SUBJECT: &str = "another cluster";
+
+/// The state that was last reported to the node, to other members and in the log.
+#[derive(Default)]
+pub(super) struct ReportedState {
+    pub(super) announcement: Option<Announcement>,
+    /// Whether this member connects to all configured nodes, members or not.
+    pub(super) dials: bool,
+    /// The nodes that this member does not connect to.
+    pub(super) avoided: BTreeSet<IpAddr>,
+    /// Whether clients are told to use other servers.
+    pub(super) suspended: bool,
+    pub(super) conflict: Option<ClusterConflict>,
+}
+
+impl ConflictContext {
+    /// Announces this member's cluster to other nodes.
+    ///
+    /// Only a cluster that has the majority of the nodes connects to non-members. Older versions of this program would
+    /// discard their cluster for any other one, even for a smaller one.
+    pub(super) fn announce_cluster(
+        &self,
+        node: &Node,
+        member: &ClusteredDatabase,
+        own: &ClusterSummary,
+        reported: &mut ReportedState,
+    ) {
+        let leadership = member.leadership().borrow().clone();
+        // A failed leader remains the known leader until the next election.
+        let has_leader = !own.connected.is_empty()
+            && (leadership.leading.is_some() || leadership.leader.is_some());
+        let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes.all);
+        let nodes = nodes.map(|nodes| nodes.iter().copied().collect());
+        let has_majority = are_majority(&own.connected, nodes.as_ref().unwrap_or(&own.members));
+        let data = match has_majority {
+            // Older versions join the cluster that has data, and discard their own for it.
+            true => ClusterData::Other,
+            false => own.data,
+        };
+        let report = NodeReport::member(own.id, data, has_leader, own.connected.clone());
+        let announcement = report.announce(ClusteredDatabase::announcement());
+        if reported.announcement.as_ref() != Some(&announcement) {
+            node.announce(announcement.clone());
+            reported.announcement = Some(announcement);
+        }
+        if reported.dials != has_majority {
+            reported.dials = has_majority;
+            let others = self.cluster.as_ref().filter(|_| has_majority);
+            let others = others.map(|cluster| cluster.other_addresses(self.database));
+            node.dial_also(others.unwrap_or_default());
+        }
+    }
+
+    /// Executes the part of `action` that does not stop the member, and reports the conflict if it has changed.
+    #[expect(
+        clippy::too_many_arguments,
+        reason = "all of them are state of one check"
+    )]
+    pub(super) fn apply_action(
+        &self,
+        node: &Node,
+        action: ConflictAction,
+        own: &ClusterSummary,
+        conflicts: &ConflictDetector,
+        description: &str,
+        reported: &mut ReportedState,
+        join_other: &mpsc::Sender<RenamedFile>,
+    ) {
+        if reported.suspended != action.rejects_clients() {
+            reported.suspended = action.rejects_clients();
+            node.suspend(reported.suspended);
+        }
+        let (other, needs_administrator) = match action {
+            ConflictAction::Keep => {
+                if reported.conflict.take().is_some() {
+                    node.clear_issue(ISSUE_SUBJECT);
+                    node.set_decision(None);
+                    self.decisions.withdraw(self.database);
+                    tracing::info!(
+                        db = self.database.short(),
+                        "cluster {}: conflict resolved, no other cluster on its nodes",
+                        own.id
+                    );
+                }
+                return;
+            }
+            ConflictAction::Suspend(other) | ConflictAction::Discard(other) => (other, false),
+            ConflictAction::NoMajority(other) | ConflictAction::AskAdministrator(other) => {
+                (other, true)
+            }
+        };
+        let nodes = conflicts.nodes_of(other);
+        let reported_conflict = reported.conflict.as_ref();
+        // A changed list of nodes alone is not reported again.
+        if reported_conflict.is_some_and(|reported_conflict| reported_conflict.action == action) {
+            return;
+        }
+        let commands = self.cluster.as_ref();
+        let commands =
+            commands.map(|_| self.decisions.commands(self.database, &self.run_directory));
+        let conflict = ClusterConflict {
+            action,
+            own: own.id,
+            nodes: nodes.clone(),
+            contents: description.to_owned(),
+            commands,
+        };
+        let text = conflict.to_string();
+        match action {
+            ConflictAction::AskAdministrator(_) => {
+                tracing::error!(db = self.database.short(), "{text}")
+            }
+            _ => tracing::warn!(db = self.database.short(), "{text}"),
+        }
+        node.set_decision(needs_administrator.then(|| text.clone()));
+        node.report_issue(ISSUE_SUBJECT, text);
+        reported.conflict = Some(conflict);
+        match needs_administrator && self.cluster.is_some() {
+            true => self.decisions.offer(
+                self.database,
+                PendingDecision {
+                    file: self.path.clone(),
+                    servers: nodes
+                        .into_iter()
+                        .map(|ip| self.server(ip, self.tls))
+                        .collect(),
+                    join: join_other.clone(),
+                },
+            ),
+            false => self.decisions.withdraw(self.database),
+        }
+    }
+}
