@@ -180,6 +180,10 @@ impl Cluster {
             Action::Kick { member, by } => self.remove(member, by),
             Action::Wipe { member } => self.wipe(member),
             Action::Date { seconds } => system::change_date(seconds),
+            Action::Partition { .. }
+            | Action::Configure { .. }
+            | Action::CrashAtBackup { .. }
+            | Action::Retire { .. } => self.trace.note("skipped"),
         }
     }
 

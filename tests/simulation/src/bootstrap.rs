@@ -34,6 +34,17 @@ pub enum LeaderIp {
     FirstOnOthers,
 }
 
+impl LeaderIp {
+    /// Returns the node that a node's variable names, or `None` if it is unset.
+    pub fn of(self, node: usize) -> Option<usize> {
+        match self {
+            LeaderIp::Unset => None,
+            LeaderIp::FirstOnOthers if node == 0 => None,
+            LeaderIp::First | LeaderIp::FirstOnOthers => Some(0),
+        }
+    }
+}
+
 /// The settings of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeSettings {
@@ -74,7 +85,8 @@ pub fn new_cluster(
     NewLogFile::new_cluster(spec, &version).expect("an address")
 }
 
-fn ip(number: usize) -> IpAddr {
+/// Returns the address of a node.
+pub fn ip(number: usize) -> IpAddr {
     [10, 0, 0, u8::try_from(number + 1).expect("few members")].into()
 }
 
@@ -147,11 +159,7 @@ impl NodeSettings {
     }
 
     fn discover(self, local: &LocalFile, settings: &NodeConfig) -> std::io::Result<Discovery> {
-        let leader = match self.leader_ip {
-            LeaderIp::Unset => None,
-            LeaderIp::FirstOnOthers if self.number == 0 => None,
-            LeaderIp::First | LeaderIp::FirstOnOthers => Some(ip(0)),
-        };
+        let leader = self.leader_ip.of(self.number).map(ip);
         let (server, file) = match local {
             LocalFile::Missing(_) => (Uuid::new_v4(), LocalFileState::Missing),
             LocalFile::Joining(file) => {

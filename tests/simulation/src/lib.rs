@@ -16,6 +16,7 @@ mod logs;
 mod member;
 pub mod mixtures;
 mod network;
+mod nodes;
 pub mod run;
 pub mod seeds;
 mod sessions;

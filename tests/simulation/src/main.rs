@@ -118,7 +118,8 @@ fn play_many(
     let mut all_succeeded = true;
     for mixture in mixtures {
         let story_of = |seed| mixture.story(seed);
-        let failures = play_seeds(&program, story_of, seeds.clone(), processes, max_failures)?;
+        let results = play_seeds(&program, story_of, seeds.clone(), processes, max_failures)?;
+        let failures = results.failures;
         all_succeeded &= failures.is_empty();
         if tally {
             let (failed, count) = (failures.len(), seeds.end - seeds.start);
@@ -138,6 +139,9 @@ fn play_many(
         } else {
             let (first, last) = (seeds.start, seeds.end - 1);
             writeln!(stdout, "{}: seeds {first} to {last}", mixture.name)?;
+        }
+        for (event, count) in results.tally {
+            writeln!(stdout, "{count:>8} {event}")?;
         }
     }
     Ok(all_succeeded)

@@ -116,13 +116,22 @@ impl SimulatedNetwork {
     /// Returns the network interface of a member's new process, and its lifetime.
     pub fn join(&self, member: usize, address: &str) -> (Arc<dyn Network>, ProcessLifetime) {
         let lifetime = ProcessLifetime::default();
-        let access = MemberNetwork {
+        (self.interface(member, address, &lifetime), lifetime)
+    }
+
+    /// Returns a network interface of a process, which listens at `address`.
+    pub fn interface(
+        &self,
+        member: usize,
+        address: &str,
+        lifetime: &ProcessLifetime,
+    ) -> Arc<dyn Network> {
+        Arc::new(MemberNetwork {
             network: self.clone(),
             member,
             address: address.to_owned(),
             lifetime: lifetime.clone(),
-        };
-        (Arc::new(access), lifetime)
+        })
     }
 
     /// Sets the usual maximum delay in microseconds.

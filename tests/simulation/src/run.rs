@@ -1,5 +1,6 @@
 //! Plays each story in a process of its own, because tokio's random numbers depend on what ran before in the process.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use tokio::sync::Notify;
 
 use crate::story::Story;
 use crate::trace::Trace;
-use crate::{cluster, system};
+use crate::{cluster, nodes, system};
 
 /// The result of a story.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +23,8 @@ pub struct Outcome {
     pub hash: u64,
     /// The trace, or its last lines.
     pub trace: String,
+    /// How often the events happened that the story is meant to cause.
+    pub tally: BTreeMap<String, u64>,
 }
 
 /// Plays a story in this process. A process can play only one.
@@ -36,7 +39,10 @@ pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
         let runtime = runtime().expect("a runtime");
         let result = runtime.block_on(async {
             let trace = Trace::begin(whole_trace);
-            cluster::play(&story, trace.clone()).await;
+            match story.whole_nodes {
+                true => nodes::play(&story, trace.clone()).await,
+                false => cluster::play(&story, trace.clone()).await,
+            }
             trace.finish()
         });
         // The members' remaining tasks are not part of the story, so they are neither finished nor dropped.
@@ -45,6 +51,7 @@ pub fn play_here(story: Story, whole_trace: bool) -> Outcome {
             faults: result.faults,
             hash: result.hash,
             trace: result.text,
+            tally: result.tally,
         }
     });
     playing.expect("a thread").join().expect("no panic")

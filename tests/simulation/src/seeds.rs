@@ -1,5 +1,6 @@
 //! Plays many stories in parallel, each in a process of its own.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,6 +25,15 @@ pub struct Failure {
     pub outcome: Outcome,
 }
 
+/// The results of many stories.
+#[derive(Debug)]
+pub struct SeedResults {
+    /// The stories that failed, ordered by seed.
+    pub failures: Vec<Failure>,
+    /// The sum of their [`Outcome::tally`].
+    pub tally: BTreeMap<String, u64>,
+}
+
 /// Plays the stories that `story_of` generates from these seeds, in several processes at once. Stops early after
 /// `max_failures` failures.
 ///
@@ -35,9 +45,10 @@ pub fn play_seeds(
     seeds: std::ops::Range<u64>,
     processes: usize,
     max_failures: usize,
-) -> anyhow::Result<Vec<Failure>> {
+) -> anyhow::Result<SeedResults> {
     let next = AtomicU64::new(seeds.start);
     let failures = Mutex::new(Vec::new());
+    let tally = Mutex::new(BTreeMap::new());
     let work = || -> anyhow::Result<()> {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
@@ -47,6 +58,9 @@ pub fn play_seeds(
             let story = story_of(seed);
             let outcome = play(program, &story, false);
             let outcome = outcome.with_context(|| format!("seed {seed}"))?;
+            for (event, count) in &outcome.tally {
+                *tally.lock().entry(event.clone()).or_default() += count;
+            }
             if !outcome.faults.is_empty() {
                 failures.lock().push(Failure {
                     seed,
@@ -67,7 +81,10 @@ pub fn play_seeds(
     })?;
     let mut failures = failures.into_inner();
     failures.sort_by_key(|failure| failure.seed);
-    Ok(failures)
+    Ok(SeedResults {
+        failures,
+        tally: tally.into_inner(),
+    })
 }
 
 /// Returns a failing story without the steps that the fault does not need.

@@ -21,6 +21,9 @@ pub struct Story {
     /// Which nodes have a `LEADER_IP`, if the nodes decide which one creates the cluster. `None` if the cluster exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<LeaderIp>,
+    /// Whether the members are whole nodes, which handle a second cluster. They have other clients and checks.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub whole_nodes: bool,
     /// The election timer in milliseconds.
     pub election_timer: u64,
     /// The usual maximum delay of a message, in microseconds.
@@ -108,6 +111,22 @@ pub enum Action {
     Wipe { member: usize },
     /// The date changes by this number of seconds.
     Date { seconds: i64 },
+    /// Some whole nodes are disconnected from all others.
+    Partition { side: Vec<usize>, time: u64 },
+    /// A whole node gets another `NODE_IPS` and `LEADER_IP` for its next start.
+    Configure {
+        member: usize,
+        nodes: Vec<usize>,
+        leader: Option<usize>,
+    },
+    /// A whole node crashes after this number of disk writes, counted from its next attempt to rename its file.
+    CrashAtBackup {
+        member: usize,
+        power: bool,
+        after: u64,
+    },
+    /// A whole node is shut down for good.
+    Retire { member: usize },
 }
 
 impl fmt::Display for Action {
@@ -172,6 +191,21 @@ impl fmt::Display for Action {
             Action::Kick { member, by } => write!(f, "{by} removes {member}"),
             Action::Wipe { member } => write!(f, "{member} loses its disk, and joins again"),
             Action::Date { seconds } => write!(f, "the date changes by {seconds} s"),
+            Action::Partition { side, time } => write!(f, "{side:?} are isolated for {time} ms"),
+            Action::Configure {
+                member,
+                nodes,
+                leader,
+            } => write!(f, "{member} gets NODE_IPS {nodes:?}, LEADER_IP {leader:?}"),
+            Action::CrashAtBackup {
+                member,
+                power,
+                after,
+            } => {
+                let what = if *power { "lose power" } else { "be killed" };
+                write!(f, "{member} will {what} after {after} writes of a rename")
+            }
+            Action::Retire { member } => write!(f, "{member} is shut down for good"),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The events of a story in their order, with the simulated time.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::sync::Arc;
 
@@ -24,6 +24,7 @@ struct State {
     /// The FNV-1a hash of all lines, including dropped ones.
     hash: u64,
     faults: Vec<String>,
+    tally: BTreeMap<String, u64>,
 }
 
 /// The contents of a finished trace.
@@ -35,6 +36,8 @@ pub struct TraceResult {
     pub hash: u64,
     /// Violated promises, in the order of their discovery.
     pub faults: Vec<String>,
+    /// The totals of [`Trace::count`].
+    pub tally: BTreeMap<String, u64>,
 }
 
 impl Trace {
@@ -45,6 +48,7 @@ impl Trace {
             lines: VecDeque::new(),
             hash: 0xcbf2_9ce4_8422_2325,
             faults: Vec::new(),
+            tally: BTreeMap::new(),
         };
         Trace {
             state: Arc::new(Mutex::new(state)),
@@ -72,6 +76,11 @@ impl Trace {
         self.state.lock().faults.push(text);
     }
 
+    /// Counts an event. Stories without faults prove little unless such events happen in them.
+    pub fn count(&self, event: &str) {
+        *self.state.lock().tally.entry(event.to_owned()).or_default() += 1;
+    }
+
     /// Returns whether a fault was recorded.
     pub fn has_fault(&self) -> bool {
         !self.state.lock().faults.is_empty()
@@ -84,6 +93,7 @@ impl Trace {
             text: state.lines.drain(..).collect(),
             hash: state.hash,
             faults: std::mem::take(&mut state.faults),
+            tally: std::mem::take(&mut state.tally),
         }
     }
 }

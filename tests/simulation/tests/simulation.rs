@@ -1,5 +1,7 @@
 //! Plays a fixed set of stories, and the stories of former faults.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 
 use ovsdb_simulation::mixtures::{MIXTURES, Mixture};
@@ -9,7 +11,7 @@ use ovsdb_simulation::story::Story;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
-/// Number of seeds for each mixture, 342 in total. `make simulate` plays others.
+/// Number of seeds for most mixtures. `make simulate` plays others.
 const SEEDS: u64 = 38;
 /// The duration of the stories, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would remain.
 const LENGTH: u64 = 6_000;
@@ -51,6 +53,20 @@ fn new_cluster_recovers_from_faults() {
 }
 
 #[test]
+fn second_cluster_gives_way_or_waits_for_an_administrator() {
+    let tally = check_range("two-clusters", 0..24);
+    for event in [
+        "files renamed to .gave-way",
+        "files renamed to .gave-way by an administrator",
+        "crashes during or after a rename",
+        "stories that end as one cluster",
+        "stories that end as one cluster after cluster/join-other",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
 fn cluster_with_ovsdb_server_recovers() {
     check_seeds("legacy");
 }
@@ -68,13 +84,19 @@ fn story(mixture: &Mixture, seed: u64) -> Story {
 }
 
 fn check_seeds(name: &str) {
+    check_range(name, 0..SEEDS);
+}
+
+/// Returns the tally of the stories.
+fn check_range(name: &str, seeds: Range<u64>) -> BTreeMap<String, u64> {
     let program = Path::new(PROGRAM);
     let mixture = Mixture::find(name).unwrap();
     let story_of = |seed| story(mixture, seed);
-    let failures = play_seeds(program, story_of, 0..SEEDS, 1, 1).unwrap();
-    if let Some(failure) = failures.first() {
+    let results = play_seeds(program, story_of, seeds, 1, 1).unwrap();
+    if let Some(failure) = results.failures.first() {
         panic!("{name}, {}", describe(program, failure));
     }
+    results.tally
 }
 
 #[test]

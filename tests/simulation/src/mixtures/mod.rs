@@ -1,5 +1,6 @@
 //! Mixtures: kinds of actions and their frequencies, with the cluster settings that make their faults effective.
 
+mod plots;
 mod table;
 
 use ovsdb_file::testing::Random;
@@ -42,6 +43,8 @@ pub struct Mixture {
     max_fault: u64,
     /// The kinds of actions, and their shares.
     kinds: &'static [(Kind, u64)],
+    /// Adds steps that depend on each other. A story with a plot is played with whole nodes.
+    plot: Option<fn(&mut Story, &mut Random)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -94,17 +97,22 @@ impl Mixture {
                 action: self.action(&mut random, number, members, legacy.len()),
             }
         });
-        Story {
+        let mut story = Story {
             seed,
             members,
             legacy: legacy.to_vec(),
             bootstrap,
+            whole_nodes: self.plot.is_some(),
             election_timer,
             network,
             bandwidth,
             disk,
             steps: steps.collect(),
+        };
+        if let Some(plot) = self.plot {
+            plot(&mut story, &mut draws(seed, &[2]));
         }
+        story
     }
 
     fn action(&self, random: &mut Random, number: u64, members: usize, legacy: usize) -> Action {

@@ -1,6 +1,6 @@
 //! The ranges and the shares of actions in each mixture.
 
-use super::{Kind, Mixture};
+use super::{Kind, Mixture, plots};
 use crate::bootstrap::LeaderIp;
 use crate::legacy::PreVotes;
 
@@ -29,6 +29,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Isolate, 30),
             (Kind::Transfer, 3),
         ],
+        plot: None,
     },
     Mixture {
         name: "disks",
@@ -55,6 +56,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::FullDisk, 4),
             (Kind::Compact, 10),
         ],
+        plot: None,
     },
     Mixture {
         name: "partitions",
@@ -83,6 +85,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Transfer, 5),
             (Kind::Date, 1),
         ],
+        plot: None,
     },
     // Connections that are replaced while messages are in flight, also by those of the member's next process.
     Mixture {
@@ -107,6 +110,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Reset, 40),
             (Kind::Transfer, 2),
         ],
+        plot: None,
     },
     // Schema conversions during changes of the leader.
     Mixture {
@@ -132,6 +136,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Reset, 5),
             (Kind::Transfer, 10),
         ],
+        plot: None,
     },
     Mixture {
         name: "members",
@@ -162,6 +167,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Kick, 2),
             (Kind::Wipe, 4),
         ],
+        plot: None,
     },
     // Nodes that decide which one creates the cluster. All faults are shorter than the time after which an unreachable
     // node counts as having no cluster: after that time, a second cluster is correct behavior.
@@ -194,6 +200,37 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Transfer, 10),
             (Kind::Wipe, 15),
         ],
+        plot: None,
+    },
+    // Whole nodes, among which a second cluster arises. Writes are rare, as only a cluster without data gives way by
+    // itself.
+    Mixture {
+        name: "two-clusters",
+        members: &[2, 3, 3, 3, 3, 5, 5],
+        legacy: &[&[]],
+        bootstrap: &[
+            Some(LeaderIp::Unset),
+            Some(LeaderIp::First),
+            Some(LeaderIp::FirstOnOthers),
+        ],
+        election_timers: &[1000],
+        networks: &[500, 2_000, 20_000],
+        bandwidths: &[None],
+        disks: &[1_000, 10_000],
+        length: 60_000,
+        pause: 5_000,
+        max_fault: 6_000,
+        kinds: &[
+            (Kind::Write, 10),
+            (Kind::Crash, 8),
+            (Kind::Restart, 6),
+            (Kind::Isolate, 5),
+            (Kind::Block, 4),
+            (Kind::Reset, 6),
+            (Kind::Compact, 5),
+            (Kind::Wipe, 1),
+        ],
+        plot: Some(plots::add_second_cluster),
     },
     // Links on which a transaction or a snapshot takes many election timers. Faults are rare, so that the leader mostly
     // has to stay.
@@ -221,6 +258,7 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Crash, 1),
             (Kind::Restart, 1),
         ],
+        plot: None,
     },
     // Members that run ovsdb-server. Each cluster has at most one with confused pre-votes: two of them can elect two
     // leaders for one term.
@@ -253,5 +291,6 @@ pub const MIXTURES: &[Mixture] = &[
             (Kind::Reset, 5),
             (Kind::Transfer, 5),
         ],
+        plot: None,
     },
 ];

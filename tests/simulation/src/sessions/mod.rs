@@ -7,6 +7,6 @@ mod locks;
 mod monitored;
 mod protocol;
 
-pub use client::SessionClient;
+pub use client::{SessionClient, serve};
 pub use conversions::Conversions;
 pub use locks::Locks;

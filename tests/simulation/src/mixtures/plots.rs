@@ -1,0 +1,148 @@
+//! The ways in which a second cluster comes to exist. Random faults alone rarely produce one.
+
+use ovsdb_file::testing::Random;
+
+use crate::clients::TransactionKind;
+use crate::story::{Action, Step, Story};
+
+/// When the first cluster has usually formed, in milliseconds.
+const FORMED: u64 = 18_000;
+
+/// Adds the steps of one plot to a story.
+pub(super) fn add_second_cluster(story: &mut Story, random: &mut Random) {
+    let mut plot = Plot { story, random };
+    match plot.random.below(8) {
+        0..3 => plot.reinstall_majority(),
+        3..5 => plot.isolate_new_nodes(),
+        7 if plot.story.members == 3 => plot.replace_node(),
+        _ => plot.start_apart(),
+    }
+    if plot.random.coin() {
+        for member in 0..plot.story.members {
+            let (power, after) = (plot.random.coin(), plot.random.below(10));
+            plot.add(
+                0,
+                Action::CrashAtBackup {
+                    member,
+                    power,
+                    after,
+                },
+            );
+        }
+    }
+    story.steps.sort_by_key(|step| step.at);
+}
+
+struct Plot<'a> {
+    story: &'a mut Story,
+    random: &'a mut Random,
+}
+
+impl Plot<'_> {
+    /// Most nodes are installed again, and the others return with their old files.
+    fn reinstall_majority(&mut self) {
+        let (minority, majority) = self.sides();
+        for member in &minority {
+            let (member, down) = (*member, 8_000 + self.random.below(25_000));
+            self.add(FORMED, Action::Restart { member, down });
+        }
+        for member in &majority {
+            let (member, down) = (*member, 100 + self.random.below(5_000));
+            self.add(FORMED, Action::Restart { member, down });
+            self.add(FORMED, Action::Wipe { member });
+        }
+        self.name_leader(FORMED, &majority);
+    }
+
+    /// A minority loses its disks and its connection with the others, and gets a `LEADER_IP` of its own.
+    fn isolate_new_nodes(&mut self) {
+        let (side, _) = self.sides();
+        let time = 8_000 + self.random.below(25_000);
+        self.name_leader(FORMED, &side);
+        for member in &side {
+            self.add(FORMED, Action::Wipe { member: *member });
+        }
+        self.maybe_write(FORMED + 5_000, time + 5_000, side[0]);
+        self.add(FORMED, Action::Partition { side, time });
+    }
+
+    /// The nodes first start on two sides of a partition, each with its own `LEADER_IP`.
+    fn start_apart(&mut self) {
+        let (side, others) = self.sides();
+        let time = 15_000 + self.random.below(25_000);
+        self.name_leader(0, &side);
+        self.name_leader(0, &others);
+        self.maybe_write(12_000, time - 2_000, side[0]);
+        self.add(0, Action::Partition { side, time });
+    }
+
+    /// Node 3 replaces node 2, which may return with its old variables. `NODE_IPS` differs between the nodes meanwhile.
+    fn replace_node(&mut self) {
+        self.story.members = 4;
+        let configure = |member, nodes: [usize; 3]| Action::Configure {
+            member,
+            nodes: nodes.to_vec(),
+            leader: None,
+        };
+        let (before, after) = ([0, 1, 2], [0, 1, 3]);
+        for member in before {
+            self.add(0, configure(member, before));
+        }
+        self.add(0, configure(3, after));
+        let down = FORMED + self.random.below(15_000);
+        self.add(0, Action::Restart { member: 3, down });
+        let (member, down) = (2, 30_000);
+        let leave = match self.random.coin() {
+            true => Action::Retire { member },
+            false => Action::Restart { member, down },
+        };
+        self.add(FORMED, leave);
+        let at = FORMED + 1_000 + self.random.below(10_000);
+        self.add(at, Action::Kick { member, by: 0 });
+        for member in [0, 1] {
+            let at = FORMED + 10_000 + self.random.below(25_000);
+            let down = self.random.below(5_000);
+            self.add(at, configure(member, after));
+            self.add(at, Action::Restart { member, down });
+        }
+    }
+
+    /// Divides the nodes. The first side has at least one node, and at most half of them.
+    fn sides(&mut self) -> (Vec<usize>, Vec<usize>) {
+        let count = self.story.members;
+        let first = self.random.index(count);
+        let mut side: Vec<usize> = (0..count).map(|node| (first + node) % count).collect();
+        let others = side.split_off(1 + self.random.index(count / 2));
+        (side, others)
+    }
+
+    /// Sets the `LEADER_IP` of some nodes to the first of them.
+    fn name_leader(&mut self, at: u64, side: &[usize]) {
+        for member in side {
+            let action = Action::Configure {
+                member: *member,
+                nodes: (0..self.story.members).collect(),
+                leader: Some(side[0]),
+            };
+            self.add(at, action);
+        }
+    }
+
+    /// Gives one story in three a row that may arrive just before or after the node decides to give way.
+    fn maybe_write(&mut self, from: u64, time: u64, member: usize) {
+        if self.random.below(3) == 0 {
+            let action = Action::Write {
+                member,
+                work: TransactionKind::Insert,
+                number: 1,
+                count: 1,
+            };
+            let at = from + self.random.below(time);
+            self.add(at, action);
+        }
+    }
+
+    fn add(&mut self, at: u64, action: Action) {
+        self.story.steps.push(Step { at, action });
+    }
+}
