@@ -102,8 +102,8 @@ SOAK_SECONDS ?= 14400
 SOAK_SEED ?= $${CARGO_TARGET_DIR:-target}/soak-seed
 
 # In rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults
-# in a cluster with writers and monitors, a large snapshot, and simulated nodes that create clusters. The first failure
-# ends it. The next soak begins with the round that failed or was stopped.
+# in a cluster with writers and monitors, and a large snapshot. The first failure ends it. The next soak begins with the
+# round that failed or was stopped.
 soak: packages
 	$(CARGO) build --release -p ovn-ic-db
 	@end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
@@ -118,9 +118,6 @@ soak: packages
 			|| exit 1; \
 		CLUSTER_SNAPSHOT_MB=400 \
 			$(CARGO) test --release -p ovn-ic-db-tests --test cluster snapshot:: -- --nocapture \
-			|| exit 1; \
-		FOUNDING_SEED=$${seed}000 FOUNDING_STORIES=100000 \
-			$(CARGO) test --release -p ic-bootstrap --lib every_story -- --nocapture \
 			|| exit 1; \
 		echo $$((seed + 100)) > $(SOAK_SEED); \
 	done

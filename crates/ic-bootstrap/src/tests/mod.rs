@@ -1,4 +1,5 @@
-//! Tests of the decisions: by scripts, and in simulated clusters.
+//! Tests of the decisions: by scripts, and by properties of several nodes together.
 
+mod properties;
 mod scripts;
-mod simulation;
+mod world;

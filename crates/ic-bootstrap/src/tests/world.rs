@@ -1,4 +1,7 @@
-//! Simulated nodes, with their network and clock.
+//! The [`Bootstrap`] state machines of several nodes, with a network and a clock.
+//!
+//! A member only reports its cluster and adds nodes. What it does about a second cluster is tested with its real code,
+//! by the simulator's mixture `two-clusters`.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -7,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use uuid::Uuid;
 
-use super::cluster::{Cluster, Server};
-use super::member::Member;
-use crate::{Bootstrap, BootstrapEvent, ClusterNodes, Decision, LocalFileState, NodeReport};
+use crate::{
+    Bootstrap, BootstrapEvent, ClusterData, ClusterNodes, Decision, LocalFileState, NodeReport,
+};
 
 /// Milliseconds since the start.
 pub(super) type Time = u64;
@@ -18,48 +21,32 @@ pub(super) type Time = u64;
 const MAX_CONNECT_INTERVAL: Time = 500;
 
 /// The database file on a node's disk.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Disk {
     Empty,
     Joining,
-    Member(Server),
+    /// The file of a member. Clusters are numbered in the order of their creation.
+    Member(usize),
 }
 
-pub(super) enum Process {
+enum Process {
     None,
     Bootstrap(Box<Bootstrap>),
-    Member(Box<Member>),
+    Member(usize),
 }
 
 pub(super) struct Node {
-    pub(super) settings: ClusterNodes,
+    settings: ClusterNodes,
     pub(super) disk: Disk,
-    pub(super) process: Process,
+    process: Process,
     /// The number of processes so far. Messages to an earlier one are lost.
-    pub(super) start_number: u64,
-    /// Whether it runs an old version, which reports no connected members and may discard its file for a smaller
-    /// cluster.
-    pub(super) old: bool,
-    /// Whether it is started again after the last fault.
-    pub(super) returns: bool,
+    start_number: u64,
 }
 
 #[derive(Debug, Clone)]
 pub(super) enum Step {
     Start(usize),
     Stop(usize),
-    /// The disk is lost, unless `keeps_majorities` is set and the cluster needs the disk for its quorum.
-    Wipe(usize),
-    /// An administrator installs the node again. The disk is lost in any case.
-    Reinstall(usize),
-    /// Disconnects these pairs, and connects all others. The lower number comes first.
-    Partition(BTreeSet<(usize, usize)>),
-    /// Sets `NODE_IPS` and `LEADER_IP` for the next start.
-    Configure(usize, Vec<usize>, Option<usize>),
-    /// A client writes to this node.
-    Write(usize),
-    /// An administrator removes a node's server from its cluster.
-    Kick(usize),
     /// A connection attempt, which is repeated if it fails.
     Connect(usize, u64, usize),
     Deliver {
@@ -67,96 +54,60 @@ pub(super) enum Step {
         process: u64,
         event: BootstrapEvent,
     },
-    /// A message for a member.
-    DeliverToMember {
-        to: usize,
-        process: u64,
-        message: MemberMessage,
-    },
-    /// A node detects that a connection is broken.
-    DetectDisconnect(usize, usize),
     Timeout(usize, u64),
     /// The new cluster's file has been written.
     Create(usize, u64),
     /// A leader adds the node.
     AddServer(usize, u64),
-    /// A member checks for other clusters.
-    Tick(usize, u64),
-}
-
-/// A message to a member.
-#[derive(Debug, Clone)]
-pub(super) enum MemberMessage {
-    /// The hello of another member: its node, cluster and report.
-    Hello(usize, Uuid, NodeReport),
-    /// The reply to a query: the node, its cluster, and whether it is connected to a quorum.
-    Reply(usize, Uuid, bool),
 }
 
 pub(super) struct World {
     pub(super) nodes: Vec<Node>,
-    pub(super) clusters: BTreeMap<Uuid, Cluster>,
+    /// Whether each cluster has a quorum, without which it adds no server.
+    pub(super) quorums: Vec<bool>,
     pub(super) partitioned: BTreeSet<(usize, usize)>,
-    /// Descriptions of violated rules.
-    pub(super) violations: Vec<String>,
-    /// All events, for the message of a failing test.
-    pub(super) trace: Vec<String>,
     start: Instant,
-    pub(super) now: Time,
+    now: Time,
     steps: BinaryHeap<Reverse<(Time, u64, usize)>>,
     planned: Vec<Option<Step>>,
     /// When the last message between two nodes arrives. Later ones arrive after it.
     arrivals: BTreeMap<(usize, usize), Time>,
     random: u64,
-    /// Percentage of lost messages.
-    pub(super) losses: u64,
-    /// The number of changes of nodes and network, and the time of the last one.
-    pub(super) changes: (u64, Time),
-    /// Whether [`Step::Wipe`] leaves every cluster a majority of its disks.
-    pub(super) keeps_majorities: bool,
     /// The nodes that created clusters, with the times.
     pub(super) creators: Vec<(usize, Time)>,
 }
 
-pub(super) fn address(node: usize) -> IpAddr {
+fn address(node: usize) -> IpAddr {
     Ipv4Addr::new(10, 0, 0, node as u8 + 1).into()
 }
 
-fn configured(own: usize, nodes: &[usize], leader: Option<usize>) -> ClusterNodes {
-    ClusterNodes {
-        own: address(own),
-        all: nodes.iter().copied().map(address).collect(),
-        leader: leader.map(address),
-    }
+fn cluster_id(cluster: usize) -> Uuid {
+    Uuid::from_u128(cluster as u128 + 1)
 }
 
 impl World {
     /// Creates nodes that are not started. `leaders` contains the `LEADER_IP` of each.
     pub(super) fn new(leaders: &[Option<usize>], seed: u64) -> World {
-        let all: Vec<usize> = (0..leaders.len()).collect();
         let node = |(own, leader): (usize, &Option<usize>)| Node {
-            settings: configured(own, &all, *leader),
+            settings: ClusterNodes {
+                own: address(own),
+                all: (0..leaders.len()).map(address).collect(),
+                leader: leader.map(address),
+            },
             disk: Disk::Empty,
             process: Process::None,
             start_number: 0,
-            old: false,
-            returns: true,
         };
         World {
             nodes: leaders.iter().enumerate().map(node).collect(),
-            clusters: BTreeMap::new(),
+            quorums: Vec::new(),
             partitioned: BTreeSet::new(),
-            violations: Vec::new(),
-            trace: Vec::new(),
             start: Instant::now(),
             now: 0,
             steps: BinaryHeap::new(),
             planned: Vec::new(),
             arrivals: BTreeMap::new(),
             random: seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1,
-            losses: 0,
-            keeps_majorities: false,
-            changes: (0, 0),
             creators: Vec::new(),
         }
     }
@@ -166,7 +117,7 @@ impl World {
     }
 
     /// Draws a number below `end` (xorshift).
-    pub(super) fn draw(&mut self, end: u64) -> u64 {
+    fn draw(&mut self, end: u64) -> u64 {
         self.random ^= self.random << 13;
         self.random ^= self.random >> 7;
         self.random ^= self.random << 17;
@@ -180,20 +131,13 @@ impl World {
     }
 
     /// Plans a step after a random delay of at most `max_delay` milliseconds.
-    pub(super) fn soon(&mut self, max_delay: u64, step: Step) {
+    fn soon(&mut self, max_delay: u64, step: Step) {
         let at = self.now + self.draw(max_delay) + 1;
         self.plan(at, step);
     }
 
-    pub(super) fn instant(&self) -> Instant {
+    fn instant(&self) -> Instant {
         self.start + Duration::from_millis(self.now)
-    }
-
-    /// Adds a change to the trace.
-    pub(super) fn note(&mut self, what: String) {
-        let now = self.now;
-        self.changes = (self.changes.0 + 1, now);
-        self.trace.push(format!("{now:>7} {what}"));
     }
 
     pub(super) fn run_until(&mut self, end: Time) {
@@ -214,48 +158,20 @@ impl World {
         match step {
             Step::Start(node) => self.start(node),
             Step::Stop(node) => self.stop(node),
-            // If a node with an old version creates a cluster, other nodes with that version discard theirs.
-            Step::Wipe(node)
-                if self.keeps_majorities && (self.nodes[node].old || !self.can_lose(node)) => {}
-            Step::Wipe(node) | Step::Reinstall(node) => {
-                self.note(format!("{node} loses its disk"));
-                self.stop(node);
-                self.nodes[node].disk = Disk::Empty;
-            }
-            Step::Partition(pairs) => self.partition(pairs),
-            Step::Configure(node, nodes, leader) => {
-                self.note(format!("{node}: NODE_IPS {nodes:?}, LEADER_IP {leader:?}"));
-                self.nodes[node].settings = configured(node, &nodes, leader);
-            }
-            Step::Write(node) => self.write(node),
-            Step::Kick(node) => self.kick(node),
-            Step::DetectDisconnect(node, other) if !self.are_connected(node, other) => {
-                self.handle(node, BootstrapEvent::Disconnected(address(other)));
-            }
             Step::Connect(node, process, other) => self.connect(node, process, other),
             Step::Deliver { to, process, event } if self.nodes[to].start_number == process => {
                 self.handle(to, event);
-            }
-            Step::DeliverToMember {
-                to,
-                process,
-                message,
-            } if self.nodes[to].start_number == process => {
-                self.handle_message(to, message);
             }
             Step::Timeout(node, process) if self.nodes[node].start_number == process => {
                 self.handle(node, BootstrapEvent::Tick);
             }
             Step::Create(node, process) if self.nodes[node].start_number == process => {
-                let server = self.create_cluster(node);
+                let cluster = self.create_member_file(node, true);
                 self.creators.push((node, self.now));
-                self.become_member(node, server);
+                self.become_member(node, cluster);
             }
             Step::AddServer(node, process) if self.nodes[node].start_number == process => {
                 self.add_server(node)
-            }
-            Step::Tick(node, process) if self.nodes[node].start_number == process => {
-                self.tick_member(node)
             }
             _ => {}
         }
@@ -265,15 +181,14 @@ impl World {
         if !matches!(self.nodes[node].process, Process::None) {
             return;
         }
-        self.note(format!("{node} starts"));
-        match self.nodes[node].disk.clone() {
-            Disk::Member(server) => self.become_member(node, server),
+        match self.nodes[node].disk {
+            Disk::Member(cluster) => self.become_member(node, cluster),
             Disk::Joining => self.bootstrap(node, LocalFileState::Joining),
             Disk::Empty => self.bootstrap(node, LocalFileState::Missing),
         }
     }
 
-    pub(super) fn bootstrap(&mut self, node: usize, file: LocalFileState) {
+    fn bootstrap(&mut self, node: usize, file: LocalFileState) {
         let now = self.instant();
         let it = &mut self.nodes[node];
         it.start_number += 1;
@@ -283,23 +198,9 @@ impl World {
     }
 
     fn stop(&mut self, node: usize) {
-        if !matches!(self.nodes[node].process, Process::None) {
-            self.note(format!("{node} stops"));
-        }
         self.nodes[node].process = Process::None;
         self.nodes[node].start_number += 1;
         self.disconnect_all(node);
-    }
-
-    fn partition(&mut self, pairs: BTreeSet<(usize, usize)>) {
-        self.note(format!("no connection between {pairs:?}"));
-        self.partitioned = pairs.clone();
-        for (a, b) in pairs {
-            for (node, other) in [(a, b), (b, a)] {
-                let at = self.now + 2_000 + self.draw(2_000);
-                self.plan(at, Step::DetectDisconnect(node, other));
-            }
-        }
     }
 
     fn disconnect_all(&mut self, node: usize) {
@@ -310,19 +211,9 @@ impl World {
 
     fn connect_all(&mut self, node: usize) {
         let process = self.nodes[node].start_number;
-        for other in self.others(node) {
+        for other in (0..self.nodes.len()).filter(|other| *other != node) {
             self.soon(50, Step::Connect(node, process, other));
         }
-    }
-
-    /// Returns the nodes that the settings name.
-    pub(super) fn others(&self, node: usize) -> Vec<usize> {
-        let named = |other: &usize| {
-            let (address, settings) = (address(*other), &self.nodes[node].settings);
-            settings.all.contains(&address) || settings.leader == Some(address)
-        };
-        let all = 0..self.nodes.len();
-        all.filter(|other| *other != node && named(other)).collect()
     }
 
     /// Connects a node without a cluster to another node. Members have no connections in this simulation.
@@ -348,11 +239,19 @@ impl World {
     }
 
     /// Sends a node's report to another one.
-    pub(super) fn send_report(&mut self, node: usize, other: usize) {
+    fn send_report(&mut self, node: usize, other: usize) {
         let report = match &self.nodes[node].process {
             Process::None => return,
             Process::Bootstrap(bootstrap) => bootstrap.report(),
-            Process::Member(member) => member.report(),
+            Process::Member(cluster) => {
+                let (id, has_leader) = (cluster_id(*cluster), self.quorums[*cluster]);
+                NodeReport::member(
+                    id,
+                    ClusterData::GeneratedSwitches,
+                    has_leader,
+                    BTreeSet::new(),
+                )
+            }
         };
         let event = BootstrapEvent::Reported {
             node: address(node),
@@ -362,20 +261,13 @@ impl World {
         self.send(node, other, event);
     }
 
-    /// Returns when a message arrives that is sent now. Messages stay in order, and some are late.
-    pub(super) fn arrival(&mut self, from: usize, to: usize) -> Time {
-        let delay = match self.losses > 0 && self.draw(20) == 0 {
-            true => self.draw(3_000) + 1,
-            false => self.draw(100) + 1,
-        };
+    /// Returns when a message arrives that is sent now. Messages stay in order.
+    fn arrival(&mut self, from: usize, to: usize) -> Time {
+        let delay = self.draw(100) + 1;
         let last = self.arrivals.get(&(from, to)).map_or(0, |last| last + 1);
         let at = (self.now + delay).max(last);
         self.arrivals.insert((from, to), at);
         at
-    }
-
-    pub(super) fn is_lost(&mut self) -> bool {
-        self.losses > 0 && self.draw(100) < self.losses
     }
 
     fn send(&mut self, from: usize, to: usize, event: BootstrapEvent) {
@@ -383,11 +275,6 @@ impl World {
         if from == to || !is_bootstrapping || !self.are_connected(from, to) {
             return;
         }
-        // A message is lost with its connection.
-        let event = match self.is_lost() {
-            true => BootstrapEvent::Disconnected(address(from)),
-            false => event,
-        };
         let at = self.arrival(from, to);
         let process = self.nodes[to].start_number;
         self.plan(at, Step::Deliver { to, process, event });
@@ -434,16 +321,21 @@ impl World {
         let Process::Bootstrap(bootstrap) = &self.nodes[node].process else {
             return;
         };
-        let Decision::Join { cluster, .. } = bootstrap.decision().clone() else {
+        let Decision::Join {
+            cluster: wanted, ..
+        } = *bootstrap.decision()
+        else {
             return;
         };
-        let known = self.clusters.keys().copied().collect::<Vec<_>>();
-        let wanted = known
-            .into_iter()
-            .filter(|id| cluster.is_none_or(|cluster| cluster == *id));
-        let server = wanted.filter_map(|id| self.add(node, id)).next();
-        match server {
-            Some(server) => self.become_member(node, server),
+        let members = self.members().into_iter().enumerate();
+        let reachable = members.filter(|(other, _)| self.are_connected(node, *other));
+        let adding = reachable
+            .filter_map(|(_, cluster)| cluster)
+            .find(|cluster| {
+                self.quorums[*cluster] && wanted.is_none_or(|wanted| wanted == cluster_id(*cluster))
+            });
+        match adding {
+            Some(cluster) => self.become_member(node, cluster),
             None => {
                 let process = self.nodes[node].start_number;
                 self.soon(1_000, Step::AddServer(node, process));
@@ -451,30 +343,27 @@ impl World {
         }
     }
 
-    /// Makes the node a member, with new connections.
-    pub(super) fn become_member(&mut self, node: usize, server: Server) {
-        self.note(format!(
-            "{node} is a member of {}",
-            server.cluster.as_u128()
-        ));
-        let (foreign, now) = (self.foreign_servers(node, server.cluster), self.instant());
-        let it = &mut self.nodes[node];
-        let mut member = Member::new(&it.settings, &server);
-        for (other, cluster, connected) in foreign {
-            member.add_reply(other, cluster, connected, now);
-        }
-        it.process = Process::Member(Box::new(member));
-        it.disk = Disk::Member(server);
-        it.start_number += 1;
-        let process = it.start_number;
-        self.disconnect_all(node);
-        self.plan(self.now, Step::Tick(node, process));
+    /// Creates a cluster with its only file on a node, and returns its number.
+    pub(super) fn create_member_file(&mut self, node: usize, has_quorum: bool) -> usize {
+        let cluster = self.quorums.len();
+        self.quorums.push(has_quorum);
+        self.nodes[node].disk = Disk::Member(cluster);
+        cluster
     }
 
-    /// Returns the cluster of each node, or `None` if it is not a member.
-    pub(super) fn members(&self) -> Vec<Option<Uuid>> {
-        let cluster = |node: &Node| match (&node.process, &node.disk) {
-            (Process::Member(_), Disk::Member(server)) => Some(server.cluster),
+    /// Makes the node a member, with new connections.
+    fn become_member(&mut self, node: usize, cluster: usize) {
+        let it = &mut self.nodes[node];
+        it.process = Process::Member(cluster);
+        it.disk = Disk::Member(cluster);
+        it.start_number += 1;
+        self.disconnect_all(node);
+    }
+
+    /// Returns the cluster of each node, or `None` if no member runs there.
+    pub(super) fn members(&self) -> Vec<Option<usize>> {
+        let cluster = |node: &Node| match node.process {
+            Process::Member(cluster) => Some(cluster),
             _ => None,
         };
         self.nodes.iter().map(cluster).collect()

@@ -1,17 +1,11 @@
-//! Simulated nodes that start, stop and lose their disks in any order.
-
-mod cluster;
-mod member;
-mod stories;
-mod world;
+//! Nodes that start and stop in any order create one cluster, and never two if they can know of each other.
 
 use proptest::prelude::*;
-use uuid::Uuid;
 
-use world::{Disk, Step, Time, World};
+use super::world::{Disk, Step, Time, World};
 
 /// The first cluster.
-const FIRST: Uuid = Uuid::from_u128(1);
+const FIRST: usize = 0;
 
 /// Generates consistent settings: no node has a `LEADER_IP`, all nodes have the same one, or all but the node that it
 /// names, as with Kube-OVN's own scripts.
@@ -91,7 +85,7 @@ proptest! {
         let starts = starts.into_iter().map(|start| start * max_start / 1_000).collect();
         apply(&mut world, &(starts, pauses));
         world.run_until(900_000);
-        prop_assert_eq!(world.clusters.len(), 1);
+        prop_assert_eq!(world.quorums.len(), 1);
         let all = vec![Some(FIRST); leaders.len()];
         prop_assert_eq!(world.members(), all);
     }
@@ -107,7 +101,7 @@ proptest! {
         apply(&mut world, &schedule);
         world.run_until(120_000);
         let expected = usize::from(any_may_create(&leaders));
-        prop_assert_eq!(world.clusters.len(), expected);
+        prop_assert_eq!(world.quorums.len(), expected);
         if expected == 1 {
             prop_assert_eq!(world.members(), vec![Some(FIRST); leaders.len()]);
         }
@@ -124,13 +118,13 @@ proptest! {
     ) {
         let mut world = World::new(&leaders, seed);
         let survivor = survivor.index(leaders.len());
-        let cluster = world.create_member_file(survivor, without_majority);
+        let cluster = world.create_member_file(survivor, !without_majority);
         let (starts, mut pauses) = schedule;
         world.plan(0, Step::Start(survivor));
         pauses.retain(|(node, ..)| node.index(leaders.len()) != survivor);
         apply(&mut world, &(starts, pauses));
         world.run_until(120_000);
-        prop_assert_eq!(world.clusters.len(), 1);
+        prop_assert_eq!(world.quorums.len(), 1);
         for (node, member) in world.members().into_iter().enumerate() {
             prop_assert_eq!(member, Some(cluster).filter(|_| node == survivor || !without_majority));
         }
@@ -152,7 +146,7 @@ proptest! {
         }
         apply(&mut world, &schedule);
         world.run_until(300_000);
-        prop_assert_eq!(world.clusters.len(), 1);
+        prop_assert_eq!(world.quorums.len(), 1);
         prop_assert_eq!(world.members(), vec![Some(FIRST); leaders.len()]);
     }
 
