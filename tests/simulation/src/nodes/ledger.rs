@@ -69,6 +69,13 @@ impl Ledger {
         self.state.lock().acknowledged.insert(row, cluster);
     }
 
+    /// A new process knows nothing of earlier majorities, so the time that it has to wait begins again.
+    pub fn started(&self, node: usize) {
+        let mut state = self.state.lock();
+        let of_node = state.majorities.iter_mut().filter(|(of, _)| of.0 == node);
+        of_node.for_each(|(_, period)| period.first = Instant::now());
+    }
+
     pub fn has_majority(&self, node: usize, cluster: Uuid) {
         let mut state = self.state.lock();
         let period = state.majorities.entry((node, cluster));
@@ -175,7 +182,7 @@ impl State {
         });
         match has_rival {
             true => Ok(()),
-            false => Err("gives way, but no other cluster has had the majority for 5 s".to_owned()),
+            false => Err("gives way without having seen another majority for 5 s".to_owned()),
         }
     }
 }

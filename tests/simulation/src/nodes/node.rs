@@ -87,6 +87,7 @@ impl Node {
         if is_due && self.earlier.as_ref().is_none_or(ProcessLifetime::has_ended) {
             self.trace.note(format_args!("node {number} starts"));
             self.next_start = None;
+            self.ledger.started(number);
             if let Some(earlier) = self.earlier.take() {
                 earlier.restore_host();
             }
