@@ -15,6 +15,8 @@ pub struct Leadership {
     pub leading: Option<Term>,
     /// Leader, if that is another server. `None` if it is unknown or this server.
     pub leader: Option<ServerId>,
+    /// Whether `leader` has exited or resigned, so that an election is about to begin.
+    pub is_leader_gone: bool,
     pub term: Term,
     /// Whether the server is connected to a quorum, and has applied what was committed before it connected.
     pub connected: bool,

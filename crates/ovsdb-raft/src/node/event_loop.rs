@@ -279,6 +279,8 @@ async fn on_event(
                 member.decide(instance, |core, raft, now| {
                     core.on_process_ended(raft, server, now, chance())
                 });
+                // The clients of that process are already on their way here.
+                member.update_leadership(instance);
             }
         }
     }

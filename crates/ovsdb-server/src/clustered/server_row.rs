@@ -63,7 +63,10 @@ impl ClusteredDatabase {
             server: Some(self.server),
             index: (applied > 0).then(|| i64::try_from(applied).unwrap_or(i64::MAX)),
         };
-        let has_leader = leadership.leading.is_some() || leadership.leader.is_some();
+        // The clients of a leader that has exited arrive before the election begins. If its successor told them that it
+        // does not lead, they would come back only after the other servers, with a longer pause before each.
+        let follows = leadership.leader.is_some() && !leadership.is_leader_gone;
+        let has_leader = leadership.leading.is_some() || follows;
         self.service.set_leaderless(&self.name, !has_leader);
         if let Err(error) = self.service.set_status(&self.name, &status) {
             tracing::error!(

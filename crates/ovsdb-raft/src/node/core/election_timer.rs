@@ -159,6 +159,10 @@ impl ElectionTimer {
         self.deadline
     }
 
+    pub(in crate::node) fn is_leader_gone(&self) -> bool {
+        self.leader_gone
+    }
+
     /// Returns whether there is a leader that is alive. Other candidates are rejected then.
     pub(in crate::node) fn has_leader(&self, now: Instant) -> bool {
         !self.leader_gone && self.silence(now) < self.leader_timer()

@@ -91,9 +91,11 @@ impl MemberCore {
             .is_some_and(|leader| state.last_leader.replace(leader) != Some(leader));
         // A new leader first applies the entries of earlier terms, up to one of its own.
         let is_ready = raft.applied_term == raft.term && !state.is_transferring;
+        let leader = raft.leader.filter(|leader| *leader != self.own_id);
         let leadership = Leadership {
             leading: (raft.is_leader && is_ready).then_some(raft.term),
-            leader: raft.leader.filter(|leader| *leader != self.own_id),
+            leader,
+            is_leader_gone: leader.is_some() && has_quorum && self.timer.is_leader_gone(),
             term: raft.term,
             // Clients of a server that is leaving or suspended should use another server.
             connected: state.catch_up == CatchUp::Done
@@ -135,6 +137,7 @@ impl LeadershipState {
     pub(in crate::node) fn disconnect(&mut self) -> &Leadership {
         self.reported.leading = None;
         self.reported.leader = None;
+        self.reported.is_leader_gone = false;
         self.reported.connected = false;
         (self.has_quorum, self.catch_up) = (false, CatchUp::Unknown);
         &self.reported

@@ -153,6 +153,7 @@ fn report(core: &MemberCore) -> String {
     let report = core.leadership.reported();
     let role = match (report.leading, report.leader) {
         (Some(_), _) => "leader".to_owned(),
+        (None, Some(_)) if report.is_leader_gone => "leader gone".to_owned(),
         (None, Some(leader)) => format!("follower of {}", leader.as_u128()),
         (None, None) => "no leader".to_owned(),
     };

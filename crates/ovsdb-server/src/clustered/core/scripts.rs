@@ -80,6 +80,7 @@ impl Server {
                 let leadership = Leadership {
                     leading: line.has("this-server").then_some(term),
                     leader: (!line.has("none")).then_some(LEADER),
+                    is_leader_gone: false,
                     term,
                     connected: true,
                 };
