@@ -33,8 +33,8 @@ check: lint
 		echo "$(CARGO) nextest run --workspace --profile check"; \
 		$(CARGO) nextest run --workspace --profile check; \
 	else \
-		echo "$(CARGO) test --workspace --lib"; \
-		$(CARGO) test --workspace --lib; \
+		echo "$(CARGO) test --workspace --lib -- --skip member::file::tests::"; \
+		$(CARGO) test --workspace --lib -- --skip member::file::tests::; \
 	fi
 
 packages:

@@ -48,7 +48,6 @@ pub struct Step {
 }
 
 /// An action of a client, an administrator or a fault. Times are in milliseconds. Members are numbered from 0.
-#[expect(missing_docs, reason = "the names describe the fields")]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
