@@ -44,7 +44,7 @@ impl SwitchReconciler {
         }
     }
 
-    /// Runs the first round, before clients are accepted. Returns after [`FIRST_ROUND_TIMEOUT`] at the latest.
+    /// Runs the first round, before clients are accepted. Returns after `FIRST_ROUND_TIMEOUT` at the latest.
     pub async fn start(&mut self) {
         if tokio::time::timeout(FIRST_ROUND_TIMEOUT, self.reconcile_and_log())
             .await
