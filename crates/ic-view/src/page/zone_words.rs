@@ -14,6 +14,7 @@ pub fn has(findings: &[&Finding], kind: FindingKind) -> bool {
 pub fn words(view: &View, zone: &Zone, finding: &Finding) -> Option<Markup> {
     let words = match finding.kind {
         FindingKind::ZoneTwice => "two clusters",
+        FindingKind::NoGateway if !zone.gateways.is_empty() => "port without gateway",
         FindingKind::NoGateway => "no gateway",
         FindingKind::NoPort => "no port",
         FindingKind::NoSubnet => "no subnet",

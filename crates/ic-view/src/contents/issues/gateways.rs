@@ -40,7 +40,7 @@ pub fn unknown_gateways(contents: &Contents) -> Vec<Issue> {
 fn issue(zone: &NamedZone, port: &str, gateway: &str) -> Issue {
     let mut issue = Issue::new(
         FindingKind::NoGateway,
-        Severity::Warning,
+        Severity::Critical,
         zones_key("unknown-gateway", std::slice::from_ref(zone), ""),
         Text::from("A port of ")
             .name(&zone.name)

@@ -31,7 +31,7 @@ pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
 fn several_datapaths(name: &str) -> Issue {
     let mut issue = Issue::new(
         FindingKind::SwitchMismatch,
-        Severity::Warning,
+        Severity::Critical,
         key("datapaths", &[text_key(name)]),
         Text::from("Transit switch ")
             .name(name)
