@@ -56,7 +56,7 @@ groups:
           severity: critical
         annotations:
           summary: "Several clusters are registered under one name"
-          description: "They overwrite each other's rows. Give one of them another az-name: `ovn-ic-db doctor` says which."
+          description: "They overwrite each other's rows. Change the az-name of one, and restart its ovn-ic-controller at once. `ovn-ic-db doctor` says which."
 
       - alert: OvnIcDbAddressTwice
         expr: max by (job, kind) (ovn_ic_db_findings{kind="address_twice", severity="critical"}) > 0

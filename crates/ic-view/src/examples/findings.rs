@@ -188,12 +188,15 @@ fn critical() -> [Finding; 5] {
             "18T13:51:27",
             [
                 "Two clusters are registered as {az2}",
-                "Give one of them another `az-name`, in its ConfigMap `ovn-ic-config`.",
+                "Change the `az-name` of one, and restart its `ovn-ic-controller` at once.",
                 "Traffic to {az2} alternates between two clusters.",
                 "They overwrite each other's rows 140 times a second. One has the gateway az2-worker1 and connects \
                  from [192.168.72.10], the other has lab-worker1 and connects from [192.168.75.10].",
             ],
-            &["az2$ kubectl -n kube-system edit cm ovn-ic-config  # az-name"],
+            &[
+                "az2$ kubectl -n kube-system edit cm ovn-ic-config  # az-name",
+                "az2$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller",
+            ],
             vec![zone("az2")],
         ),
         finding(

@@ -53,11 +53,12 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     };
     let what = Text::new().plain(format!("{number} clusters are registered as "));
     let what = what.name(name);
-    let remedy = Text::from("Give one of them another ").code("az-name");
-    let remedy = remedy
-        .plain(", in its ConfigMap ")
-        .code("ovn-ic-config")
-        .plain(".");
+    // Until it restarts, Kube-OVN's controller deletes the rows of its former name every second. They are the rows of the
+    // cluster that keeps the name.
+    let remedy = Text::from("Change the ")
+        .code("az-name")
+        .plain(" of one, and restart its ");
+    let remedy = remedy.code("ovn-ic-controller").plain(" at once.");
     let mut issue = issue(FindingKind::ZoneTwice, "twins", zone, what, remedy);
     issue.effect = Text::from(
         "The other zones learn the subnets of one and then of the other, many times a second.",
@@ -76,10 +77,15 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
         evidence = evidence.plain(" connects from ").address(&writer.host);
     }
     issue.evidence = evidence.plain(".");
-    issue.commands = vec![Command {
+    let lines = [
+        "kubectl -n kube-system edit cm ovn-ic-config  # az-name",
+        "kubectl -n kube-system rollout restart deploy/ovn-ic-controller",
+    ];
+    let command = |line: &str| Command {
         at: name.clone(),
-        line: "kubectl -n kube-system edit cm ovn-ic-config  # az-name".to_owned(),
-    }];
+        line: line.to_owned(),
+    };
+    issue.commands = lines.map(command).into();
     issue.since = Some(contest.since);
     issue
 }

@@ -95,7 +95,7 @@ pub fn no_port(contents: &Contents) -> Vec<Issue> {
             .as_str()
             .into();
         issue.commands = first_command(zones, |zone| {
-            zone.command("kubectl -n kube-system logs deployment/kube-ovn-controller")
+            zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller")
         });
         issue
     })

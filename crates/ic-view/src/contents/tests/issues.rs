@@ -176,7 +176,7 @@ fn zones_lack_something() {
           Connect a router to a transit switch there. Kube-OVN does it by itself, or logs why not.
           No zone reaches it.
           No row of Port_Binding belongs to it.
-          az8$ kubectl -n kube-system logs deployment/kube-ovn-controller
+          az8$ kubectl -n kube-system logs deployment/ovn-ic-controller
           about az8
         no-subnet-az9 (warning): az9 advertises no subnet
           Set auto-route: \"true\" in its ConfigMap ovn-ic-config.
