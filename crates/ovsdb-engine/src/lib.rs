@@ -24,7 +24,6 @@ mod references;
 pub mod reply;
 mod roles;
 pub mod row;
-mod scan;
 mod table;
 pub mod transaction;
 mod unblock;

@@ -7,7 +7,6 @@ use ovsdb::{Atom, ColumnId, Condition, Datum, TableId, TableSchema};
 use crate::draft::Draft;
 use crate::index::index_hash;
 use crate::row::Row;
-use crate::scan::scan;
 
 /// Returns the rows of a table that satisfy every clause. Uses the UUID or a unique index if the condition specifies
 /// them, and otherwise scans the table.
@@ -33,7 +32,8 @@ pub(crate) fn find_rows(draft: &Draft, table: TableId, condition: &Condition) ->
         let rows = candidates.filter_map(|uuid| draft.row(table, &uuid));
         return rows.filter(matches).cloned().collect();
     }
-    scan(draft.version.table(table).rows(), condition, table_schema)
+    let rows = draft.version.table(table).rows();
+    rows.filter(matches).cloned().collect()
 }
 
 /// Returns whether [`find_rows`] needs no table scan.
