@@ -16,7 +16,8 @@ const COPY_BELOW: usize = 16 << 10;
 const EMPTY_CAPACITY: usize = 4 << 10;
 /// Maximum number of buffers in one write.
 const MAX_SLICES: usize = 16;
-/// Number of bytes after which other sessions get a turn to send.
+/// Number of bytes after which other sessions get a turn to send. This halves the slowest write beside clients that
+/// fetch large replies.
 const TURN_BYTES: usize = 256 << 10;
 
 /// A buffer that is freed when all of it is sent.

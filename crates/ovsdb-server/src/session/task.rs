@@ -20,9 +20,10 @@ pub(super) async fn serve(session: &mut Session) -> Result<Infallible, SessionEx
     let mut time_slice = TimeSlice::begin();
     loop {
         let more = session.step(readable, &mut events).await?;
-        readable = false;
-        // A client that constantly sends or reads would never let this task wait below.
-        if more || session.backlog || time_slice.is_over() {
+        // A client that constantly sends or reads would never let this task wait below. Sessions take turns after each
+        // read: if each kept the thread for its whole time slice, the last of 16 busy clients would wait for 80 ms.
+        let has_read = std::mem::take(&mut readable);
+        if more || has_read || session.backlog || time_slice.is_over() {
             tokio::task::yield_now().await;
             time_slice = TimeSlice::begin();
         }
