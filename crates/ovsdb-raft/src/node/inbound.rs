@@ -37,6 +37,16 @@ impl RunningMember {
         memory: MessageMemory,
     ) {
         let from = message.head.from;
+        // The transport rejects other clusters only once this server's own is known. A joining server may have asked the
+        // leaders of two clusters, and the snapshot of the second one can be queued behind that of the first.
+        if let Some(theirs) = message.head.cluster
+            && Some(theirs) != instance.store.cluster_id()
+        {
+            return self.warn_limited(|| {
+                let method = message.body.method();
+                format!("ignoring {method} from {from} of another cluster, {theirs}")
+            });
+        }
         if is_out_of_range(&message.body) {
             self.warn_limited(|| {
                 let method = message.body.method();

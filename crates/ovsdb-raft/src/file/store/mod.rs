@@ -97,6 +97,11 @@ impl Store {
         self.state().identity.clone()
     }
 
+    /// Returns `None` while a joining server has not heard of its cluster.
+    pub fn cluster_id(&self) -> Option<Uuid> {
+        self.state().identity.cluster_id
+    }
+
     /// Sets the ID of the cluster that the server is joining, unless it is known. Returns false if another ID is known.
     /// The file contains the ID from the first snapshot on.
     pub fn set_cluster_id(&self, cluster_id: Uuid) -> bool {
