@@ -64,7 +64,7 @@ instructions:
 build:
 	$(CARGO) build -p ovn-ic-db
 
-# The program is built with the tests of its own package. Two more tests than processors: those with containers mostly wait.
+# The program is built with the tests of its own package. Two more tests than CPUs: those with containers mostly wait.
 # Installing packages mostly waits, too.
 test:
 	@$(MAKE) packages & installing=$$!; $(MAKE) lint; status=$$?; wait $$installing && exit $$status
