@@ -1,5 +1,6 @@
 //! The part of the screen of `status --all` that shows the interconnection: all rows, then the view's findings and zones.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 
 use super::findings::write_findings;
@@ -9,7 +10,7 @@ use super::table::{Cell, Table};
 use super::zones::zone_list;
 use crate::format::counted;
 use crate::listing::{ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedZone, Listing};
-use crate::view::View;
+use crate::view::{FindingKind, Subject, View};
 
 const SWITCHES: [&str; 5] = ["NAME", "KIND", "TUNNEL KEY", "PORTS", "ROUTES"];
 const GATEWAYS: [&str; 3] = ["GATEWAY", "HOST", "TUNNELS"];
@@ -23,7 +24,11 @@ const ZONE_INDENT: usize = 4;
 /// after thousands of routes. `view` is `None` if no server has replied.
 pub fn status_all(listing: &Listing, view: Option<&View>) -> String {
     let mut out = String::new();
-    write_rows(&mut out, listing);
+    write_rows(
+        &mut out,
+        listing,
+        &view.map(overlap_marks).unwrap_or_default(),
+    );
     let Some(view) = view else {
         return out;
     };
@@ -40,7 +45,24 @@ pub fn status_all(listing: &Listing, view: Option<&View>) -> String {
     out
 }
 
-fn write_rows(out: &mut String, listing: &Listing) {
+/// Returns for each zone the lines that lead from its routes to the findings about them.
+fn overlap_marks(view: &View) -> HashMap<&str, Vec<String>> {
+    let mut marks = HashMap::<_, Vec<_>>::new();
+    let findings = view.findings.iter();
+    for finding in findings.filter(|finding| finding.kind == FindingKind::SubnetOverlap) {
+        for subject in &finding.subjects {
+            if let Subject::Subnet { zone, network } = subject {
+                let (network, number) = (ovsdb_util::text::line(network), finding.number);
+                let mark =
+                    format!("! {network} overlaps a subnet of another zone (finding {number})");
+                marks.entry(zone.as_str()).or_default().push(mark);
+            }
+        }
+    }
+    marks
+}
+
+fn write_rows(out: &mut String, listing: &Listing, marks: &HashMap<&str, Vec<String>>) {
     out.push_str(&paint("Interconnection", BOLD));
     if listing.southbound.error.is_none() {
         let zones = counted(listing.zones.len(), "zone");
@@ -54,6 +76,9 @@ fn write_rows(out: &mut String, listing: &Listing) {
         Table::of(&GATEWAYS, zone.gateways.iter().map(gateway)).write_uncut(out, ZONE_INDENT);
         Table::of(&PORTS, zone.ports.iter().map(port)).write_uncut(out, ZONE_INDENT);
         Table::of(&ROUTES, zone.routes.iter().map(route)).write_uncut(out, ZONE_INDENT);
+        for mark in marks.get(zone.name.as_str()).into_iter().flatten() {
+            let _ = writeln!(out, "{:ZONE_INDENT$}{}", "", paint(mark, YELLOW));
+        }
     }
     for error in listing.read_errors() {
         let line = format!("! {}", ovsdb_util::text::line(&error));

@@ -58,6 +58,11 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
             Ok((finding(&[])? == expected).then_some(()))
         })?;
         assert_eq!(finding(&["--all"])?, expected, "{prefixes:?}");
+        let all = text(&run(&["--all"])?);
+        for prefix in prefixes {
+            let mark = format!("    ! {prefix} overlaps a subnet of another zone");
+            assert_eq!(all.contains(&mark), expected.is_some(), "{all}");
+        }
     }
     Ok(())
 }
