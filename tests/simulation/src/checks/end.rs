@@ -44,6 +44,8 @@ impl Cluster {
         let mut next = FIRST_ROW;
         loop {
             self.maintain().await;
+            // A removal that began as the last step may end only after the first writes.
+            written.retain(|_, member| !self.members[*member].removed);
             let missing = self.missing(&written);
             if missing.is_none() {
                 break;
