@@ -138,7 +138,7 @@ async fn run_instance(
         Ok(instance) => Arc::new(instance),
         Err(why) => return ExitReason::Failed(why),
     };
-    if let Some(cluster) = store.identity().cluster_id {
+    if let Some(cluster) = store.cluster_id() {
         member.wire.peers.set_cluster(cluster);
     }
     member.core.lock().removal.was_member = false;

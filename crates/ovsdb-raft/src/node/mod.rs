@@ -151,7 +151,7 @@ impl Node {
     /// Returns the ID of the cluster, or `None` if the server is joining and does not know it yet.
     pub fn cluster_id(&self) -> Option<Uuid> {
         let instance = self.member.instance();
-        let known = instance.and_then(|instance| instance.store.identity().cluster_id);
+        let known = instance.and_then(|instance| instance.store.cluster_id());
         known.or(self.member.identity.cluster_id)
     }
 
