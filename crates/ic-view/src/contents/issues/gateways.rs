@@ -12,7 +12,8 @@ use crate::view::{FindingKind, Severity};
 
 /// Returns an issue for each zone with such a port. A zone without any gateway has an issue of its own.
 pub fn unknown_gateways(contents: &Contents) -> Vec<Issue> {
-    let gateways = contents.rows.values().filter_map(|row| match row {
+    let ids = contents.zones.values().flat_map(|zone| &zone.gateways);
+    let gateways = ids.filter_map(|id| match contents.rows.get(id)? {
         Row::Gateway { chassis, .. } => Some(chassis),
         _ => None,
     });
