@@ -325,7 +325,10 @@ fn run_backup(program: Program) -> Result<String> {
         second.ctl("ovn-nbctl", "ovnnb_db")?,
     ];
     nbctls[0].run("ls-add sw1")?;
-    output += &second.run(&[tcp, here, &listen[1], active, &follow[0], start])?;
+    let started = second.run(&[tcp, here, &listen[1], active, &follow[0], start])?;
+    // The script runs `ovn-nbctl init` on a backup too, which is rejected if it comes before the first copy.
+    let lines = started.split_inclusive('\n');
+    output.extend(lines.filter(|line| !line.contains("in read only mode")));
     let shows = |number: usize, name: &str| {
         wait_for(name, DEADLINE, || {
             let result = nbctls[number].ask(&["ls-list"])?;
