@@ -18,6 +18,7 @@ mod remembered;
 mod tests;
 mod tracker;
 mod twins;
+mod twins_issue;
 mod verdict;
 mod wording;
 mod writers;
@@ -329,7 +330,7 @@ impl Observer {
         let mut issues = members::issues(&self.members, now);
         for zone in self.zones.iter() {
             if let Some(contest) = self.contests.get(&zone.name) {
-                issues.push(zone_issues::twins(zone, contest));
+                issues.push(twins_issue::twins(zone, contest));
             }
             if let (Connection::Gone { since }, Some(presence)) =
                 (zone.connection, self.presence.get(&zone.name))

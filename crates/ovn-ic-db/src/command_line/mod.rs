@@ -8,12 +8,14 @@ use ic_node::settings::{KeyFlags, RunFlags};
 use ic_schemas::IcDatabase;
 
 mod cluster;
+mod doctor;
 mod view;
 
 pub use cluster::{
     ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
     TransferLeaderFlags,
 };
+pub use doctor::DoctorFlags;
 pub use view::{EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, ZoneCommand};
 
 /// An example in the help text of `run`.
@@ -60,7 +62,7 @@ pub enum Command {
     /// Show all findings with the commands that help, and what was checked
     ///
     /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only.
-    Doctor(QueryFlags),
+    Doctor(DoctorFlags),
     /// Back up the databases of running servers to files
     Backup(BackupFlags),
     /// Restore backups to running servers or to new files

@@ -7,14 +7,19 @@ use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
 use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, QueryFlags};
+use crate::command_line::{DoctorFlags, OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
 
 /// Exit status if there are warnings, but no critical findings. 2 stands for invalid flags.
 const WARNINGS_ONLY: u8 = 3;
 
-/// Runs the command. Returns the exit status for the worst finding.
-pub fn main(flags: &QueryFlags) -> ExitCode {
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &DoctorFlags) -> ExitCode {
+    show(&flags.query)
+}
+
+/// Prints the findings and the checks. Returns the exit status for the worst finding.
+fn show(flags: &QueryFlags) -> ExitCode {
     let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
         Ok(reply) => reply.view,
         Err(status) => return status,
