@@ -1,0 +1,251 @@
+//! The rules: which hosts are which zone or an operator, and what a zone may advertise.
+
+mod network;
+mod pattern;
+mod stored;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::fmt;
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+
+use network::NetworkMap;
+pub use network::{network_text, parse_network, parse_networks, route_prefix};
+pub use pattern::matches_pattern;
+pub use stored::{KEY_PREFIX, MODE_KEY, zone_key};
+
+/// What the guard does about a violation of the rules.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Mode {
+    /// Ignores it.
+    #[default]
+    Off,
+    /// Shows it, and refuses nothing.
+    Report,
+    /// Refuses or withholds it.
+    Enforce,
+}
+
+impl Mode {
+    /// Returns the value that is stored under [`MODE_KEY`].
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Mode::Off => "off",
+            Mode::Report => "report",
+            Mode::Enforce => "enforce",
+        }
+    }
+
+    fn parse(value: &str) -> Option<Mode> {
+        [Mode::Off, Mode::Report, Mode::Enforce]
+            .into_iter()
+            .find(|mode| mode.as_str().eq_ignore_ascii_case(network::unquoted(value)))
+    }
+}
+
+impl fmt::Display for Mode {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(self.as_str())
+    }
+}
+
+/// The clients that a rule applies to. One match is enough.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Hosts {
+    /// The networks that they connect from.
+    pub from: Vec<IpNet>,
+    /// The common names of their certificates.
+    pub certificates: Vec<String>,
+}
+
+impl Hosts {
+    /// Returns whether no client matches.
+    pub fn is_empty(&self) -> bool {
+        self.from.is_empty() && self.certificates.is_empty()
+    }
+}
+
+/// The rule of one zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ZoneRule {
+    pub hosts: Hosts,
+    /// The networks within which it may advertise. If empty, all that are not within another zone's.
+    pub prefixes: Vec<IpNet>,
+    /// The limit of distinct prefixes that it may advertise. `None` for no limit.
+    pub max_prefixes: Option<u32>,
+    /// Patterns for the transit switches that it may create, change and delete.
+    pub switches: Vec<String>,
+}
+
+impl ZoneRule {
+    /// Returns whether the zone may write the transit switch of this name.
+    pub fn may_write_switch(&self, name: &str) -> bool {
+        (self.switches.iter()).any(|pattern| matches_pattern(pattern, name))
+    }
+}
+
+/// A stored key that does not parse. It grants nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BrokenRule {
+    pub key: String,
+    pub value: String,
+    /// What is wrong with it.
+    pub error: String,
+}
+
+impl BrokenRule {
+    /// Returns the zone that the rule is for. `None` for other keys.
+    pub fn zone(&self) -> Option<&str> {
+        self.key.strip_prefix(stored::ZONE_PREFIX)
+    }
+}
+
+/// What the rules grant to a client.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Grant {
+    /// Whether the client may do everything.
+    pub is_operator: bool,
+    /// The zones whose rights it has.
+    pub zones: BTreeSet<String>,
+}
+
+/// The rules of one database, with indexes.
+#[derive(Debug, Clone, Default)]
+pub struct Rules {
+    stored: BTreeMap<String, String>,
+    mode: Mode,
+    zones: BTreeMap<String, ZoneRule>,
+    operators: BTreeMap<String, Hosts>,
+    broken: Vec<BrokenRule>,
+    by_certificate: HashMap<String, Grant>,
+    by_network: NetworkMap<Grant>,
+    zones_by_prefix: NetworkMap<BTreeSet<String>>,
+}
+
+impl PartialEq for Rules {
+    fn eq(&self, other: &Rules) -> bool {
+        self.stored == other.stored
+    }
+}
+
+impl Eq for Rules {}
+
+impl Rules {
+    /// Reads the rules among the pairs of `external_ids`.
+    ///
+    /// What does not parse opens nothing. So an unknown mode counts as `enforce`. What can be read of a broken rule
+    /// still takes its place: its hosts do not fall to a wider rule, and its prefixes do not become free for others.
+    pub fn parse<K: AsRef<str>, V: AsRef<str>>(pairs: impl IntoIterator<Item = (K, V)>) -> Rules {
+        let stored: BTreeMap<String, String> = (pairs.into_iter())
+            .filter(|(key, _)| key.as_ref().starts_with(KEY_PREFIX))
+            .map(|(key, value)| (key.as_ref().to_owned(), value.as_ref().to_owned()))
+            .collect();
+        let mut rules = Rules::default();
+        for (key, value) in &stored {
+            if let Err(error) = rules.add(key, value) {
+                let (key, value) = (key.clone(), value.clone());
+                rules.broken.push(BrokenRule { key, value, error });
+            }
+        }
+        Rules { stored, ..rules }
+    }
+
+    fn add(&mut self, key: &str, value: &str) -> Result<(), String> {
+        if key == MODE_KEY {
+            let mode = Mode::parse(value);
+            self.mode = mode.unwrap_or(Mode::Enforce);
+            let error = || format!("\"{value}\" is not off, report or enforce");
+            return mode.map(drop).ok_or_else(error);
+        }
+        let (rule, error) = stored::parse_value(value);
+        if let Some(zone) = key.strip_prefix(stored::ZONE_PREFIX) {
+            for prefix in &rule.prefixes {
+                self.zones_by_prefix.entry(*prefix).insert(zone.to_owned());
+            }
+            self.grant(&rule.hosts, |grant| {
+                grant.zones.extend(error.is_none().then(|| zone.to_owned()));
+            });
+            error.map_or(Ok(()), Err)?;
+            self.zones.insert(zone.to_owned(), rule);
+        } else if key.starts_with(stored::OPERATOR_PREFIX) {
+            let has_only_hosts =
+                rule.prefixes.is_empty() && rule.max_prefixes.is_none() && rule.switches.is_empty();
+            let too_much = || "an operator has only from= and certificate=".to_owned();
+            let error = error.or_else(|| (!has_only_hosts).then(too_much));
+            self.grant(&rule.hosts, |grant| grant.is_operator |= error.is_none());
+            error.map_or(Ok(()), Err)?;
+            self.operators.insert(key.to_owned(), rule.hosts);
+        } else {
+            return Err("this version does not know the key".into());
+        }
+        Ok(())
+    }
+
+    fn grant(&mut self, hosts: &Hosts, extend: impl Fn(&mut Grant)) {
+        for network in &hosts.from {
+            extend(self.by_network.entry(*network));
+        }
+        for name in &hosts.certificates {
+            extend(self.by_certificate.entry(name.clone()).or_default());
+        }
+    }
+
+    pub fn mode(&self) -> Mode {
+        self.mode
+    }
+
+    /// Returns the keys and values that the rules were read from.
+    pub fn stored(&self) -> &BTreeMap<String, String> {
+        &self.stored
+    }
+
+    /// Returns the rules of zones that parse, by the zone's name.
+    pub fn zones(&self) -> &BTreeMap<String, ZoneRule> {
+        &self.zones
+    }
+
+    /// Returns the rules of operators that parse, by their key.
+    pub fn operators(&self) -> &BTreeMap<String, Hosts> {
+        &self.operators
+    }
+
+    pub fn broken(&self) -> &[BrokenRule] {
+        &self.broken
+    }
+
+    /// Returns what a client is: by its certificate's name if a rule has that, else by the longest network that has
+    /// its address. `None` if no rule grants it anything.
+    pub fn identify(&self, address: Option<IpAddr>, certificate: Option<&str>) -> Option<&Grant> {
+        let by_address = || {
+            let host = IpNet::from(address?.to_canonical());
+            Some(self.by_network.containing(host).next()?.1)
+        };
+        (certificate.and_then(|name| self.by_certificate.get(name)))
+            .or_else(by_address)
+            .filter(|grant| grant.is_operator || !grant.zones.is_empty())
+    }
+
+    /// Returns whether a rule names a certificate. If not, a client's address alone decides what it is.
+    pub fn has_certificates(&self) -> bool {
+        !self.by_certificate.is_empty()
+    }
+
+    /// Returns the zones whose prefixes contain a network, each with that prefix, the longest first.
+    pub fn prefix_owners(&self, network: IpNet) -> impl Iterator<Item = (&str, IpNet)> {
+        (self.zones_by_prefix.containing(network))
+            .flat_map(|(prefix, zones)| zones.iter().map(move |zone| (zone.as_str(), prefix)))
+    }
+
+    /// Returns whether a zone may advertise a prefix, apart from its limit. A zone without a rule may not.
+    pub fn may_advertise(&self, zone: &str, prefix: IpNet) -> bool {
+        let mut owners = self.prefix_owners(prefix);
+        match self.zones.get(zone) {
+            None => false,
+            Some(rule) if rule.prefixes.is_empty() => owners.next().is_none(),
+            Some(_) => owners.any(|(owner, _)| owner == zone),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! The rules as keys of `external_ids`. This form is stored data: every later version must read it.
+//!
+//! A value is words `NAME=ITEM,ITEM`. In an item, `%XX` stands for a byte that would end it.
+
+use std::fmt::Write as _;
+
+use ipnet::IpNet;
+
+use super::network::{network_text, parse_network};
+use super::{Hosts, ZoneRule};
+
+/// The start of all keys of rules.
+pub const KEY_PREFIX: &str = "guard.";
+/// The key of the mode.
+pub const MODE_KEY: &str = "guard.mode";
+pub(super) const ZONE_PREFIX: &str = "guard.zone.";
+pub(super) const OPERATOR_PREFIX: &str = "guard.operator.";
+
+/// Returns the key of a zone's rule.
+pub fn zone_key(zone: &str) -> String {
+    format!("{ZONE_PREFIX}{zone}")
+}
+
+impl Hosts {
+    /// Returns the keys and values that make these hosts operators: one rule for each network and each certificate.
+    pub fn operator_entries(&self) -> Vec<(String, String)> {
+        let networks = self.from.iter().map(network_text);
+        let networks = networks.map(|text| (text.clone(), format!("from={text}")));
+        let certificates = self.certificates.iter().map(|name| {
+            let value = format!("certificate={}", encode(name));
+            (format!("certificate.{name}"), value)
+        });
+        (networks.chain(certificates))
+            .map(|(label, value)| (format!("{OPERATOR_PREFIX}{label}"), value))
+            .collect()
+    }
+}
+
+impl ZoneRule {
+    /// Returns the stored form.
+    pub fn to_value(&self) -> String {
+        let networks = |list: &[IpNet]| list.iter().map(network_text).collect::<Vec<_>>();
+        let names = |list: &[String]| list.iter().map(|name| encode(name)).collect::<Vec<_>>();
+        let limit = self.max_prefixes.iter().map(u32::to_string).collect();
+        let words = [
+            ("from", networks(&self.hosts.from)),
+            ("certificate", names(&self.hosts.certificates)),
+            ("prefixes", networks(&self.prefixes)),
+            ("max-prefixes", limit),
+            ("switches", names(&self.switches)),
+        ];
+        (words.iter().filter(|(_, items)| !items.is_empty()))
+            .map(|(name, items)| format!("{name}={}", items.join(",")))
+            .collect::<Vec<_>>()
+            .join(" ")
+    }
+}
+
+/// Returns all that can be read of a stored rule, and its first error.
+///
+/// An unknown word is an error, as a later version may use it to restrict the rule.
+pub(super) fn parse_value(value: &str) -> (ZoneRule, Option<String>) {
+    let mut rule = ZoneRule::default();
+    let mut first_error = None;
+    for word in value.split_whitespace() {
+        let Some((name, items)) = word.split_once('=') else {
+            first_error.get_or_insert(format!("\"{word}\" is not NAME=VALUE"));
+            continue;
+        };
+        for item in items.split(',') {
+            if let Err(error) = add_item(&mut rule, name, item) {
+                first_error.get_or_insert(error);
+            }
+        }
+    }
+    if rule.hosts.is_empty() {
+        first_error.get_or_insert("it has neither from= nor certificate=".into());
+    }
+    (rule, first_error)
+}
+
+fn add_item(rule: &mut ZoneRule, name: &str, item: &str) -> Result<(), String> {
+    match name {
+        "from" => rule.hosts.from.push(parse_network(item)?),
+        "certificate" => rule.hosts.certificates.push(decode(item)?),
+        "prefixes" => rule.prefixes.push(parse_network(item)?),
+        "switches" => rule.switches.push(decode(item)?),
+        "max-prefixes" => match (item.parse(), rule.max_prefixes) {
+            (Ok(limit), None) => rule.max_prefixes = Some(limit),
+            (Ok(_), Some(_)) => return Err("max-prefixes has two values".into()),
+            (Err(_), _) => return Err(format!("max-prefixes \"{item}\" is not a number")),
+        },
+        _ => return Err(format!("\"{name}\" is not a known part of a rule")),
+    }
+    Ok(())
+}
+
+fn encode(name: &str) -> String {
+    let mut text = String::new();
+    for c in name.chars() {
+        if c.is_whitespace() || c.is_control() || c == ',' || c == '%' {
+            for byte in c.encode_utf8(&mut [0; 4]).bytes() {
+                // Writing to a String cannot fail.
+                let _ = write!(text, "%{byte:02X}");
+            }
+        } else {
+            text.push(c);
+        }
+    }
+    text
+}
+
+fn decode(item: &str) -> Result<String, String> {
+    let mut parts = item.split('%');
+    let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
+    let wrong = || format!("\"{item}\" is empty or has a wrong escape (%XX)");
+    for part in parts {
+        let (digits, rest) = part.split_at_checked(2).ok_or_else(wrong)?;
+        bytes.push(u8::from_str_radix(digits, 16).map_err(|_| wrong())?);
+        bytes.extend(rest.bytes());
+    }
+    (String::from_utf8(bytes).ok())
+        .filter(|name| !name.is_empty())
+        .ok_or_else(wrong)
+}
