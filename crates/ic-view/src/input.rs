@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::view::{Role, Timestamp, Writer};
+use crate::view::{Platform, Role, Timestamp, Writer};
 
 /// A row's UUID.
 pub type RowId = u128;
@@ -14,14 +14,18 @@ pub enum Row {
     Switch {
         name: String,
         is_router: bool,
-        /// `external_ids:subnet` or `other_config:subnet`, as it stands there.
+        /// `external_ids:subnet` or `other_config:subnet`, as it stands there, or the subnets that Incus has drawn.
         subnets: String,
+        /// What has marked it as its own.
+        platform: Platform,
     },
     /// `Transit_Switch_Port` or `Transit_Router_Port` of the northbound database.
     PortRequest {
         name: String,
         /// The chassis that the port is to be bound to. Empty if it names none.
         chassis: String,
+        /// The networks of a router's port, separated by spaces.
+        networks: String,
     },
     /// `Availability_Zone`.
     Zone { name: String },
@@ -46,6 +50,8 @@ pub enum Row {
         key: i64,
         /// Whether it belongs to a router.
         is_router: bool,
+        /// The northbound row that it belongs to. `None` if it names none.
+        owner: Option<RowId>,
     },
     /// `Port_Binding`.
     Port {
@@ -60,6 +66,8 @@ pub enum Row {
         /// MAC and IP addresses, as they stand there.
         address: String,
         key: i64,
+        /// `external_ids:router-id`: the zone's router behind it. Empty if it names none.
+        router: String,
     },
     /// `Route`.
     Route {

@@ -58,6 +58,12 @@ impl Text {
         self
     }
 
+    /// Appends another text.
+    pub fn append(mut self, other: Text) -> Text {
+        self.0.extend(other.0);
+        self
+    }
+
     /// Appends an address or subnet.
     pub fn address(mut self, text: impl Into<String>) -> Text {
         self.0.push(Span::Address(text.into()));

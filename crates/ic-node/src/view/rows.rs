@@ -2,6 +2,7 @@
 //! schemas lack some of them.
 
 use ic_view::input;
+use ic_view::view::Platform;
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
 use ovsdb_engine::Row;
 
@@ -20,6 +21,7 @@ enum Columns {
     PortRequest {
         name: MaybeColumn,
         chassis: MaybeColumn,
+        networks: MaybeColumn,
     },
     Zone {
         name: MaybeColumn,
@@ -38,6 +40,7 @@ enum Columns {
         switch: MaybeColumn,
         key: MaybeColumn,
         kind: MaybeColumn,
+        owner: MaybeColumn,
     },
     Port {
         zone: MaybeColumn,
@@ -47,6 +50,7 @@ enum Columns {
         gateway: MaybeColumn,
         address: MaybeColumn,
         key: MaybeColumn,
+        external_ids: MaybeColumn,
     },
     Route {
         zone: MaybeColumn,
@@ -99,11 +103,17 @@ impl RowReader {
                 is_router,
                 subnets: map_value(row, external_ids, SUBNET)
                     .or_else(|| map_value(row, other_config, SUBNET))
-                    .unwrap_or_default(),
+                    .unwrap_or_else(|| incus_subnets(row, external_ids)),
+                platform: platform(row, external_ids),
             },
-            Columns::PortRequest { name, chassis } => input::Row::PortRequest {
+            Columns::PortRequest {
+                name,
+                chassis,
+                networks,
+            } => input::Row::PortRequest {
                 name: text(row, name),
                 chassis: text(row, chassis),
+                networks: words(row, networks),
             },
             Columns::Zone { name } => input::Row::Zone {
                 name: text(row, name),
@@ -123,10 +133,16 @@ impl RowReader {
                 kind: text(row, kind),
                 address: text(row, address),
             },
-            Columns::Datapath { switch, key, kind } => input::Row::Datapath {
+            Columns::Datapath {
+                switch,
+                key,
+                kind,
+                owner,
+            } => input::Row::Datapath {
                 switch: text(row, switch),
                 key: integer(row, key),
                 is_router: text(row, kind) == ROUTER_DATAPATH,
+                owner: id(row, owner),
             },
             Columns::Port {
                 zone,
@@ -136,6 +152,7 @@ impl RowReader {
                 gateway,
                 address,
                 key,
+                external_ids,
             } => input::Row::Port {
                 zone: id(row, zone),
                 name: text(row, name),
@@ -144,6 +161,7 @@ impl RowReader {
                 gateway: optional_text(row, gateway),
                 address: text(row, address),
                 key: integer(row, key),
+                router: map_value(row, external_ids, "router-id").unwrap_or_default(),
             },
             Columns::Route {
                 zone,
@@ -180,6 +198,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
         "Transit_Switch_Port" | "Transit_Router_Port" => Columns::PortRequest {
             name: find("name"),
             chassis: find("chassis"),
+            networks: find("networks"),
         },
         "Availability_Zone" => Columns::Zone { name: find("name") },
         "Gateway" => Columns::Gateway {
@@ -196,6 +215,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             switch: find("transit_switch"),
             key: find("tunnel_key"),
             kind: find("type"),
+            owner: find("nb_ic_uuid"),
         },
         "Port_Binding" => Columns::Port {
             zone: find("availability_zone"),
@@ -205,6 +225,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             gateway: find("gateway"),
             address: find("address"),
             key: find("tunnel_key"),
+            external_ids: find("external_ids"),
         },
         "Route" => Columns::Route {
             zone: find("availability_zone"),
@@ -226,6 +247,30 @@ fn atoms(row: &Row, column: MaybeColumn) -> &[Atom] {
 fn text(row: &Row, column: MaybeColumn) -> String {
     let text = atoms(row, column).first().and_then(Atom::as_str);
     text.unwrap_or_default().to_owned()
+}
+
+/// Returns the texts of a set, separated by spaces.
+fn words(row: &Row, column: MaybeColumn) -> String {
+    let words: Vec<&str> = atoms(row, column).iter().filter_map(Atom::as_str).collect();
+    words.join(" ")
+}
+
+/// Returns what has marked a transit switch as its own.
+fn platform(row: &Row, external_ids: MaybeColumn) -> Platform {
+    let value = |key| map_value(row, external_ids, key);
+    match (value("incus-managed"), value("vendor").as_deref()) {
+        (Some(_), _) => Platform::Incus,
+        (None, Some("kube-ovn")) => Platform::KubeOvn,
+        (None, _) => Platform::Unknown,
+    }
+}
+
+fn incus_subnets(row: &Row, external_ids: MaybeColumn) -> String {
+    let keys = ["incus-subnet-ipv4", "incus-subnet-ipv6"].into_iter();
+    let subnets: Vec<String> = keys
+        .filter_map(|key| map_value(row, external_ids, key))
+        .collect();
+    subnets.join(",")
 }
 
 fn optional_text(row: &Row, column: MaybeColumn) -> Option<String> {
@@ -305,6 +350,7 @@ mod tests {
                     switch,
                     key: 7,
                     is_router: false,
+                    owner: None,
                 },
                 Input::Gateway {
                     zone: Some(zone),
@@ -357,6 +403,7 @@ mod tests {
             name: name.to_owned(),
             is_router,
             subnets: subnets.to_owned(),
+            platform: Platform::Unknown,
         };
         let old = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"ts","external_ids":["map",[["subnet","169.254.100.0/24"]]]}},
             {"op":"insert","table":"Transit_Switch","row":{"name":"ts1","other_config":["map",[["subnet","fe80::/112"]]]}}"#;
@@ -376,8 +423,24 @@ mod tests {
     }
 
     #[test]
+    fn marks_of_incus_are_read() {
+        let switch = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"ts","external_ids":["map",
+            [["incus-managed","true"],["incus-subnet-ipv4","169.254.7.16/28"],["incus-subnet-ipv6","fd42::/64"]]]}}"#;
+        let expected = Input::Switch {
+            name: "ts".to_owned(),
+            is_router: false,
+            subnets: "169.254.7.16/28,fd42::/64".to_owned(),
+            platform: Platform::Incus,
+        };
+        assert_eq!(
+            rows(IcDatabase::Northbound, SchemaPolicy::Newest, &[switch]),
+            [expected]
+        );
+    }
+
+    #[test]
     fn requested_chassis_of_a_port_is_read() {
-        let port = r#"{"op":"insert","table":"Transit_Router_Port","uuid-name":"p","row":{"name":"tr-p","chassis":"gw9","tr_uuid":["named-uuid","r"]}}"#;
+        let port = r#"{"op":"insert","table":"Transit_Router_Port","uuid-name":"p","row":{"name":"tr-p","chassis":"gw9","networks":"100.65.0.1/30","tr_uuid":["named-uuid","r"]}}"#;
         let router = r#"{"op":"insert","table":"Transit_Router","uuid-name":"r","row":{"name":"tr","ports":["named-uuid","p"]}}"#;
         let rows = rows(
             IcDatabase::Northbound,
@@ -387,6 +450,7 @@ mod tests {
         let expected = Input::PortRequest {
             name: "tr-p".to_owned(),
             chassis: "gw9".to_owned(),
+            networks: "100.65.0.1/30".to_owned(),
         };
         assert!(rows.contains(&expected), "{rows:?}");
     }

@@ -9,6 +9,7 @@ mod name_order;
 mod network;
 mod next_hops;
 mod overlaps;
+mod platforms;
 mod switches;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -149,8 +150,10 @@ impl Contents {
                 name,
                 is_router,
                 subnets,
+                platform,
             } => {
                 let switches = &mut self.switches;
+                switches.set_platform(name, *platform, is_present);
                 switches.set_switch(id, name, *is_router, subnets, is_present);
             }
             Row::Zone { name } => {
@@ -182,18 +185,20 @@ impl Contents {
                 switch,
                 key,
                 is_router,
+                ..
             } => {
                 self.switches.set_datapath(switch, *is_router, is_present);
                 self.tunnel_keys.set(*key, id, is_present);
             }
             Row::Port {
                 zone,
+                name,
                 switch,
                 address,
                 ..
             } => {
                 let zone = zone.unwrap_or_default();
-                self.switches.set_port(switch, is_present);
+                self.switches.set_port(switch, name, is_present);
                 for address in port_addresses(address) {
                     let key = (switch.clone(), Address::Ip(address));
                     self.port_addresses.set(key, zone, is_present);
@@ -229,8 +234,9 @@ impl Contents {
                 continue;
             };
             let summary = match &rows.summary {
-                Some(summary) => Arc::clone(summary),
-                None => Arc::new(summarize(self, id, rows, SUMMARY_SUBNETS)),
+                // The platform also depends on rows that are not the zone's.
+                Some(summary) if summary.platform == self.platform(rows) => Arc::clone(summary),
+                _ => Arc::new(summarize(self, id, rows, SUMMARY_SUBNETS)),
             };
             zones.push(Arc::clone(&summary));
             if let Some(rows) = self.zones.get_mut(&id) {

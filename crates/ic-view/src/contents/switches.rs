@@ -5,8 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::claims::count;
 use super::name_order::compare_names;
 use super::network::Network;
+use super::platforms::after_switch;
 use crate::input::RowId;
-use crate::view::Switch;
+use crate::view::{Platform, Switch};
 
 /// Transit switches and routers, and what belongs to them in the southbound database.
 #[derive(Debug, Default)]
@@ -25,6 +26,10 @@ struct SwitchRows {
     northbound: BTreeMap<RowId, String>,
     datapaths: usize,
     ports: usize,
+    /// The number of ports whose names begin with that of the switch.
+    named_ports: usize,
+    kube_ovn_marks: usize,
+    incus_marks: usize,
 }
 
 impl Switches {
@@ -62,8 +67,39 @@ impl Switches {
     }
 
     /// Adds a port, or removes it.
-    pub fn set_port(&mut self, switch: &str, is_present: bool) {
-        self.change(switch, |switch| count(&mut switch.ports, is_present));
+    pub fn set_port(&mut self, switch: &str, port: &str, is_present: bool) {
+        let is_named = after_switch(port, switch).is_some();
+        self.change(switch, |switch| {
+            count(&mut switch.ports, is_present);
+            if is_named {
+                count(&mut switch.named_ports, is_present);
+            }
+        });
+    }
+
+    /// Adds the mark of a platform to a switch, or removes it.
+    pub fn set_platform(&mut self, name: &str, platform: Platform, is_present: bool) {
+        let switch = self.switches.entry(name.to_owned()).or_default();
+        match platform {
+            Platform::KubeOvn => count(&mut switch.kube_ovn_marks, is_present),
+            Platform::Incus => count(&mut switch.incus_marks, is_present),
+            Platform::Ovn | Platform::Unknown => {}
+        }
+    }
+
+    /// Returns what has marked a switch as its own.
+    pub fn platform(&self, name: &str) -> Platform {
+        match self.switches.get(name) {
+            Some(switch) if switch.incus_marks > 0 => Platform::Incus,
+            Some(switch) if switch.kube_ovn_marks > 0 => Platform::KubeOvn,
+            _ => Platform::Unknown,
+        }
+    }
+
+    /// Returns whether a switch of this platform has a port that is named as the platform does it.
+    pub fn is_used_by(&self, platform: Platform) -> bool {
+        let mut switches = self.switches.iter();
+        switches.any(|(name, switch)| switch.named_ports > 0 && self.platform(name) == platform)
     }
 
     fn change(&mut self, name: &str, change: impl FnOnce(&mut SwitchRows)) {

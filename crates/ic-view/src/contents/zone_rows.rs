@@ -62,6 +62,7 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
     Zone {
         id: uuid(id),
         name: rows.name.clone().unwrap_or_default(),
+        platform: contents.platform(rows),
         gateways,
         ports,
         subnet_count: subnets.len() + groups.count(),

@@ -87,6 +87,7 @@ impl ZoneFacts<'_> {
         });
         let subnets: Vec<Subnet> = subnets.collect();
         Zone {
+            platform: crate::view::Platform::KubeOvn,
             id: format!("{network:08x}-5ae1-4c0f-9a57-3f0d6a1c2b44"),
             name: (*name).to_owned(),
             connection: Connection::Connected { since: self.since },

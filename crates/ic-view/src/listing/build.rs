@@ -54,7 +54,7 @@ fn zones(rows: &Rows) -> Vec<ListedZone> {
     for (id, row) in rows {
         match row {
             Row::Zone { name } => zones.entry(*id).or_default().name.clone_from(name),
-            Row::PortRequest { name, chassis } if !chassis.is_empty() => {
+            Row::PortRequest { name, chassis, .. } if !chassis.is_empty() => {
                 requested_chassis.insert(name, chassis);
             }
             _ => {}
@@ -174,6 +174,7 @@ fn switches(rows: &Rows, zones: &[ListedZone], has_northbound: bool) -> Vec<List
                 switch,
                 key,
                 is_router,
+                ..
             } => change(switch, *is_router, &|switch| {
                 switch.tunnel_keys.push(*key);
                 switch.tunnel_keys.sort_unstable();

@@ -26,6 +26,7 @@ fn json_has_the_values_as_they_were_written() {
     let request = Row::PortRequest {
         name: "ts-az1".to_owned(),
         chassis: "gw9".to_owned(),
+        networks: String::new(),
     };
     let rows = &mut northbound.as_mut().expect("rows").rows;
     rows.push((id("request"), Some(request)));

@@ -163,3 +163,11 @@ pub struct Command {
     /// The command, with a comment if need be.
     pub line: String,
 }
+
+impl Command {
+    /// Creates a command that is typed in a cluster or on a host, or anywhere if `at` is empty.
+    pub fn new(at: impl Into<String>, line: impl Into<String>) -> Command {
+        let (at, line) = (at.into(), line.into());
+        Command { at, line }
+    }
+}

@@ -4,6 +4,7 @@
 //! some, so every member has a default.
 
 mod findings;
+mod platform;
 mod role;
 
 use std::sync::Arc;
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
 pub use findings::{Command, Finding, FindingKind, Subject};
+pub use platform::Platform;
 pub use role::Role;
 
 /// Milliseconds since 1970, UTC.
@@ -156,6 +158,8 @@ pub struct Zone {
     pub id: String,
     /// Its name, whole.
     pub name: String,
+    /// What manages it.
+    pub platform: Platform,
     /// Whether its `ovn-ic` is connected.
     pub connection: Connection,
     /// The hosts that write its rows, the longest connected first. More than one are several clusters under one name.

@@ -12,6 +12,7 @@
 //! `port` is named as Kube-OVN does it, `plain-port` is not. `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
 
 use crate::input::{Row, RowChange, RowId};
+use crate::view::Platform;
 
 /// Returns the UUID of the row with this name.
 pub fn id(name: &str) -> RowId {
@@ -40,11 +41,17 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             name: word(1),
             is_router: kind == "router",
             subnets: word(2),
+            platform: match (word(1).as_str(), word(3).as_str()) {
+                (_, "incus") => Platform::Incus,
+                ("ts", _) => Platform::KubeOvn,
+                _ => Platform::Unknown,
+            },
         },
         "datapath" => Row::Datapath {
             switch: word(1).replace("router", ""),
             key: word(2).parse().expect("a number"),
             is_router: word(1) == "router",
+            owner: None,
         },
         "zone" => Row::Zone { name: word(1) },
         "gateway" => {
@@ -73,6 +80,7 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             gateway: Some(format!("chassis-{}", word(4))).filter(|_| words.len() > 4),
             address: format!("02:00:00:00:00:01 {}/24", word(3)),
             key: 1,
+            router: String::new(),
         },
         "route" => Row::Route {
             names_router: None,

@@ -98,11 +98,13 @@ fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 name: (*name).to_owned(),
                 is_router: false,
                 subnets: "169.254.100.0/24".to_owned(),
+                platform: crate::view::Platform::KubeOvn,
             };
             let datapath = Row::Datapath {
                 switch: (*name).to_owned(),
                 key: name.len() as i64,
                 is_router: false,
+                owner: None,
             };
             let rows = [("switch", switch), ("datapath", datapath)];
             let rows = rows.map(|(key, row)| (format!("{key} {name}"), Some(row)));
@@ -218,6 +220,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 gateway: Some(format!("chassis-{gateway}")),
                 address: format!("02:00:00:00:00:01 {address}/24"),
                 key: 1,
+                router: String::new(),
             };
             vec![(format!("{zone} port {switch}"), port)]
         }

@@ -1,0 +1,83 @@
+//! What manages a zone, which decides how it is mended.
+
+use serde::{Deserialize, Serialize};
+
+use super::Command;
+use crate::text::Text;
+
+/// What manages a zone or a transit switch, as far as the rows show it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Platform {
+    KubeOvn,
+    Incus,
+    /// OVN's own commands, or a program that leaves no mark.
+    Ovn,
+    /// Kube-OVN or another one.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl Platform {
+    /// Returns the platform that all have, or [`Platform::Unknown`] if they differ.
+    pub fn common(platforms: impl IntoIterator<Item = Platform>) -> Platform {
+        let common = platforms.into_iter().reduce(|a, b| match (a, b) {
+            _ if a == b => a,
+            _ if a.may_be_kube_ovn() || b.may_be_kube_ovn() => Platform::Unknown,
+            _ => Platform::Ovn,
+        });
+        common.unwrap_or_default()
+    }
+
+    /// Returns whether advice for Kube-OVN is given.
+    pub fn may_be_kube_ovn(self) -> bool {
+        matches!(self, Platform::KubeOvn | Platform::Unknown)
+    }
+
+    /// Returns the remedy that fits, or both. Each is whole sentences; Incus is mended with OVN's commands.
+    pub fn remedy(self, kube_ovn: Text, other: Text) -> Text {
+        match self {
+            Platform::KubeOvn => kube_ovn,
+            Platform::Incus | Platform::Ovn => other,
+            Platform::Unknown => Text::from("With Kube-OVN: ")
+                .append(kube_ovn)
+                .plain(" Otherwise: ")
+                .append(other),
+        }
+    }
+
+    /// Returns the commands that fit, or both: first those of Kube-OVN.
+    pub fn commands(
+        self,
+        kube_ovn: impl IntoIterator<Item = Command>,
+        other: impl IntoIterator<Item = Command>,
+    ) -> Vec<Command> {
+        let kube_ovn = kube_ovn.into_iter().filter(|_| self.may_be_kube_ovn());
+        let other = other.into_iter().filter(|_| self != Platform::KubeOvn);
+        kube_ovn.chain(other).collect()
+    }
+
+    /// Returns the commands that show the end of the log of a zone's `ovn-ic`. In Kube-OVN it runs as a daemon, so
+    /// `kubectl logs` lacks it.
+    pub fn ovn_ic_log(self, zone: &str) -> Vec<Command> {
+        let tail = "tail /var/log/ovn/ovn-ic.log";
+        let in_pod = format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {tail}");
+        self.commands([Command::new(zone, in_pod)], [Command::new(zone, tail)])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_platform_gets_both_remedies() {
+        let remedy = |platform: Platform| platform.remedy("A.".into(), "B.".into()).to_string();
+        assert_eq!(remedy(Platform::KubeOvn), "A.");
+        assert_eq!(remedy(Platform::Incus), "B.");
+        assert_eq!(remedy(Platform::Unknown), "With Kube-OVN: A. Otherwise: B.");
+        let count = |platform: Platform| platform.ovn_ic_log("az1").len();
+        assert_eq!((count(Platform::Ovn), count(Platform::Unknown)), (1, 2));
+    }
+}
