@@ -1,5 +1,6 @@
 # make run    the program                    make test   everything that must pass
 # make check  format, lints and quick tests, which need no other programs
+# make demo   three zones whose pods ping each other, to play with; as root. OVN=25.03, NODES=3
 # make world  two zones with real daemons
 # make bench  ours beside Debian's server    make soak   random requests and faults for hours
 # make image  the container images           make dist   all files of a release, in dist/
@@ -16,7 +17,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions build test upgrade-test image dist world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions build test upgrade-test image dist demo world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -158,6 +159,12 @@ upgrade-test: packages build
 	CARGO_TARGET_DIR=$$target $(CARGO) build --locked --manifest-path $$tree/Cargo.toml -p ovn-ic-db; \
 	EARLIER_OVN_IC_DB=$$target/debug/ovn-ic-db \
 		$(CARGO) test -p ovn-ic-db-tests --test cluster earlier_version -- --ignored --nocapture
+
+# Three zones with real packets, until Ctrl-C. The program says which package is missing.
+demo:
+	@[ "$$(id -u)" = 0 ] || { echo "make demo needs root, to create namespaces and network devices" >&2; exit 1; }
+	$(CARGO) build --workspace --bin ovn-ic-db --bin demo
+	@exec $${CARGO_TARGET_DIR:-target}/debug/demo
 
 # Two availability zones with real daemons on the reference and on ours, with times side by side.
 world: packages build

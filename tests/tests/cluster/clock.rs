@@ -9,6 +9,7 @@ use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::cluster::{
     Kind, Node, Options, Plan, Site, Variables, Wiring, under_workload,
 };
+use ovn_ic_db_tests::packets::libfaketime;
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 
@@ -20,14 +21,6 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
-/// Returns the path of the library, which depends on the architecture.
-fn library() -> Result<PathBuf> {
-    let folders = fs::read_dir("/usr/lib")?.flatten();
-    let mut files = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    let missing = "libfaketime is missing; install the Debian package `faketime`";
-    files.find(|file| file.exists()).context(missing)
-}
-
 /// Returns the path of the file that contains the offset of a node's clock.
 fn offset_file(node: &Node) -> PathBuf {
     node.folder().join("clock")
@@ -36,7 +29,7 @@ fn offset_file(node: &Node) -> PathBuf {
 /// Returns the variables that load the library. It changes the wall clock alone. Timers use the monotonic clock, which
 /// does not jump on a real machine either.
 fn clock_variables(node: &Node, _: &Site) -> Vec<(String, String)> {
-    let library = library().unwrap_or_default();
+    let library = libfaketime().unwrap_or_default();
     let variables = [
         ("LD_PRELOAD", library.display().to_string()),
         (
@@ -67,7 +60,7 @@ fn offset(node: &Node) -> Result<i64> {
 
 #[test]
 fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
-    library()?;
+    libfaketime()?;
     let options = Options {
         variables: Variables::new(clock_variables),
         ..Options::three(Kind::OvnIcDb, Wiring::Loopback)

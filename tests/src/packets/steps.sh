@@ -1,0 +1,183 @@
+# The environment of each shell at a host, and the steps that build and change the world. Each step acts at the host
+# where it is called, and must be called under `set -e`.
+#
+# A host with the number N has 198.51.100.N on the network `mgmt`, over which ovn-ic reaches the database. A gateway also
+# has the tunnel addresses 192.0.2.N and 2001:db8::N on `wan`. Two networks, as TCP through the userspace datapath would
+# need checksum offload turned off.
+
+set -a
+. /run/world/variables
+OVS_RUNDIR=$HOME OVS_DBDIR=$HOME OVS_LOGDIR=$HOME OVS_SYSCONFDIR=$HOME
+OVN_RUNDIR=$HOME OVN_DBDIR=$HOME OVN_LOGDIR=$HOME OVN_SYSCONFDIR=$HOME
+OVS_SYSLOG_METHOD=null
+# At a node, the tools use its Unix sockets.
+[[ $HOST == db* ]] || OVN_IC_NB_DB=$NB_REMOTES OVN_IC_SB_DB=$SB_REMOTES
+[ ! -e "$HOME/variables" ] || . "$HOME/variables"
+set +a
+[[ $- != *i* ]] || PS1="$HOST\$ "
+
+# Repeats a command until it succeeds. The caller of the shell has a deadline.
+await() {
+    until "$@" >/dev/null 2>&1; do sleep 0.05; done
+}
+
+not() {
+    ! "$@"
+}
+
+# remember NAME=VALUE...: sets variables for this and all later shells at this host.
+remember() {
+    local assignment
+    for assignment; do
+        printf '%s=%q\n' "${assignment%%=*}" "${assignment#*=}" >>"$HOME/variables"
+        export "$assignment"
+    done
+}
+
+### Hosts
+
+# new_namespace NAME
+new_namespace() {
+    mkdir "/run/hosts/$1"
+    # `ip netns add` would change the propagation of mounts.
+    touch "/run/netns/$1"
+    unshare --net="/run/netns/$1" sh -c 'ip link set lo up; echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad'
+}
+
+# plug NETWORK: connects this host to `mgmt` or `wan`, by a link of that name.
+plug() {
+    ip link add "$1" up type veth peer name "$1$NUMBER" netns internet
+    on internet ip link set "$1$NUMBER" master "$1" up
+}
+
+# add_host NAME NUMBER
+add_host() {
+    new_namespace "$1"
+    printf 'NUMBER=%s\n' "$2" >"/run/hosts/$1/variables"
+    on "$1" bash -ec 'plug mgmt; ip address add "198.51.100.$NUMBER/24" dev mgmt'
+}
+
+### Daemons
+
+# daemon NAME PROGRAM ARGUMENTS...: returns when the daemon has started.
+daemon() {
+    "${@:2}" --detach --no-chdir -vconsole:off --pidfile="$HOME/$1.pid" --log-file="$HOME/$1.log"
+}
+
+# stop NAME [SIGNAL]: ends a daemon, and waits for its end.
+stop() {
+    local pid
+    pid=$(<"$HOME/$1.pid")
+    kill "-${2:-TERM}" "$pid"
+    await not kill -0 "$pid"
+    rm -f "$HOME/$1.pid"
+}
+
+# serve NAME SCHEMA: an ovsdb-server at NAME.sock, where the tools look by default.
+serve() {
+    ovsdb-tool create "$1.db" "$2"
+    daemon "$1" ovsdb-server --remote="punix:$HOME/$1.sock" "$1.db"
+}
+
+# The server's wall clock is ahead by the seconds in /run/world/clock. Its timers use the monotonic clock.
+start_database() {
+    LD_PRELOAD=$LIBFAKETIME FAKETIME_TIMESTAMP_FILE=/run/world/clock FAKETIME_NO_CACHE=1 \
+        FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 setsid ovn-ic-db run </dev/null >>database.log 2>&1 &
+    echo $! >database.pid
+}
+
+start_ic() {
+    daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB"
+}
+
+start_controller() {
+    daemon ovn-controller ovn-controller
+}
+
+### Zones
+
+# add_zone NUMBER NAME: the host azNUMBER with a zone, the pod podNUMBER, and a port on `ts`. The port is made in the
+# background, as a zone that the database refuses does not see the switch.
+add_zone() {
+    add_host "az$1" "$1"
+    on "az$1" bash -ec "start_zone $2; add_subnet pod$1 10.$((15 + $1)).0.1/16 10.$((15 + $1)).0.2
+        join_switch ts 169.254.100.$1/24 >join.log 2>&1 &"
+}
+
+# start_zone NAME: the central part of a zone with the router `router`, and a gateway, on this host.
+start_zone() {
+    serve ovnnb_db "$SCHEMAS/ovn/ovn-nb.ovsschema"
+    serve ovnsb_db "$SCHEMAS/ovn/ovn-sb.ovsschema"
+    ovn-nbctl init -- set NB_Global . name="$1" options:ic-route-adv=true options:ic-route-learn=true -- lr-add router
+    daemon ovn-northd ovn-northd
+    start_gateway "$HOST"
+    start_ic
+}
+
+# start_gateway ZONE_HOST: makes this host a gateway of a zone, with the chassis gw-HOST and the host name HOST-gw.
+start_gateway() {
+    ln -s "$HOST" "/run/hosts/$HOST-gw"
+    remember OVN_NB_DB="unix:/run/hosts/$1/ovnnb_db.sock" OVN_SB_DB="unix:/run/hosts/$1/ovnsb_db.sock"
+    plug wan
+    # Only the bridge may answer ARP and neighbour discovery, not the kernel on the link below it.
+    ip link set wan arp off
+    echo 1 >/proc/sys/net/ipv6/conf/wan/disable_ipv6
+    serve db "$SCHEMAS/openvswitch/vswitch.ovsschema"
+    ovs-vsctl --no-wait init
+    daemon ovs-vswitchd ovs-vswitchd --disable-system
+    # Without probes, a busy machine cannot make ovn-controller reconnect and replace its flows.
+    ovs-vsctl set Open_vSwitch . external_ids:{system-id="gw-$HOST",hostname="$HOST-gw",ovn-remote="$OVN_SB_DB"} \
+        external_ids:{ovn-encap-type=geneve,ovn-encap-ip="192.0.2.$NUMBER",ovn-is-interconn=true} \
+        external_ids:{ovn-bridge-datapath-type=netdev,ovn-openflow-probe-interval=0,ovn-remote-probe-interval=0} \
+        -- add-br br-int -- set Bridge br-int datapath_type=netdev fail_mode=secure \
+        -- add-br br-phy -- set Bridge br-phy datapath_type=netdev -- add-port br-phy wan
+    ip -batch - <<END
+address add 192.0.2.$NUMBER/24 dev br-phy
+address add 2001:db8::$NUMBER/64 dev br-phy
+link set br-phy up
+END
+    start_controller
+}
+
+# Prints a MAC address that only this host and these words have.
+mac() {
+    local sum
+    sum=$(md5sum <<<"$HOST $*")
+    printf '02:%02x:%s:%s:%s:%s' "$NUMBER" "${sum:0:2}" "${sum:2:2}" "${sum:4:2}" "${sum:6:2}"
+}
+
+# attach SWITCH SWITCH_PORT ROUTER_PORT ADDRESS/LENGTH...: connects the router $ROUTER, by default `router`, to a switch.
+attach() {
+    ovn-nbctl lrp-add "${ROUTER:-router}" "$3" "$(mac "$3")" "${@:4}" -- lsp-add "$1" "$2" \
+        -- lsp-set-type "$2" router -- lsp-set-addresses "$2" router -- lsp-set-options "$2" router-port="$3"
+}
+
+# join_switch SWITCH ADDRESS/LENGTH...: connects the router to a transit switch through this host's gateway. The ports
+# are SWITCH-HOST and HOST-SWITCH.
+join_switch() {
+    ovn-nbctl wait-until Logical_Switch "$1"
+    attach "$1" "$1-$HOST" "$HOST-$1" "${@:2}"
+    ovn-nbctl lrp-set-gateway-chassis "$HOST-$1" "gw-$HOST" 10
+}
+
+# leave_switch SWITCH
+leave_switch() {
+    ovn-nbctl lsp-del "$1-$HOST" -- lrp-del "$HOST-$1"
+}
+
+# add_subnet POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: a switch net-POD at the router's port to-POD, with one pod. The pod
+# is a host of the world. IPv4 or IPv6.
+add_subnet() {
+    local pod=$1 router=${2%/*} length=${2#*/} address=$3 mac
+    mac=$(mac "$pod")
+    ovn-nbctl ls-add "net-$pod" -- lsp-add "net-$pod" "$pod" -- lsp-set-addresses "$pod" "$mac $address"
+    attach "net-$pod" "from-$pod" "to-$pod" "$2"
+    new_namespace "$pod"
+    ip link add "$pod" up type veth peer name eth0 address "$mac" mtu 1400 netns "$pod"
+    on "$pod" ip -batch - <<END
+link set eth0 up
+address add $address/$length dev eth0
+route add default via $router
+END
+    ovs-vsctl add-port br-int "$pod" -- set Interface "$pod" external_ids:iface-id="$pod"
+}

@@ -1,0 +1,3 @@
+//! Pods of three zones ping each other through real OVN and Open vSwitch. See `docs/dev/packets.md`.
+
+mod stories;
