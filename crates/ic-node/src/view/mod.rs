@@ -250,9 +250,11 @@ impl Driver {
     fn sessions(&self, now: Timestamp) -> Vec<Session> {
         let mut sessions = Vec::new();
         for (database, server) in &self.servers {
-            let found = server
-                .service
-                .sessions_monitoring(database.database(), ZONE_TABLE);
+            let mut found = server.service.open_sessions();
+            found.retain(|session| {
+                let monitor = session.behavior.monitor(database.database());
+                monitor.is_some_and(|it| it.tables.iter().any(|table| table == ZONE_TABLE))
+            });
             sessions.extend(found.into_iter().map(|session| Session {
                 id: session_number(*database, session.id),
                 host: session.host,

@@ -25,8 +25,9 @@ fn client_from(address: &str, port: u16) -> Result<Client> {
 
 /// Monitors the zones, and registers one with a gateway, a port and a route, as an `ovn-ic` does.
 fn register(client: &mut Client, number: u8) -> Result<()> {
-    let tables = json!({"Availability_Zone": [{}], "Route": [{}]});
-    client.call("monitor_cond", json!([SOUTHBOUND, number, tables]))?;
+    let tables = json!({"Availability_Zone": [{"columns": ["name"]}]});
+    let id = json!(["monid", SOUTHBOUND]);
+    client.call("monitor_cond", json!([SOUTHBOUND, id, tables]))?;
     let zone = json!(["named-uuid", "zone"]);
     let results = client.transact(
         SOUTHBOUND,

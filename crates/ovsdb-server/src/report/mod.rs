@@ -3,6 +3,7 @@
 //!
 //! Times are in milliseconds before the request, sizes in bytes.
 
+pub mod behavior;
 mod gather;
 mod rate;
 mod registry;

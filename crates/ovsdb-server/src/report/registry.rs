@@ -7,7 +7,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::behavior::Behavior;
 use crate::locks::SessionId;
+use crate::service::{ClientSession, client_host};
 
 /// Maximum number of ended sessions whose address is kept. A command such as `ovn-ic-sbctl` has often ended before its
 /// commit is looked at. When full, the oldest one is dropped.
@@ -18,8 +20,8 @@ const MAX_ENDED: usize = 1024;
 pub(crate) struct SessionRegistry {
     /// The open sessions, in the order of their start.
     open: Mutex<BTreeMap<SessionId, Arc<SessionStats>>>,
-    /// The last sessions that have ended.
-    ended: Mutex<VecDeque<(SessionId, Arc<SessionStats>)>>,
+    /// The last sessions that have ended, each with the time of its end.
+    ended: Mutex<VecDeque<(SessionId, Instant, Arc<SessionStats>)>>,
 }
 
 /// Public statistics of a session.
@@ -29,9 +31,19 @@ pub(super) struct SessionStats {
     pub(super) since: Instant,
     backlog: AtomicUsize,
     transactions: AtomicUsize,
+    behavior: Mutex<Arc<Behavior>>,
 }
 
 impl SessionStats {
+    fn describe(&self, id: SessionId, end: Instant) -> ClientSession {
+        ClientSession {
+            id,
+            host: client_host(&self.peer),
+            age: end.saturating_duration_since(self.since),
+            behavior: Arc::clone(&self.behavior.lock()),
+        }
+    }
+
     /// Returns the number of bytes waiting to be sent.
     pub(super) fn backlog(&self) -> usize {
         self.backlog.load(Ordering::Relaxed)
@@ -54,6 +66,7 @@ impl SessionRegistry {
             since: Instant::now(),
             backlog: AtomicUsize::new(0),
             transactions: AtomicUsize::new(0),
+            behavior: Mutex::default(),
         });
         self.open.lock().insert(id, Arc::clone(&stats));
         SessionRegistration {
@@ -96,10 +109,23 @@ impl SessionRegistry {
         self.open.lock().get(&id).cloned()
     }
 
-    /// Returns the address of an open session, and the time since its start.
-    pub(crate) fn peer_and_age(&self, id: SessionId) -> Option<(String, Duration)> {
-        let stats = self.get(id)?;
-        Some((stats.peer.clone(), stats.since.elapsed()))
+    /// Returns the open sessions, in the order of their start.
+    pub(crate) fn open_sessions(&self) -> Vec<ClientSession> {
+        let open = self.open.lock().clone();
+        let now = Instant::now();
+        let sessions = open.iter().map(|(id, stats)| stats.describe(*id, now));
+        sessions.collect()
+    }
+
+    /// Returns the last sessions that have ended after a time, each with its end, the latest first.
+    pub(crate) fn ended_after(&self, time: Instant) -> Vec<(Instant, ClientSession)> {
+        let ended = self.ended.lock();
+        let recent = ended.iter().rev().take_while(|(_, end, _)| *end > time);
+        let recent: Vec<_> = recent.cloned().collect();
+        drop(ended);
+        let recent = recent.into_iter();
+        let sessions = recent.map(|(id, end, stats)| (end, stats.describe(id, end)));
+        sessions.collect()
     }
 
     /// Returns the address of a session that is open or has just ended.
@@ -109,8 +135,8 @@ impl SessionRegistry {
             return Some(stats.peer.clone());
         }
         let ended = self.ended.lock();
-        let found = ended.iter().rev().find(|(ended, _)| *ended == id);
-        found.map(|(_, stats)| stats.peer.clone())
+        let found = ended.iter().rev().find(|(ended, ..)| *ended == id);
+        found.map(|(.., stats)| stats.peer.clone())
     }
 }
 
@@ -118,6 +144,11 @@ impl SessionRegistration {
     /// Returns the time since the start of the session.
     pub(crate) fn age(&self) -> Duration {
         self.stats.since.elapsed()
+    }
+
+    /// Changes what is known of the client's behavior.
+    pub(crate) fn record(&self, change: impl FnOnce(&mut Behavior)) {
+        change(Arc::make_mut(&mut self.stats.behavior.lock()));
     }
 
     /// Sets the number of bytes waiting to be sent.
@@ -137,7 +168,7 @@ impl Drop for SessionRegistration {
         if ended.len() >= MAX_ENDED {
             ended.pop_front();
         }
-        ended.push_back((self.id, Arc::clone(&self.stats)));
+        ended.push_back((self.id, Instant::now(), Arc::clone(&self.stats)));
         drop(ended);
         self.registry.open.lock().remove(&self.id);
     }

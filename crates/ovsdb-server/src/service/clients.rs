@@ -1,10 +1,12 @@
 //! What the program around a service can ask about its clients.
 
 use std::net::IpAddr;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use super::Service;
 use crate::locks::SessionId;
+use crate::report::behavior::Behavior;
 
 /// The host of clients on Unix domain sockets.
 const LOCAL_SOCKET: &str = "local socket";
@@ -14,8 +16,9 @@ pub struct ClientSession {
     pub id: SessionId,
     /// The client's host, see [`client_host`].
     pub host: String,
-    /// Time since the start of the session.
+    /// Time since the start of the session, or its duration if it has ended.
     pub age: Duration,
+    pub behavior: Arc<Behavior>,
 }
 
 /// Returns the host in a client's address, such as `tcp:127.0.0.1:43210` or `ssl:[::1]:43210`: the IP address without
@@ -41,26 +44,15 @@ impl Service {
         Some(client_host(&peer))
     }
 
-    /// Returns the open sessions that monitor a table, in the order of their start.
-    pub fn sessions_monitoring(&self, database: &str, table: &str) -> Vec<ClientSession> {
-        let Some(served) = self.served(database) else {
-            return Vec::new();
-        };
-        let schema = served.database.committed().version.schema().clone();
-        let Some(table) = schema.find(table) else {
-            return Vec::new();
-        };
-        let watched = served.monitors.watched().into_iter();
-        let sessions = watched.filter(|(_, (_, tables))| tables.contains(&table));
-        let mut sessions: Vec<ClientSession> = sessions
-            .filter_map(|(id, _)| {
-                let (peer, age) = self.session_registry.peer_and_age(id)?;
-                let host = client_host(&peer);
-                Some(ClientSession { id, host, age })
-            })
-            .collect();
-        sessions.sort_unstable_by_key(|session| session.id);
-        sessions
+    /// Returns the open sessions, in the order of their start.
+    pub fn open_sessions(&self) -> Vec<ClientSession> {
+        self.session_registry.open_sessions()
+    }
+
+    /// Returns the sessions that have ended after a time, each with its end, the latest first. Only the last 1,024 are
+    /// kept.
+    pub fn sessions_ended_after(&self, time: Instant) -> Vec<(Instant, ClientSession)> {
+        self.session_registry.ended_after(time)
     }
 }
 

@@ -31,6 +31,7 @@ impl Session {
             let details = format!("{} request params must be <id>", request.method);
             return self.error(id, &Error::syntax(request.params, details));
         };
+        self.registration.record(|it| it.has_requested_lock = true);
         // The lock table has the name twice.
         let (before, size) = (self.memory.locks.bytes(), LOCK_SIZE + 2 * name.len());
         let is_unlock = request.method == "unlock";

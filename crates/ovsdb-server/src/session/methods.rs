@@ -72,6 +72,7 @@ impl Session {
                 match (request.params.len(), aware) {
                     (1, Some(aware)) => {
                         self.change_aware = aware;
+                        self.registration.record(|it| it.is_change_aware = aware);
                         self.result(id, b"{}");
                     }
                     _ => self.syntax_error(&request, "true or false parameter expected"),

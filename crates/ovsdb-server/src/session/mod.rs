@@ -1,5 +1,6 @@
 //! A client session: requests, replies and monitors.
 
+mod behavior;
 mod blocked;
 mod connection_log;
 mod deadlines;
@@ -90,6 +91,7 @@ struct Session {
     unread_answers: usize,
     /// Entry in the service's session registry.
     registration: SessionRegistration,
+    behavior: behavior::BehaviorFlags,
     probe: Probe,
     /// Check of the client's host. `None` if only inactivity probes detect its failure.
     host: Option<HostCheck>,
@@ -154,6 +156,7 @@ pub(crate) async fn run(
         backlog: false,
         counted_backlog: 0,
         unread_answers: 0,
+        behavior: behavior::BehaviorFlags::default(),
         probe: Probe::new(interval, Instant::now()),
         host,
         transactions: PendingTransactions::default(),

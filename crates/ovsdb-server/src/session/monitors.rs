@@ -220,6 +220,7 @@ impl Session {
                         seen,
                         memory,
                     };
+                    self.record_monitor(request.params);
                     return self.begin_monitor(request.id.source(), monitor, found, &updates);
                 }
                 // The schema has just changed, so the request is parsed again with the new one.

@@ -95,6 +95,7 @@ impl Session {
             return Handled::Yes;
         }
         served.transactions.count();
+        self.record_comment(request.params);
         let number = self.transactions.begin(request, &served, arrived, true);
         if self.transactions.has_max_blocked() {
             let details = format!("a session may have at most {MAX_BLOCKED} waiting transactions");
@@ -255,7 +256,9 @@ impl Session {
     }
 
     pub(super) fn transaction_done(&mut self, number: u64, results: Vec<u8>, executed: Executed) {
-        let end = self.end_of(error_of(&results));
+        let error = error_of(&results);
+        self.record_results(&results, error.is_some());
+        let end = self.end_of(error);
         self.finish(number, ReplyBody::Results(results), Some((end, executed)))
     }
 

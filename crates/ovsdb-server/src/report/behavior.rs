@@ -1,0 +1,161 @@
+//! What a client has done in its session, as far as that tells which program it is and what troubles it.
+
+use std::time::Instant;
+
+use ovsdb::json::{Document, Json};
+
+/// Maximum length of a comment or an error's text that is kept, in bytes. The rest is cut off.
+const MAX_TEXT: usize = 2048;
+
+/// What a client has done in its session.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Behavior {
+    /// The last monitor of each database that was requested as Open vSwitch's client library does it.
+    pub monitors: Vec<LibraryMonitor>,
+    /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.
+    pub is_change_aware: bool,
+    /// Whether the client has ever requested a lock.
+    pub has_requested_lock: bool,
+    /// The comment of its last writing transaction. Only kept for change-aware clients of that library.
+    pub comment: String,
+    /// Why its last writing transaction has failed. `None` if it has succeeded, or if there was none.
+    pub rejection: Option<Rejection>,
+}
+
+/// A monitor with the ID `["monid", DATABASE]`, which Open vSwitch's C library uses.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LibraryMonitor {
+    pub database: String,
+    /// The tables whose columns the request lists. A relay lists none.
+    pub tables: Vec<String>,
+}
+
+/// The last of a session's writing transactions that have failed in a row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Rejection {
+    /// The error string, such as `constraint violation`.
+    pub error: String,
+    pub details: String,
+    /// Number of transactions that have failed in a row.
+    pub count: u64,
+    /// When the first of them failed.
+    pub first: Instant,
+    /// When the last of them failed.
+    pub last: Instant,
+}
+
+impl Behavior {
+    /// Returns the library's monitor of a database, or `None` if there was none.
+    pub fn monitor(&self, database: &str) -> Option<&LibraryMonitor> {
+        self.monitors.iter().find(|it| it.database == database)
+    }
+
+    pub(crate) fn add_monitor(&mut self, monitor: LibraryMonitor) {
+        self.monitors.retain(|it| it.database != monitor.database);
+        self.monitors.push(monitor);
+    }
+
+    /// Records a failed transaction by its results.
+    pub(crate) fn add_rejection(&mut self, now: Instant, results: &[u8]) {
+        let Ok(document) = Document::parse(results) else {
+            return;
+        };
+        let mut results = document.root().elements();
+        let Some(failure) = results.find(|result| result.member("error").is_some()) else {
+            return;
+        };
+        let text = |name| {
+            let text = failure.member(name).and_then(Json::string);
+            bounded(&text.unwrap_or_default()).to_owned()
+        };
+        let former = self.rejection.take();
+        let (count, first) = former.map_or((0, now), |former| (former.count, former.first));
+        self.rejection = Some(Rejection {
+            error: text("error"),
+            details: text("details"),
+            count: count.saturating_add(1),
+            first,
+            last: now,
+        });
+    }
+}
+
+impl LibraryMonitor {
+    /// Reads the parameters of a valid monitor request. Returns `None` if its ID is not that of the library.
+    pub(crate) fn parse(params: Json<'_>) -> Option<LibraryMonitor> {
+        let (database, id) = (params.element(0)?.string()?, params.element(1)?);
+        if !(id.element(0)?.is_string("monid") && id.element(1)?.is_string(&database)) {
+            return None;
+        }
+        let lists_columns = |requests: Json<'_>| {
+            let first = requests.element(0);
+            first.is_some_and(|request| request.member("columns").is_some())
+        };
+        let tables = params.element(2)?.members();
+        let tables = tables.filter(|(_, requests)| lists_columns(*requests));
+        let mut tables: Vec<String> = tables
+            .filter_map(|(name, _)| Some(name.string()?.into_owned()))
+            .collect();
+        // A valid request names only tables of the schema, but may name each of them many times.
+        tables.sort_unstable();
+        tables.dedup();
+        tables.shrink_to_fit();
+        Some(LibraryMonitor {
+            database: database.into_owned(),
+            tables,
+        })
+    }
+}
+
+/// Returns the beginning of a text that is kept.
+pub(crate) fn bounded(text: &str) -> &str {
+    let ends = (0..=text.len().min(MAX_TEXT)).rev();
+    ends.filter_map(|end| text.get(..end)).next().unwrap_or("")
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn only_monitors_of_the_library_are_read() {
+        let tables = |params: &str| {
+            let document = Document::parse(params.as_bytes()).expect("JSON");
+            LibraryMonitor::parse(document.root()).map(|monitor| monitor.tables.join(" "))
+        };
+        let daemon = r#"["D",["monid","D"],{"B":[{"columns":[]}],"A":[{"columns":["a"]}]}]"#;
+        assert_eq!(tables(daemon).as_deref(), Some("A B"));
+        let relay = r#"["D",["monid","D"],{"A":[{}]}]"#;
+        assert_eq!(tables(relay).as_deref(), Some(""));
+        for id in [
+            "null",
+            "7",
+            r#""monid""#,
+            r#"{"id":"monid"}"#,
+            r#"["monid"]"#,
+        ] {
+            let params = format!(r#"["D",{id},{{"A":[{{"columns":["a"]}}]}}]"#);
+            assert_eq!(tables(&params), None, "{id}");
+        }
+    }
+
+    #[test]
+    fn rejections_in_a_row_are_counted_and_their_text_is_bounded() {
+        let (mut behavior, first) = (Behavior::default(), Instant::now());
+        let last = first + Duration::from_secs(5);
+        behavior.add_rejection(first, br#"[{"error":"timed out"},null]"#);
+        let long = format!("a{}", "é".repeat(MAX_TEXT));
+        let results = format!(r#"[{{}},{{"error":"constraint violation","details":"{long}"}}]"#);
+        behavior.add_rejection(last, results.as_bytes());
+        let expected = Rejection {
+            error: "constraint violation".to_owned(),
+            details: long[..MAX_TEXT - 1].to_owned(),
+            count: 2,
+            first,
+            last,
+        };
+        assert_eq!(behavior.rejection, Some(expected));
+    }
+}
