@@ -15,6 +15,7 @@ mod open_files;
 mod pod_labels;
 pub mod repair;
 pub mod run;
+pub mod schemas;
 mod service_manager;
 pub mod settings;
 mod standalone;

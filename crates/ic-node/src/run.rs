@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::Context;
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::pid_file::PidFile;
@@ -33,6 +33,7 @@ use crate::member::{ClusterMember, Host, ThisHost};
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
 use crate::repair;
+use crate::schemas::Schemas;
 use crate::settings::{self, ClusterSettings, ConsoleOutput, Environment, Settings};
 use crate::standalone;
 use crate::start_screen::StartScreen;
@@ -167,7 +168,11 @@ async fn serve(
     let databases = IcDatabase::BOTH.into_iter().zip(servers.iter());
     let databases = databases.map(|(database, server)| (database, observed(server)));
     let databases: Vec<_> = databases.collect();
+    let schemas = Arc::new(Schemas::new(settings.schemas));
+    let services = databases.iter().map(|(_, server)| &server.service);
+    schemas.set_services(services.cloned().collect());
     let started = Interconnection::start(InterconnectionConfig {
+        schemas: Arc::clone(&schemas),
         program: VERSION,
         databases: databases.clone(),
         directory: directories.databases.clone(),
@@ -197,7 +202,16 @@ async fn serve(
         *labels = PodLabels::start(pod, settings.leader_probe_interval, databases);
     }
     let (failed, mut failures) = mpsc::channel(1);
-    load(settings, directories, tls, servers, &decisions, &failed).await?;
+    load(
+        settings,
+        directories,
+        tls,
+        servers,
+        &decisions,
+        &schemas,
+        &failed,
+    )
+    .await?;
     crate::service_manager::report_ready();
     if ConsoleOutput::of_process(settings) == ConsoleOutput::StartScreen {
         StartScreen::new(settings, directories, ports, http_origin).show();
@@ -266,6 +280,7 @@ async fn load(
     tls: &Option<Arc<Tls>>,
     servers: &mut [DatabaseServer],
     decisions: &[Arc<Decisions>; 2],
+    schemas: &Arc<Schemas>,
     failed: &mpsc::Sender<anyhow::Error>,
 ) -> anyhow::Result<()> {
     // Both files are checked before either is changed.
@@ -290,14 +305,25 @@ async fn load(
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     let found = [northbound?, southbound?];
+    for local_file in &found {
+        if let LocalFile::Standalone(file) = local_file {
+            schemas.add_file(file.version());
+        }
+    }
     let databases = IcDatabase::BOTH.into_iter().zip(decisions);
     for (((database, decisions), local_file), server) in databases.zip(found).zip(servers) {
         match local_file {
             LocalFile::Missing(_) | LocalFile::Standalone(_) if settings.cluster.is_none() => {
                 // Releases the lock, which is acquired again below.
                 drop(local_file);
-                serve_standalone(settings, database, directories.database(database), server)
-                    .await?;
+                serve_standalone(
+                    settings,
+                    database,
+                    directories.database(database),
+                    schemas,
+                    server,
+                )
+                .await?;
             }
             local_file => {
                 // Clients are accepted before the server has joined a cluster.
@@ -311,7 +337,8 @@ async fn load(
                     decisions.clone(),
                     context,
                     Arc::new(ThisHost),
-                );
+                )
+                .with_schemas(Arc::clone(schemas));
                 let task = member.start(local_file).await?;
                 let failed = failed.clone();
                 server.spawn(async move {
@@ -329,9 +356,10 @@ async fn serve_standalone(
     settings: &Settings,
     database: IcDatabase,
     path: PathBuf,
+    schemas: &Arc<Schemas>,
     server: &mut DatabaseServer,
 ) -> anyhow::Result<()> {
-    let file = prepare_standalone(database, path, settings.schemas).await?;
+    let file = prepare_standalone(database, path, Arc::clone(schemas)).await?;
     let path = file.path().to_owned();
     let span = ovsdb_daemon::logging::of_database(database);
     let opened = span.in_scope(|| server.add(file, settings.durability))?;
@@ -380,11 +408,11 @@ async fn open_file(
 async fn prepare_standalone(
     database: IcDatabase,
     path: PathBuf,
-    schemas: SchemaPolicy,
+    schemas: Arc<Schemas>,
 ) -> anyhow::Result<DatabaseFile> {
     let prepare = move || {
         let found = standalone::open_existing(database, &path)?;
-        standalone::prepare(database, Path::new(&path), found, schemas)
+        standalone::prepare(database, Path::new(&path), found, &schemas)
     };
     tokio::task::spawn_blocking(move || {
         ovsdb_daemon::logging::of_database(database).in_scope(prepare)

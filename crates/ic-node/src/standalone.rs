@@ -1,15 +1,14 @@
-//! Opens or creates the file of a standalone database, and upgrades its schema.
+//! Opens or creates the file of a standalone database, and converts its schema.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use ovsdb::{Schema, Uuid};
-use ovsdb_engine::convert::convert;
 use ovsdb_server::standalone::DatabaseFile;
 
 use crate::backup::before_conversion;
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use crate::schemas::Schemas;
+use crate::schemas::conversion::{Conversion, selected_schema};
+use ic_schemas::IcDatabase;
 
 /// The result of [`open_existing`], which does not change the file.
 pub enum ExistingFile {
@@ -42,24 +41,21 @@ pub fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<Existi
     Ok(ExistingFile::Present(Box::new(file)))
 }
 
-/// Creates a missing file. Converts an existing database to the newest schema if `schemas` says so. Blocks.
+/// Creates a missing file. Converts an existing database to the schema that `schemas` selects. Blocks.
 ///
 /// If the conversion is impossible, the database keeps its schema and an error is logged.
 pub fn prepare(
     database: IcDatabase,
     path: &Path,
     found: ExistingFile,
-    schemas: SchemaPolicy,
+    schemas: &Schemas,
 ) -> anyhow::Result<DatabaseFile> {
     let db = database.short();
-    let parse = |text: &str| {
-        Schema::from_text(text.as_bytes())
-            .map(Arc::new)
-            .with_context(|| format!("the schema of {}", database.database()))
-    };
+    let policy = schemas.at_startup();
+    let schema = selected_schema(policy, database)?;
     let mut file = match found {
         ExistingFile::Missing => {
-            let file = DatabaseFile::create(path, parse(schemas.of_new_database(database))?)?;
+            let file = DatabaseFile::create(path, schema)?;
             tracing::info!(db, "{}: new database", file.path().display());
             return Ok(file);
         }
@@ -68,36 +64,34 @@ pub fn prepare(
     if let Some(dropped) = file.save_torn() {
         tracing::warn!(db, "{dropped}");
     }
-    let newest = parse(database.schema())?;
-    let present = Arc::clone(file.version().schema());
-    if !schemas.converts(&present.version, &newest.version) {
+    let Some(conversion) = Conversion::of(policy, file.version(), &schema) else {
         return Ok(file);
-    }
+    };
     let path = file.path().to_owned();
-    let (old, new) = (&present.version, &newest.version);
-    match upgrade(&mut file, &present, newest.clone()) {
+    let (old, new) = (&conversion.from, &schema.version);
+    match convert(&mut file, &conversion) {
         Ok(copy) => tracing::info!(
             db,
             "{}: converted from schema {old} to {new}; the old file was saved as {}",
             path.display(),
             copy.display()
         ),
-        Err(error) => tracing::error!(
-            db,
-            "{}: cannot be converted from schema {old} to {new}; serving it with schema {old}: {error:#}",
-            path.display()
-        ),
+        Err(error) => {
+            tracing::error!(
+                db,
+                "{}: cannot be converted from schema {old} to {new}; serving it with schema {old}: {error:#}",
+                path.display()
+            );
+            schemas.set_failure(database, &conversion, format!("{error:#}"));
+        }
     }
     Ok(file)
 }
 
 /// Converts in memory first, so that an impossible conversion leaves no backup behind.
-fn upgrade(
-    file: &mut DatabaseFile,
-    present: &Schema,
-    newest: Arc<Schema>,
-) -> anyhow::Result<PathBuf> {
-    let converted = convert(file.version(), newest, &mut Uuid::new_v4)?;
+fn convert(file: &mut DatabaseFile, conversion: &Conversion) -> anyhow::Result<PathBuf> {
+    let converted = conversion.apply(file.version())?;
+    let present = file.version().schema();
     let copy = before_conversion::copy_file(file.path(), &present.version, &present.cksum)
         .context("cannot create the backup")?;
     file.rewrite(converted)?;

@@ -152,6 +152,8 @@ pub struct MemberReport {
     pub transactions: f64,
     /// Number of southbound transactions of its clients that have violated a constraint, since its start.
     pub violations: u64,
+    /// Its schema settings and conversions. `None` from earlier versions.
+    pub schemas: Option<SchemaReport>,
     /// Its ports for clients and for members. Empty if they are unknown.
     pub ports: Vec<u16>,
     /// Open files and their limit.
@@ -184,6 +186,31 @@ pub struct DatabaseReport {
     pub damage: Option<String>,
     /// The command that lets it continue with the readable part of a damaged file. `None` if there is none.
     pub repair: Option<String>,
+}
+
+/// What a server knows of the schemas of its databases.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SchemaReport {
+    /// Its settings as flags, such as `--schema=25.03`. Empty if it has none.
+    pub settings: String,
+    /// Whether Incus can open the southbound schema. `None` if no transit switch is one of Incus.
+    pub incus_opens: Option<bool>,
+    pub failures: Vec<ConversionFailure>,
+}
+
+/// A conversion to another schema that has failed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConversionFailure {
+    /// See [`DatabaseReport::name`].
+    pub database: String,
+    /// The version of the schema that the database has kept.
+    pub from: String,
+    pub to: String,
+    /// Whether `to` is the older schema.
+    pub is_downwards: bool,
+    pub reason: String,
 }
 
 /// What a member knows of its cluster.

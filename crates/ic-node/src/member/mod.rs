@@ -23,7 +23,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, bail};
 use ic_bootstrap::{Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::address::Transport;
 use ovsdb_net::tls::{SharedTls, Tls};
@@ -45,6 +45,7 @@ use crate::member::schema_upgrader::SchemaUpgrader;
 use crate::member::unjoined::UnjoinedMember;
 use crate::repair;
 use crate::repair::DamagedMember;
+use crate::schemas::Schemas;
 use crate::settings::{ClusterSettings, Settings};
 use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::SwitchReconciler;
@@ -57,7 +58,7 @@ pub struct ClusterMember {
     path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     cluster: Option<ClusterSettings>,
-    schemas: SchemaPolicy,
+    schemas: Arc<Schemas>,
     switches: DesiredSwitches,
     switch_interval: Duration,
     tls: Option<Arc<Tls>>,
@@ -89,7 +90,7 @@ impl ClusterMember {
             database,
             path: directories.database(database),
             cluster: settings.cluster.clone(),
-            schemas: settings.schemas,
+            schemas: Arc::new(Schemas::new(settings.schemas)),
             switches: settings.transit_switches.clone(),
             switch_interval: settings.leader_probe_interval,
             client_port: settings.port(database),
@@ -101,6 +102,13 @@ impl ClusterMember {
             context,
             host,
         }
+    }
+
+    /// Shares the state of the schemas with the node's other database and with its view.
+    #[must_use]
+    pub fn with_schemas(mut self, schemas: Arc<Schemas>) -> Self {
+        self.schemas = schemas;
+        self
     }
 
     /// Starts with the file that this node has. Returns a future that discovers a cluster and runs the member. It ends
@@ -182,7 +190,7 @@ impl ClusterMember {
             server: local_file.candidate_id(),
             file: local_file.state(),
             remotes: local_file.remotes(),
-            announcement: ClusteredDatabase::announcement(),
+            announcement: self.schemas.announce(ClusteredDatabase::announcement()),
             transport: self.transport_config(),
         })?)
     }
@@ -208,6 +216,7 @@ impl ClusterMember {
             path: self.path.clone(),
             cluster: self.cluster.clone(),
             switches: self.switches.clone(),
+            schemas: Arc::clone(&self.schemas),
             client_port: self.client_port,
             tls: self.client_tls,
             decisions: Arc::clone(&self.decisions),
@@ -226,7 +235,7 @@ impl ClusterMember {
         let conflicts = self.conflict_context();
         loop {
             let switches = self.maintain_switches(member);
-            let upgrader = SchemaUpgrader::new(self.database, &self.path, member, self.schemas);
+            let upgrader = SchemaUpgrader::new(self.database, &self.path, member, &self.schemas);
             tokio::select! {
                 () = switches => {}
                 result = upgrader.run() => result?,
@@ -337,7 +346,7 @@ impl ClusterMember {
             listen: vec![SocketAddr::new(ip, port).into()],
             wire: self.transport_config(),
             log: ovsdb_file::Options::default(),
-            announcement: ClusteredDatabase::announcement(),
+            announcement: self.schemas.announce(ClusteredDatabase::announcement()),
         })
     }
 
@@ -365,7 +374,7 @@ impl ClusterMember {
             fs: self.host.file_system(),
             database: self.database,
             cluster: self.cluster.clone().context("no cluster is set")?,
-            schemas: self.schemas,
+            schemas: self.schemas.at_startup(),
             now: SystemTime::now(),
         })
     }

@@ -1,24 +1,25 @@
-//! Upgrades the schema of a cluster that was taken over from `ovsdb-server`.
+//! Converts a cluster's database to the schema that the settings select.
 //!
-//! The old schema stays while the cluster has an `ovsdb-server` member, so that the deployment can be rolled back. Then
-//! the leader converts the database to the newest schema, unless the settings forbid it.
+//! The schema stays while the cluster has an `ovsdb-server` member, so that the deployment can be rolled back, and while
+//! the settings of members differ.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use ovsdb::Schema;
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 
 use crate::backup::before_conversion;
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use crate::schemas::Schemas;
+use crate::schemas::conversion::{Conversion, selected_schema};
+use ic_schemas::IcDatabase;
 
 /// Interval between two checks whether the schema can be converted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Number of consecutive checks that must find only ovn-ic-db members. One check is not enough, as a member that is
-/// being replaced may be missing for a moment.
+/// Number of consecutive checks that must find only ovn-ic-db members with the same settings. One check is not enough,
+/// as a member that is being replaced may be missing for a moment.
 const REQUIRED_CHECKS: u32 = 3;
 /// Number of checks between a failed conversion and the next attempt. Clients may correct the rows that prevent it.
 const RETRY_CHECKS: u32 = 60;
@@ -30,7 +31,7 @@ pub struct SchemaUpgrader<'a> {
     database: IcDatabase,
     path: &'a Path,
     member: &'a ClusteredDatabase,
-    schemas: SchemaPolicy,
+    schemas: &'a Schemas,
 }
 
 impl<'a> SchemaUpgrader<'a> {
@@ -39,7 +40,7 @@ impl<'a> SchemaUpgrader<'a> {
         database: IcDatabase,
         path: &'a Path,
         member: &'a ClusteredDatabase,
-        schemas: SchemaPolicy,
+        schemas: &'a Schemas,
     ) -> SchemaUpgrader<'a> {
         SchemaUpgrader {
             database,
@@ -54,9 +55,7 @@ impl<'a> SchemaUpgrader<'a> {
     /// # Errors
     /// If the schema of this program cannot be parsed.
     pub async fn run(&self) -> anyhow::Result<()> {
-        let newest = Schema::from_text(self.database.schema().as_bytes())
-            .map(Arc::new)
-            .with_context(|| format!("the schema of {}", self.database.database()))?;
+        let mut selected = None;
         let mut ticks = tokio::time::interval(CHECK_INTERVAL);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let (mut successes, mut checks_until_retry) = (0, 0);
@@ -66,22 +65,43 @@ impl<'a> SchemaUpgrader<'a> {
                 continue;
             };
             let is_leader = self.member.leadership().borrow().leading.is_some();
-            let present = &version.schema().version;
-            if !is_leader || !self.schemas.converts(present, &newest.version) {
+            let policy = is_leader.then(|| self.schemas.for_served(&version));
+            let conversion = match policy.flatten() {
+                None => None,
+                Some(policy) => {
+                    let schema = match selected.take() {
+                        Some((former, schema)) if former == policy => schema,
+                        _ => selected_schema(policy, self.database)?,
+                    };
+                    selected = Some((policy, Arc::clone(&schema)));
+                    Conversion::of(policy, &version, &schema)
+                }
+            };
+            let Some(conversion) = conversion else {
                 self.clear_issue();
                 (successes, checks_until_retry) = (0, 0);
                 continue;
-            }
-            successes = match self.member.all_members_have_extensions() {
+            };
+            successes = match self.all_members_agree() {
                 true => successes + 1,
                 false => 0,
             };
             checks_until_retry = u32::saturating_sub(checks_until_retry, 1);
             if successes >= REQUIRED_CHECKS && checks_until_retry == 0 {
                 checks_until_retry = RETRY_CHECKS;
-                self.convert(version, newest.clone()).await;
+                self.convert(version, &conversion).await;
             }
         }
+    }
+
+    /// Returns whether all other members are connected, run ovn-ic-db, and have the schema settings of this one.
+    fn all_members_agree(&self) -> bool {
+        self.member.node().is_some_and(|node| {
+            let members = node.members().into_keys();
+            let mut announcements = members.filter_map(|id| node.announcement(id));
+            self.member.all_members_have_extensions()
+                && announcements.all(|other| self.schemas.agrees_with(&other))
+        })
     }
 
     fn version(&self) -> Option<Version> {
@@ -90,16 +110,17 @@ impl<'a> SchemaUpgrader<'a> {
     }
 
     fn clear_issue(&self) {
+        self.schemas.clear_failure(self.database);
         if let Some(node) = self.member.node() {
             node.clear_issue(ISSUE_SUBJECT);
         }
     }
 
-    async fn convert(&self, version: Version, newest: Arc<Schema>) {
+    async fn convert(&self, version: Version, conversion: &Conversion) {
         let db = self.database.short();
-        let (old, new) = (version.schema().version.clone(), newest.version.clone());
+        let (old, new) = (&conversion.from, &conversion.to.version);
         let name = self.database.database();
-        match self.try_convert(version, newest).await {
+        match self.try_convert(version, conversion.clone()).await {
             Ok(copy) => {
                 tracing::info!(
                     db,
@@ -111,6 +132,8 @@ impl<'a> SchemaUpgrader<'a> {
             Err(error) => {
                 let reason = format!("cannot be converted from schema {old} to {new}: {error:#}");
                 tracing::error!(db, "{name}: {reason}");
+                self.schemas
+                    .set_failure(self.database, conversion, format!("{error:#}"));
                 if let Some(node) = self.member.node() {
                     node.report_issue(ISSUE_SUBJECT, reason);
                 }
@@ -119,11 +142,15 @@ impl<'a> SchemaUpgrader<'a> {
     }
 
     /// Converts a copy in memory first, so that an impossible conversion leaves no backup behind.
-    async fn try_convert(&self, version: Version, newest: Arc<Schema>) -> anyhow::Result<PathBuf> {
+    async fn try_convert(
+        &self,
+        version: Version,
+        conversion: Conversion,
+    ) -> anyhow::Result<PathBuf> {
         let path = self.path.to_owned();
-        let schema = newest.clone();
+        let trial = conversion.clone();
         let back_up = move || -> anyhow::Result<PathBuf> {
-            ovsdb_engine::convert::convert(&version, schema, &mut ovsdb::Uuid::new_v4)?;
+            trial.apply(&version)?;
             before_conversion::keep_contents(
                 &path,
                 &version,
@@ -132,7 +159,10 @@ impl<'a> SchemaUpgrader<'a> {
             .context("cannot create the backup")
         };
         let copy = tokio::task::spawn_blocking(back_up).await??;
-        self.member.convert(newest).await?;
+        // Clients may have written since the trial, so the check is repeated on the very rows that are converted.
+        let schema = Arc::clone(&conversion.to);
+        let check = move |rows: &Version| conversion.check(rows);
+        self.member.convert_if(schema, check).await?;
         Ok(copy)
     }
 }

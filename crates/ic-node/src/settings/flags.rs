@@ -38,7 +38,10 @@ pub struct RunFlags {
     /// Use TLS between members of clusters that this node creates or joins [default: as ENABLE_SSL]
     #[arg(long, value_name = "true|false")]
     pub raft_tls: Option<String>,
-    /// Convert databases to the newest schema; false while a zone runs ovn-ic before 22.12 [default: true]
+    /// Schemas of this release of OVN: 22.09, 23.03, 24.03, 25.03 or latest [default: latest; 25.03 with Incus' rows]
+    #[arg(long, value_name = "RELEASE")]
+    pub schema: Option<String>,
+    /// Convert databases to those schemas; false while a zone runs ovn-ic before 22.12 [default: true]
     #[arg(long, value_name = "true|false")]
     pub schema_upgrade: Option<String>,
     /// Directory of the database files [default: /etc/ovn]

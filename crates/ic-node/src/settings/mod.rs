@@ -9,7 +9,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::{IcDatabase, Release, SchemaPolicy};
 use ovsdb_daemon::logging::Shape;
 use ovsdb_daemon::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
@@ -156,14 +156,7 @@ impl Settings {
                 Some(given) => sync_policy(&given.word())
                     .ok_or_else(|| given.reject("must be always or asked"))?,
             },
-            schemas: match sources.either(
-                "--schema-upgrade",
-                &flags.schema_upgrade,
-                "OVN_IC_DB_SCHEMA_UPGRADE",
-            )? {
-                Some(given) if !given.boolean()? => SchemaPolicy::Compatible,
-                _ => SchemaPolicy::Newest,
-            },
+            schemas: schema_policy(&sources, flags)?,
             directories: DirectorySettings {
                 databases: Settings::database_folder(&flags.db_dir, environment)?,
                 run: Settings::run_folder(&flags.run_dir, environment)?,
@@ -237,6 +230,20 @@ impl Settings {
             IcDatabase::Southbound => self.sb_port,
         }
     }
+}
+
+/// Reads `--schema` and `--schema-upgrade`.
+fn schema_policy(sources: &Sources<'_>, flags: &RunFlags) -> Result<SchemaPolicy, SettingError> {
+    let release = sources.either("--schema", &flags.schema, "OVN_IC_DB_SCHEMA")?;
+    let release = release.map(|given| {
+        let names = Release::ALL.map(Release::name).join(", ");
+        Release::parse(&given.value)
+            .ok_or_else(|| given.reject(format!("must be one of these releases of OVN: {names}")))
+    });
+    let variable = "OVN_IC_DB_SCHEMA_UPGRADE";
+    let may_convert = sources.either("--schema-upgrade", &flags.schema_upgrade, variable)?;
+    let may_convert = may_convert.map_or(Ok(true), |given| given.boolean())?;
+    Ok(SchemaPolicy::new(release.transpose()?, may_convert))
 }
 
 /// Reads `OVN_IC_DB_QUIET`.

@@ -38,6 +38,7 @@ pub const VARIABLES: &[Variable] = &[
     variable("OVN_IC_DB_ELECTION_TIMER", Some("--election-timer"), "1000"),
     variable("OVN_IC_DB_LISTEN", Some("--listen"), "all addresses"),
     variable("OVN_IC_DB_DURABLE", Some("--durable"), "always"),
+    variable("OVN_IC_DB_SCHEMA", Some("--schema"), "unset"),
     variable("OVN_IC_DB_SCHEMA_UPGRADE", Some("--schema-upgrade"), "true"),
     variable("OVN_IC_DB_DB_DIR", Some("--db-dir"), "/etc/ovn"),
     variable("OVN_IC_DB_RUN_DIR", Some("--run-dir"), "/var/run/ovn"),

@@ -36,6 +36,7 @@ use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::remembered::RememberedFile;
 use crate::observed_server::ObservedServer;
+use crate::schemas::Schemas;
 
 pub use self::handle::InterconnectionHandle;
 pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, json};
@@ -57,6 +58,8 @@ pub struct InterconnectionConfig {
     pub program: &'static str,
     /// The databases with their servers.
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
+    /// The schema settings, and what became of conversions.
+    pub schemas: Arc<Schemas>,
     /// The directory of the database files.
     pub directory: PathBuf,
     /// The TLS files, or `None` if TLS is off.
@@ -112,6 +115,7 @@ struct Driver {
     served: Vec<bool>,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     reporter: OwnReporter,
+    schemas: Arc<Schemas>,
     /// Time of the last report.
     reported: Timestamp,
     /// The leaders that this server's members knew at the last report.
@@ -151,6 +155,7 @@ impl Driver {
             served: vec![false; config.databases.len()],
             servers: config.databases,
             reporter,
+            schemas: config.schemas,
             reported: 0,
             leaders: Vec::new(),
             client_ports: config.client_ports,
@@ -290,6 +295,7 @@ impl Driver {
         self.peers.set_hosts(&hosts);
         let mut report = self.reporter.report(now);
         report.ports = ports;
+        report.schemas = Some(self.schemas.report());
         report.unreachable.extend(self.peers.unreachable());
         Some(report)
     }

@@ -134,6 +134,7 @@ impl OwnReporter {
                 .collect(),
             violations: self.violations(),
             ports: Vec::new(),
+            schemas: None,
             sightings: Vec::new(),
             findings: Vec::new(),
         }

@@ -394,6 +394,7 @@ impl Observer {
                 &findings,
             ),
             checks: members::checks(&self.members, now, &findings),
+            notes: members::schemas::notes(&self.members),
             databases,
             members,
             switches: self.contents.switches(),

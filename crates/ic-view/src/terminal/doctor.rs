@@ -22,6 +22,10 @@ pub fn doctor(view: &View) -> String {
     for check in &view.checks {
         write_item(&mut out, "ok  ", &sentence(check, &[]));
     }
+    for note in &view.notes {
+        out.push('\n');
+        write_item(&mut out, "", &sentence(note, &[]));
+    }
     out
 }
 

@@ -123,12 +123,16 @@ pub enum FindingKind {
     MixedVersions,
     /// A certificate ends soon or has ended.
     CertificateEnds,
+    /// A database could not be converted to the schema that the settings select.
+    ConversionFailed,
+    /// Members have different schema settings, so that nothing is converted.
+    SchemaSettingsDiffer,
     /// The clocks of members differ.
     ClocksDiffer,
 }
 
 impl FindingKind {
-    pub const ALL: [FindingKind; 22] = [
+    pub const ALL: [FindingKind; 24] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -150,6 +154,8 @@ impl FindingKind {
         FindingKind::DiskFull,
         FindingKind::MixedVersions,
         FindingKind::CertificateEnds,
+        FindingKind::ConversionFailed,
+        FindingKind::SchemaSettingsDiffer,
         FindingKind::ClocksDiffer,
     ];
 }

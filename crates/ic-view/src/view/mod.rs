@@ -41,6 +41,8 @@ pub struct View {
     pub findings: Vec<Finding>,
     /// What `doctor` has tried and found in order.
     pub checks: Vec<Text>,
+    /// What `doctor` adds that is neither a check nor a finding.
+    pub notes: Vec<Text>,
     /// What has happened lately, oldest first.
     pub events: Vec<Event>,
     /// The last hour's load of this server.

@@ -72,7 +72,7 @@ impl Cluster {
     }
 
     /// Repeats a command until it succeeds and prints a text.
-    fn wait(&self, node: usize, line: &str, words: &str) -> Result<()> {
+    pub fn wait(&self, node: usize, line: &str, words: &str) -> Result<()> {
         let mut last = String::new();
         let waited = wait_for(words, DEADLINE, || {
             let (status, shown) = self.run(node, line)?;

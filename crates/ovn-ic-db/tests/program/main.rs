@@ -26,6 +26,7 @@ mod recovery;
 mod refusals;
 mod repair;
 mod restore_keys;
+mod schemas;
 mod secrets;
 mod server_command;
 mod start;

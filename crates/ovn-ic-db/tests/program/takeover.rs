@@ -10,7 +10,7 @@ use crate::program::{OLD_SCHEMAS, Program, old_database, tool};
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old","external_ids":["map",[["a","b"]]]}}"#;
 
 /// Returns operations that insert an availability zone with a gateway of this encapsulation type.
-fn zone(encapsulation: &str) -> String {
+pub fn zone(encapsulation: &str) -> String {
     format!(
         r#"{{"op":"insert","table":"Availability_Zone","row":{{"name":"zone"}},"uuid-name":"az"}},
            {{"op":"insert","table":"Encap","row":{{"type":"{encapsulation}","ip":"10.0.0.1","gateway_name":"gw"}},"uuid-name":"encap"}},
@@ -189,7 +189,7 @@ fn ovsdb_server_can_use_our_files() -> Result<()> {
 }
 
 /// Returns the schema versions of both databases.
-fn served_schemas(program: &Program) -> Result<[String; 2]> {
+pub fn served_schemas(program: &Program) -> Result<[String; 2]> {
     let version = |db: &str, name: &str| -> Result<String> {
         let schema = program.client(db)?.call("get_schema", json!([name]))?;
         Ok(schema["version"].as_str().unwrap_or_default().to_owned())

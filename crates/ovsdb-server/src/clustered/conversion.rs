@@ -36,6 +36,15 @@ impl ClusteredDatabase {
     /// Converts the data to another schema as the leader, and returns when the conversion is committed. Fails if the
     /// data does not fit the schema, or if this server is not the leader or loses the leadership.
     pub async fn convert(&self, schema: Arc<Schema>) -> Result<(), Error> {
+        self.convert_if(schema, |_| Ok(())).await
+    }
+
+    /// Converts the data like [`ClusteredDatabase::convert`] if `check` accepts the rows that are converted.
+    pub async fn convert_if(
+        &self,
+        schema: Arc<Schema>,
+        check: impl FnOnce(&Version) -> Result<(), Error> + Send + 'static,
+    ) -> Result<(), Error> {
         let (Some(database), Some(itself)) = (self.database.get(), self.itself.upgrade()) else {
             return Err(Error::new(Tag::NotAllowed, "the database has no data yet"));
         };
@@ -51,7 +60,7 @@ impl ClusteredDatabase {
                 }
                 let _ = sender.send(result);
             });
-            database.convert(schema, done);
+            database.convert_if(schema, check, done);
         });
         converted
             .await

@@ -21,6 +21,16 @@ impl Database {
     /// replicated database that has the schema already stays unchanged: a member may repeat its request, and
     /// other members would not cancel any jobs.
     pub fn convert(&self, schema: Arc<Schema>, done: CommitCallback) {
+        self.convert_if(schema, |_| Ok(()), done);
+    }
+
+    /// Converts the data like [`Database::convert`] if `check` accepts it. No transaction comes between the two.
+    pub fn convert_if(
+        &self,
+        schema: Arc<Schema>,
+        check: impl FnOnce(&Version) -> Result<(), Error>,
+        done: CommitCallback,
+    ) {
         let writer = self.writer();
         let is_done = writer.site == ExecutionSite::Local && **writer.head.schema() == *schema;
         if is_done && !writer.converting && self.commit_log.is_replicated() {
@@ -38,7 +48,8 @@ impl Database {
             let details = format!("conversion is not allowed for read-only database {name}");
             Err(Error::new(Tag::NotAllowed, details))
         } else {
-            convert::convert(&writer.head, schema, &mut Uuid::new_v4)
+            check(&writer.head)
+                .and_then(|()| convert::convert(&writer.head, schema, &mut Uuid::new_v4))
         };
         match converted {
             Ok(version) => {

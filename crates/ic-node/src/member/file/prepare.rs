@@ -7,7 +7,6 @@ use anyhow::{Context, bail};
 use ic_bootstrap::LocalFileState;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
-use ovsdb_engine::convert::convert;
 use ovsdb_file::{FileSystem, Lock};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
@@ -17,6 +16,7 @@ use ovsdb_server::standalone::DatabaseFile;
 use super::local_file::LocalFile;
 use crate::backup::before_conversion;
 use crate::member::give_way::{BackupReason, replace_with_joining};
+use crate::schemas::conversion::{Conversion, selected_schema};
 use crate::settings::ClusterSettings;
 use ic_schemas::{IcDatabase, SchemaPolicy};
 
@@ -48,9 +48,7 @@ pub fn create_cluster(
     server_id: ServerId,
 ) -> anyhow::Result<ClusterFile> {
     let database = builder.database;
-    let schema = Schema::from_text(builder.schemas.of_new_database(database).as_bytes())
-        .map(Arc::new)
-        .with_context(|| format!("the schema of {}", database.database()))?;
+    let schema = selected_schema(builder.schemas, database)?;
     let (state, fs) = (local_file.state(), builder.fs.clone());
     let file = match local_file {
         LocalFile::Missing(lock) => {
@@ -58,7 +56,7 @@ pub fn create_cluster(
             ClusterFile::create(fs, lock, &contents)?
         }
         LocalFile::Standalone(file) => {
-            let (version, lock) = builder.convert_standalone(*file, schema)?;
+            let (version, lock) = builder.convert_standalone(*file, &schema)?;
             let contents = builder.new_cluster_from(&version, server_id)?;
             ClusterFile::replace(fs, lock, &contents)?
         }
@@ -197,11 +195,11 @@ impl FileBuilder {
     }
 
     /// Returns the data of a standalone database and the lock of its file, after a backup of the file. Converts the
-    /// data to the newest schema if the policy says so and the conversion is possible.
+    /// data to `selected` if the policy says so and the conversion is possible.
     fn convert_standalone(
         &self,
         file: DatabaseFile,
-        newest: Arc<Schema>,
+        selected: &Arc<Schema>,
     ) -> anyhow::Result<(Version, Lock)> {
         let db = self.database.short();
         if let Some(dropped) = file.save_torn() {
@@ -209,9 +207,9 @@ impl FileBuilder {
         }
         let present = Arc::clone(file.version().schema());
         let mut version = file.version().clone();
-        let (old, new) = (&present.version, newest.version.clone());
-        if self.schemas.converts(old, &new) {
-            match convert(&version, newest, &mut Uuid::new_v4) {
+        let (old, new) = (&present.version, &selected.version);
+        if let Some(conversion) = Conversion::of(self.schemas, &version, selected) {
+            match conversion.apply(&version) {
                 Ok(converted) => version = converted,
                 Err(error) => tracing::error!(
                     db,

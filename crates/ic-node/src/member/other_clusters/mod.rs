@@ -30,6 +30,7 @@ use crate::member::member_list::MemberList;
 use crate::member::membership_query::Membership;
 use crate::member::own_contents::{cluster_data, describe};
 use crate::member::pending_decisions::{Decisions, RenamedFile};
+use crate::schemas::Schemas;
 use crate::settings::ClusterSettings;
 use crate::transit_switches::plan::DesiredSwitches;
 
@@ -48,6 +49,8 @@ pub struct ConflictContext {
     pub cluster: Option<ClusterSettings>,
     /// The transit switches that this program generates.
     pub switches: DesiredSwitches,
+    /// The schema settings, which are part of the announcement.
+    pub schemas: Arc<Schemas>,
     /// The client port, which is the same on all nodes.
     pub client_port: u16,
     /// Whether TLS is configured, so that servers that only accept TLS can be queried.

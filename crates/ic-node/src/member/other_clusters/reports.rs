@@ -57,6 +57,7 @@ impl ConflictContext {
         };
         let report = NodeReport::member(own.id, data, has_leader, own.connected.clone());
         let announcement = report.announce(ClusteredDatabase::announcement());
+        let announcement = self.schemas.announce(announcement);
         if reported.announcement.as_ref() != Some(&announcement) {
             node.announce(announcement.clone());
             reported.announcement = Some(announcement);

@@ -54,6 +54,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     issues.extend(decisions(members, now));
     issues.extend(unreachable(members, now, &list));
     issues.extend(versions(members, now));
+    issues.extend(super::schemas::issues(members, now));
     issues.extend(clocks(members, now));
     issues
 }

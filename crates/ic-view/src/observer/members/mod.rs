@@ -5,6 +5,7 @@ mod damage;
 mod database;
 mod differences;
 mod issues;
+pub mod schemas;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

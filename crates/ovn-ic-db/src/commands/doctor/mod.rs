@@ -26,9 +26,9 @@ fn show(flags: &QueryFlags) -> ExitCode {
     };
     match flags.format {
         OutputFormat::Text => print_screen(&terminal::doctor(&view)),
-        OutputFormat::Json => {
-            print_json(&json!({"findings": view.findings, "checks": view.checks}))
-        }
+        OutputFormat::Json => print_json(
+            &json!({"findings": view.findings, "checks": view.checks, "notes": view.notes}),
+        ),
     };
     exit_status(&view.findings)
 }

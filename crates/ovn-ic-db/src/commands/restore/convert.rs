@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use ic_node::schemas::conversion::data_without_room;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;
@@ -16,43 +17,16 @@ pub fn convert_losslessly(backup: &Version, schema: &Arc<Schema>) -> anyhow::Res
         return Ok(backup.clone().with_schema(Arc::clone(schema)));
     }
     let (from, to) = (&backup.schema().version, &schema.version);
-    let missing = missing_in(schema, backup);
+    let missing = data_without_room(backup, schema);
     if !missing.is_empty() {
         bail!(
-            "the server's schema {to} lacks tables or columns of the backup (schema {from}): {}; start a newer version of the server",
+            "the server's schema {to} lacks tables or columns of the backup (schema {from}): {}; start the server with a newer OVN_IC_DB_SCHEMA, or a newer version of it",
             missing.join(", ")
         );
     }
     convert(backup, Arc::clone(schema), &mut Uuid::new_v4).with_context(|| {
         format!("the backup (schema {from}) does not fit the server's schema {to}")
     })
-}
-
-/// Returns the tables and columns that contain data but do not exist in `schema`, with their numbers of rows.
-fn missing_in(schema: &Schema, backup: &Version) -> Vec<String> {
-    let mut missing = Vec::new();
-    for (id, table) in backup.schema().all_tables() {
-        let rows = backup.table(id);
-        let Some(target) = schema.find(&table.name) else {
-            if !rows.is_empty() {
-                missing.push(format!("{} rows of {}", rows.len(), table.name));
-            }
-            continue;
-        };
-        let target = schema.table(target);
-        for (id, column) in table.own_columns() {
-            if target.find(&column.name).is_some() {
-                continue;
-            }
-            let default = column.column_type.default_datum();
-            let with_value = rows.rows().filter(|row| *row.get(id) != default);
-            let count = with_value.count();
-            if count > 0 {
-                missing.push(format!("{}.{} of {count} rows", table.name, column.name));
-            }
-        }
-    }
-    missing
 }
 
 #[cfg(test)]

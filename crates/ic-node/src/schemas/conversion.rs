@@ -1,0 +1,96 @@
+//! Converts the data of a database to another schema, and finds what an older schema has no room for.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
+use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb_engine::Version;
+use ovsdb_engine::convert::convert;
+
+/// The columns that `--wait=sb` counts in. Nothing depends on their values while all of them begin at 0 together.
+const COUNTERS: [&str; 2] = ["nb_ic_cfg", "sb_ic_cfg"];
+
+/// Returns the schema that a policy selects for a database.
+///
+/// # Errors
+/// If the schema that is compiled in cannot be parsed.
+pub fn selected_schema(policy: SchemaPolicy, database: IcDatabase) -> anyhow::Result<Arc<Schema>> {
+    Schema::from_text(policy.of_new_database(database).as_bytes())
+        .map(Arc::new)
+        .with_context(|| format!("the schema of {}", database.database()))
+}
+
+/// A conversion that a policy asks for.
+#[derive(Debug, Clone)]
+pub struct Conversion {
+    /// The version of the present schema.
+    pub from: String,
+    pub to: Arc<Schema>,
+    pub direction: Direction,
+}
+
+impl Conversion {
+    /// Returns the conversion of `version` to `schema`, which `policy` selects, or `None` if its schema stays.
+    pub fn of(policy: SchemaPolicy, version: &Version, schema: &Arc<Schema>) -> Option<Conversion> {
+        let from = &version.schema().version;
+        Some(Conversion {
+            direction: policy.conversion(from, &schema.version)?,
+            from: from.clone(),
+            to: Arc::clone(schema),
+        })
+    }
+
+    /// Checks that a conversion downwards loses nothing but counters.
+    ///
+    /// # Errors
+    /// Names what would be lost.
+    pub fn check(&self, version: &Version) -> Result<(), Error> {
+        let lost = match self.direction {
+            Direction::Up => return Ok(()),
+            Direction::Down => data_without_room(version, &self.to),
+        };
+        if lost.is_empty() {
+            return Ok(());
+        }
+        let details = format!("it would lose {}", lost.join(", "));
+        Err(Error::new(Tag::ConstraintViolation, details))
+    }
+
+    /// Returns the converted data.
+    ///
+    /// # Errors
+    /// If [`Conversion::check`] fails, or a row violates the new schema.
+    pub fn apply(&self, version: &Version) -> Result<Version, Error> {
+        self.check(version)?;
+        convert(version, Arc::clone(&self.to), &mut Uuid::new_v4)
+    }
+}
+
+/// Returns the tables and columns that contain data but do not exist in `schema`, with their numbers of rows. Counters
+/// are not data.
+pub fn data_without_room(version: &Version, schema: &Schema) -> Vec<String> {
+    let mut missing = Vec::new();
+    for (id, table) in version.schema().all_tables() {
+        let rows = version.table(id);
+        let Some(target) = schema.find(&table.name) else {
+            if !rows.is_empty() {
+                missing.push(format!("{} rows of {}", rows.len(), table.name));
+            }
+            continue;
+        };
+        let target = schema.table(target);
+        for (id, column) in table.own_columns() {
+            if target.find(&column.name).is_some() || COUNTERS.contains(&&*column.name) {
+                continue;
+            }
+            let default = column.column_type.default_datum();
+            let with_value = rows.rows().filter(|row| *row.get(id) != default);
+            let count = with_value.count();
+            if count > 0 {
+                missing.push(format!("{}.{} of {count} rows", table.name, column.name));
+            }
+        }
+    }
+    missing
+}

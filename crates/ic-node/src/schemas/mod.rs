@@ -1,0 +1,150 @@
+//! Which schema the databases of a node get, and what became of their conversions.
+//!
+//! A standalone database is converted at startup, a clustered one by its leader (`member/schema_upgrader.rs`).
+
+pub mod conversion;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
+use ic_view::input::{ConversionFailure, SchemaReport};
+use ovsdb_engine::Version;
+use ovsdb_raft::wire::Announcement;
+use ovsdb_server::service::Service;
+use parking_lot::Mutex;
+
+use self::conversion::Conversion;
+
+/// Name of the fact by which a member announces its schema settings. A member without settings omits it, so that it
+/// agrees with earlier versions.
+const SETTINGS_FACT: &str = "schema";
+
+/// The state that both databases of a node share.
+pub struct Schemas {
+    setting: SchemaPolicy,
+    /// Whether a standalone file showed Incus at startup.
+    had_incus: AtomicBool,
+    /// The servers of both databases. The northbound rows also decide about the southbound schema.
+    services: OnceLock<Vec<Arc<Service>>>,
+    /// Why the last conversion of each database has failed.
+    failures: Mutex<Vec<ConversionFailure>>,
+}
+
+impl Schemas {
+    pub fn new(setting: SchemaPolicy) -> Schemas {
+        Schemas {
+            setting,
+            had_incus: AtomicBool::new(false),
+            services: OnceLock::new(),
+            failures: Mutex::default(),
+        }
+    }
+
+    /// Sets the servers of both databases. Further calls have no effect.
+    pub fn set_services(&self, services: Vec<Arc<Service>>) {
+        self.services.get_or_init(|| services);
+    }
+
+    /// Takes the rows of a standalone file. Both files must be added before either is converted.
+    pub fn add_file(&self, version: &Version) {
+        self.had_incus
+            .fetch_or(shows_incus(version), Ordering::Relaxed);
+    }
+
+    /// Returns the policy for files that are created or converted at startup.
+    pub fn at_startup(&self) -> SchemaPolicy {
+        self.setting
+            .for_rows(self.had_incus.load(Ordering::Relaxed))
+    }
+
+    /// Returns the policy for a served database, or `None` while it depends on northbound rows that this node lacks.
+    pub fn for_served(&self, version: &Version) -> Option<SchemaPolicy> {
+        let in_northbound = match self.services.get() {
+            Some(_) if self.setting == SchemaPolicy::Newest => {
+                shows_incus(&self.served(IcDatabase::Northbound)?)
+            }
+            _ => false,
+        };
+        Some(self.setting.for_rows(in_northbound || shows_incus(version)))
+    }
+
+    /// Returns the rows of a database, or `None` if this node does not have them yet.
+    fn served(&self, database: IcDatabase) -> Option<Version> {
+        let mut services = self.services.get()?.iter();
+        let served = services.find_map(|service| service.database(database.database()))?;
+        Some(served.committed().version.clone())
+    }
+
+    /// Adds this node's settings to the announcement of a member.
+    pub fn announce(&self, announcement: Announcement) -> Announcement {
+        match self.setting.flags().as_str() {
+            "" => announcement,
+            flags => announcement.with_fact(SETTINGS_FACT, flags),
+        }
+    }
+
+    /// Returns whether another member has announced the same settings. Leaders with different ones would convert the
+    /// databases back and forth.
+    pub fn agrees_with(&self, other: &Announcement) -> bool {
+        self.announce(Announcement::new([])).fact(SETTINGS_FACT) == other.fact(SETTINGS_FACT)
+    }
+
+    /// Records why a conversion has failed, for `doctor`.
+    pub fn set_failure(&self, database: IcDatabase, conversion: &Conversion, reason: String) {
+        self.clear_failure(database);
+        self.failures.lock().push(ConversionFailure {
+            database: database.database().to_owned(),
+            from: conversion.from.clone(),
+            to: conversion.to.version.clone(),
+            is_downwards: conversion.direction == Direction::Down,
+            reason,
+        });
+    }
+
+    pub fn clear_failure(&self, database: IcDatabase) {
+        let mut failures = self.failures.lock();
+        failures.retain(|failure| failure.database != database.database());
+    }
+
+    /// Returns what the view needs to know.
+    pub fn report(&self) -> SchemaReport {
+        let northbound = self.served(IcDatabase::Northbound);
+        let incus_opens = northbound
+            .filter(shows_incus)
+            .and_then(|_| self.served(IcDatabase::Southbound))
+            .map(|southbound| !has_index_that_incus_rejects(&southbound));
+        SchemaReport {
+            settings: self.setting.flags(),
+            incus_opens,
+            failures: self.failures.lock().clone(),
+        }
+    }
+}
+
+/// See [`ic_schemas::Release::FOR_INCUS`].
+fn has_index_that_incus_rejects(southbound: &Version) -> bool {
+    let schema = southbound.schema();
+    let datapaths = schema.find("Datapath_Binding");
+    datapaths.is_some_and(|table| schema.table(table).find("nb_ic_uuid").is_some())
+}
+
+/// Returns whether a database has a transit switch of Incus: by its mark, or by its default name.
+fn shows_incus(version: &Version) -> bool {
+    let any = |table: &str, column: &str, test: &dyn Fn(&ovsdb::Datum) -> bool| {
+        let schema = version.schema();
+        let table = schema.find(table)?;
+        let column = schema.table(table).find(column)?;
+        let mut rows = version.table(table).rows();
+        rows.any(|row| test(row.get(column))).then_some(())
+    };
+    let is_marked = |ids: &ovsdb::Datum| ids.map_value("incus-managed").is_some();
+    let has_name = |name: &ovsdb::Datum| {
+        let mut names = name.keys().filter_map(ovsdb::Atom::as_str);
+        names.any(|name| name.starts_with("ts-incus-"))
+    };
+    any("Transit_Switch", "external_ids", &is_marked)
+        .or_else(|| any("Transit_Switch", "name", &has_name))
+        .or_else(|| any("Datapath_Binding", "transit_switch", &has_name))
+        .is_some()
+}

@@ -1,0 +1,172 @@
+//! Tests of `OVN_IC_DB_SCHEMA`, and of the schemas that Incus can open.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::cluster_commands::Cluster;
+use crate::program::{Program, old_database};
+use crate::takeover::{served_schemas, zone};
+
+const SETTING: &str = "OVN_IC_DB_SCHEMA";
+const LATEST: [&str; 2] = ["1.4.0", "2.7.0"];
+const OF_25_03: [&str; 2] = ["1.2.0", "1.3.0"];
+/// A switch whose name does not show Incus, so that the southbound schema depends on the northbound rows.
+const INCUS_SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch",
+    "row":{"name":"web","external_ids":["map",[["incus-managed","true"]]]}}"#;
+
+fn wait_for_schemas(program: &mut Program, expected: [&str; 2]) -> Result<()> {
+    program.wait(&format!("schemas {expected:?}"), |program| {
+        let schemas = served_schemas(program).ok();
+        Ok(schemas.filter(|schemas| *schemas == expected).map(drop))
+    })
+}
+
+/// Waits until `doctor` prints these words. Returns all that it prints, in one line.
+fn wait_for_doctor(program: &mut Program, words: &str) -> Result<String> {
+    program.wait(words, |program| {
+        let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
+            .arg("doctor")
+            .env_clear()
+            .env("OVN_RUNDIR", program.path("run"))
+            .output()?;
+        let shown = String::from_utf8(output.stdout)?;
+        let shown = Vec::from_iter(shown.split_whitespace()).join(" ");
+        Ok(shown.contains(words).then_some(shown))
+    })
+}
+
+fn insert(program: &Program, db: &str, table: &str, row: &Value) -> Result<()> {
+    let name = match db {
+        "nb" => "OVN_IC_Northbound",
+        _ => "OVN_IC_Southbound",
+    };
+    let operation = json!({"op": "insert", "table": table, "row": row});
+    let results = program.client(db)?.transact(name, &[operation])?;
+    ensure!(!json!(results).to_string().contains("error"), "{results:?}");
+    Ok(())
+}
+
+fn backups(program: &Program) -> Result<Vec<String>> {
+    let entries = fs::read_dir(program.path("db"))?;
+    let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
+    Ok(names.filter(|name| name.contains(".backup")).collect())
+}
+
+#[test]
+fn new_databases_have_the_selected_schemas() -> Result<()> {
+    for (release, schemas) in [("23.03", ["1.0.0", "1.1.1"]), ("\"v25.03.1\"\r", OF_25_03)] {
+        let mut program = Program::new()?.set(SETTING, release);
+        program.start()?;
+        assert_eq!(served_schemas(&program)?, schemas);
+    }
+    let (status, said) = Program::new()?.set(SETTING, "25.09").run_to_end()?;
+    ensure!(
+        status == 2 && said.contains("24.03, 25.03, latest"),
+        "{status}: {said}"
+    );
+    Ok(())
+}
+
+#[test]
+fn conversion_downwards_may_lose_only_counters() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
+    let row = json!({"name": "az1", "nb_ic_cfg": 7});
+    insert(&program, "sb", "Availability_Zone", &row)?;
+    program.stop()?;
+
+    program = program.set(SETTING, "23.03");
+    program.start()?;
+    assert_eq!(served_schemas(&program)?, [LATEST[0], "1.1.1"]);
+    ensure!(program.ctl("sb", &["show"])?.contains("az1"));
+    assert_eq!(
+        backups(&program)?,
+        ["ovn_ic_sb_db.db.backup2.7.0-4014616205"]
+    );
+    let shown = wait_for_doctor(&mut program, "The northbound cannot be converted")?;
+    ensure!(
+        shown.contains("it would lose 1 rows of Transit_Router"),
+        "{shown}"
+    );
+    program.stop()?;
+
+    program = program.set(SETTING, "latest");
+    program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
+    program.start()?;
+    assert_eq!(served_schemas(&program)?, [LATEST[0], "1.1.1"]);
+    Ok(())
+}
+
+#[test]
+fn failed_conversion_upwards_is_a_finding() -> Result<()> {
+    let mut program = Program::new()?;
+    old_database(&program.database("sb")?, "sb", &zone("stt"))?;
+    program.start()?;
+    let shown = wait_for_doctor(&mut program, "The southbound cannot be converted")?;
+    ensure!(shown.contains("use STT to Geneve"), "{shown}");
+    Ok(())
+}
+
+#[test]
+fn rows_of_incus_hold_the_schemas_back() -> Result<()> {
+    let alone: &[(&str, &str)] = &[];
+    let cluster = [("NODE_IPS", "127.21.9.8"), ("LOCAL_IP", "127.21.9.8")];
+    for variables in [alone, &cluster] {
+        let set = |program: Program, (name, value): &(&str, &str)| program.set(name, value);
+        let mut program = variables.iter().fold(Program::new()?, set);
+        old_database(&program.database("nb")?, "nb", INCUS_SWITCH)?;
+        old_database(&program.database("sb")?, "sb", &zone("geneve"))?;
+        // The cluster is created with the old schemas, so that its leader converts them.
+        if !variables.is_empty() {
+            program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
+            program.start()?;
+            wait_for_schemas(&mut program, ["1.0.0", "1.1.1"])?;
+            program.stop()?;
+            program = program.unset("OVN_IC_DB_SCHEMA_UPGRADE");
+        }
+        program.start()?;
+        wait_for_schemas(&mut program, OF_25_03)?;
+        wait_for_doctor(&mut program, "not converted past those of OVN 25.03")?;
+        program.stop()?;
+
+        program = program.set(SETTING, "latest");
+        program.start()?;
+        wait_for_schemas(&mut program, LATEST)?;
+        wait_for_doctor(&mut program, "cannot open this southbound schema")?;
+        program.stop()?;
+    }
+    Ok(())
+}
+
+#[test]
+fn cluster_is_converted_once_all_members_have_the_setting() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    let restart = |cluster: &mut Cluster, node: usize| -> Result<()> {
+        let mut program = cluster.nodes.remove(node).set(SETTING, "25.03");
+        program.stop()?;
+        program.start()?;
+        cluster.nodes.insert(node, program);
+        cluster.wait(node, "cluster members", "Quorum: 3 of 3 members.")
+    };
+    restart(&mut cluster, 0)?;
+    restart(&mut cluster, 1)?;
+    cluster.wait(0, "cluster transfer-leader 127.21.14.1", "127.21.14.1")?;
+    // The finding takes far longer than a leader needs to begin a conversion.
+    wait_for_doctor(&mut cluster.nodes[0], "Schema settings differ")?;
+    assert_eq!(served_schemas(&cluster.nodes[0])?, LATEST);
+
+    restart(&mut cluster, 2)?;
+    let mut copies = 0;
+    for node in &mut cluster.nodes {
+        wait_for_schemas(node, OF_25_03)?;
+    }
+    for node in &cluster.nodes {
+        copies += backups(node)?.len();
+    }
+    ensure!(copies >= 2, "{copies} backups");
+    Ok(())
+}
