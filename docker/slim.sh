@@ -1,15 +1,12 @@
 #!/bin/sh
-# Runs inside of a new base: takes out what only Open vSwitch's scripts in Python and Perl need, and
-# what installing left.
+# Runs inside of a new base: takes out Python, which only scripts of Open vSwitch and OVN need, and what installing left.
 set -eu
-purge() {
-    unused=$(dpkg-query -W -f '${db:Status-Abbrev} ${Package}\n' | awk -v names="^($1)\$" '
-        $1 == "ii" && $2 ~ names { print $2 }')
-    # shellcheck disable=SC2086
-    [ -z "$unused" ] || dpkg --purge --force-depends $unused 2>&1
-}
-# One after the other: the scripts that remove Python use Perl.
-purge 'python3.*|libpython3.*|media-types|libsqlite3-0'
-purge 'usrmerge|perl|perl-modules-.*|libperl.*|libgdbm.*|lib.*-perl'
-rm -rf /var/cache/apt/* /var/cache/debconf/* /var/lib/apt/lists/* /var/log/*.log /var/log/apt \
+# dpkg's list forgets that the two packages depend on Python. A removal by force would leave apt unusable in the image.
+sed -i -E '/^Package: (ovn|openvswitch)-common$/,/^$/ {
+    /^Depends:/ { s/, python3[^,]*//g; s/ python3[^,]*,//; }
+}' /var/lib/dpkg/status
+DEBIAN_FRONTEND=noninteractive apt-get autoremove --purge -y -qq \
+    -o APT::AutoRemove::RecommendsImportant=false -o APT::AutoRemove::SuggestsImportant=false
+apt-get check -qq
+rm -rf /var/cache/apt/* /var/cache/debconf/*-old /var/lib/apt/lists/* /var/log/*.log /var/log/apt/* \
     /usr/share/openvswitch/bugtool-plugins /usr/share/ovn/bugtool-plugins

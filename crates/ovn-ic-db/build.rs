@@ -39,12 +39,18 @@ fn link_jemalloc_settings() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Returns the commit of the sources, or `None` if they are not in a repository of their own or `git` is missing.
+/// Returns the commit of the sources, or `None` if they are not in a repository of their own.
 fn commit(directory: &Path) -> Option<String> {
     // Sources from an archive can be in the repository of another project.
-    if !directory.join("../../.git").exists() {
+    let repository = directory.join("../../.git");
+    if !repository.exists() {
         return None;
     }
+    let commit = commit_from_git(directory).or_else(|| commit_from_files(&repository))?;
+    commit.get(..COMMIT_LENGTH).map(str::to_owned)
+}
+
+fn commit_from_git(directory: &Path) -> Option<String> {
     // Each commit changes the first file. The others exist only for some kinds of checkouts.
     for name in ["logs/HEAD", "HEAD"] {
         let path = git(directory, &["rev-parse", "--git-path", name])?;
@@ -53,9 +59,27 @@ fn commit(directory: &Path) -> Option<String> {
             println!("cargo::rerun-if-changed={}", path.display());
         }
     }
-    let mut commit = git(directory, &["rev-parse", "HEAD"])?;
-    commit.truncate(COMMIT_LENGTH);
-    Some(commit)
+    git(directory, &["rev-parse", "HEAD"])
+}
+
+/// Reads the commit without `git`. Docker's build stage lacks that program, and has only these files of the repository.
+fn commit_from_files(repository: &Path) -> Option<String> {
+    let read = |name: &str| {
+        let path = repository.join(name);
+        let text = fs::read_to_string(&path).ok()?;
+        println!("cargo::rerun-if-changed={}", path.display());
+        Some(text.trim().to_owned())
+    };
+    let head = read("HEAD")?;
+    let Some(branch) = head.strip_prefix("ref: ") else {
+        return Some(head);
+    };
+    read(branch).or_else(|| {
+        let packed = read("packed-refs")?;
+        let mut references = packed.lines().filter_map(|line| line.split_once(' '));
+        let (commit, _) = references.find(|(_, name)| *name == branch)?;
+        Some(commit.to_owned())
+    })
 }
 
 fn git(directory: &Path, arguments: &[&str]) -> Option<String> {

@@ -63,7 +63,7 @@ fn selectors_match_pods() -> Result<()> {
 }
 
 #[test]
-fn service_account_may_only_patch_pod_labels() -> Result<()> {
+fn role_allows_only_get_and_patch_of_pods() -> Result<()> {
     let manifest = Manifest::read()?;
     for metadata in [
         &manifest.deployment.metadata,
@@ -225,25 +225,9 @@ fn memory_alert_fires_below_limit() -> Result<()> {
 }
 
 #[test]
-fn scripts_and_probes_exist() -> Result<()> {
+fn probes_tell_readiness_from_liveness() -> Result<()> {
     let manifest = Manifest::read()?;
     let server = manifest.server()?;
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docker");
-    let dockerfile = fs::read_to_string(folder.join("Dockerfile"))?;
-    let copied = dockerfile
-        .lines()
-        .find_map(|line| line.strip_prefix("COPY ")?.strip_suffix(" /kube-ovn/"));
-    let copied: Vec<&str> = copied
-        .context("the Dockerfile copies no scripts")?
-        .split(' ')
-        .collect();
-    let command = server.command.clone().unwrap_or_default().join(" ");
-    let command = command.strip_prefix("/kube-ovn/").context("command")?;
-    // Kube-OVN's installer and its users run the other scripts.
-    for script in [command, "ovn-ic-healthcheck.sh", "clean-ic-az-db.sh"] {
-        ensure!(copied.contains(&script), "{script}: {copied:?}");
-        ensure!(folder.join(script).is_file(), "{script}");
-    }
     // A node that waits for the others is alive but not ready, so that an upgrade waits for it.
     for (probe, wanted) in [
         (&server.readiness_probe, "ovn-ic-db health"),

@@ -9,8 +9,11 @@ use anyhow::{Context, Result, ensure};
 use super::docker::{docker, run};
 use crate::process::{Program, executable, require};
 
-/// The name of the image. Each build has its own tag.
-const NAME: &str = "ovn-ic-db-test";
+/// Returns the name of the image. Each build has its own tag, and removes those of earlier builds. So checkouts that share
+/// a Docker daemon need different names.
+fn name() -> String {
+    std::env::var("OVN_IC_DB_TEST_IMAGE").unwrap_or_else(|_| "ovn-ic-db-test".to_owned())
+}
 
 /// The images that tests use.
 #[derive(Clone, Debug)]
@@ -40,7 +43,7 @@ pub fn images() -> Result<Images> {
     let make_base = dir.join("make-base.sh");
     let debian = script(&make_base, &[], ("RELEASE", "bookworm"))?;
     let base = script(&make_base, &[], ("RELEASE", "trixie"))?;
-    let tag = format!("{NAME}:{}", fingerprint(&dir, &program, &base)?);
+    let tag = format!("{}:{}", name(), fingerprint(&dir, &program, &base)?);
     let second = format!("{tag}-second");
     let minimal = format!("{tag}-minimal");
     if docker(&["image", "inspect", &second, &minimal]).is_err() {
@@ -75,8 +78,9 @@ fn script(path: &Path, arguments: &[&str], (name, value): (&str, &str)) -> Resul
 fn fingerprint(dir: &Path, program: &Path, base: &str) -> Result<String> {
     require("sha256sum", "coreutils")?;
     let names = [
-        "Dockerfile",
-        "minimal.Dockerfile",
+        "../Dockerfile",
+        "../packaging/make-notices.sh",
+        "collect.sh",
         "start-ic-db.sh",
         "ovn-ic-healthcheck.sh",
         "clean-ic-az-db.sh",
@@ -97,7 +101,8 @@ fn fingerprint(dir: &Path, program: &Path, base: &str) -> Result<String> {
 
 /// Removes the images of earlier builds.
 fn remove_older() -> Result<()> {
-    let listed = docker(&["image", "ls", "--format", "{{.Repository}}:{{.Tag}}", NAME])?;
+    let format = "--format={{.Repository}}:{{.Tag}}";
+    let listed = docker(&["image", "ls", format, &name()])?;
     for image in listed.lines() {
         // Docker does not remove an image that a container uses. The next build removes it.
         let _ = docker(&["image", "rm", image]);

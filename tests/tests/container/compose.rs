@@ -1,14 +1,15 @@
-//! The compose file, with one node and with three.
+//! The compose files, with one node and with three.
 
 use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::container::Sandbox;
 use ovn_ic_db_tests::container::compose::Composed;
-use ovn_ic_db_tests::container::docker::TIMEOUT;
+use ovn_ic_db_tests::container::docker::{TIMEOUT, run};
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::ctl::Ctl;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const HEALTH: [&str; 2] = ["ovn-ic-db", "health"];
 
@@ -49,6 +50,30 @@ fn single_node_uses_host_network_and_directories() -> Result<()> {
     ensure!(host.join("var/run/ovn/ovn_ic_sb_db.pid").is_file());
     let (_, status) = container.stop()?;
     ensure!(status == 0, "{}", container.logs()?);
+    Ok(())
+}
+
+/// The file at the top level only adds the build, so what the next test shows holds for it too.
+#[test]
+fn top_level_file_has_the_nodes_of_profile_three() -> Result<()> {
+    let read = |name: &str| -> Result<Value> {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+        let file = format!("--file={}", path.display());
+        let line = [&file, "--profile=three", "config"];
+        let mut config: Value =
+            serde_saphyr::from_str(&run("docker-compose", "docker-compose", &line)?)?;
+        let services = config["services"].as_object_mut().context("services")?;
+        services.remove("one");
+        for service in services.values_mut().filter_map(Value::as_object_mut) {
+            for key in ["profiles", "build", "pull_policy", "depends_on"] {
+                service.remove(key);
+            }
+        }
+        let subnet = &config["networks"]["nodes"]["ipam"];
+        Ok(json!([config["services"], subnet]))
+    };
+    let (top, three) = (read("../compose.yaml")?, read("../docker/compose.yaml")?);
+    ensure!(top == three, "{top:#}\n{three:#}");
     Ok(())
 }
 

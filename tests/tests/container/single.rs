@@ -15,8 +15,8 @@ use ovn_ic_db_tests::world::interconnect::Side;
 /// Address on which the image serves HTTP.
 const HTTP: ([u8; 4], u16) = ([127, 0, 0, 1], 6649);
 const HEALTH: [&str; 2] = ["ovn-ic-db", "health"];
-/// Maximum size of the image in bytes. The program of a test build is larger than that of a release.
-const MAX_IMAGE_SIZE: u64 = 130_000_000;
+/// Maximum size of the image in bytes, without the program, which in a test build is much larger than in a release.
+const MAX_IMAGE_SIZE: u64 = 100_000_000;
 
 /// Runs the commands of the guide and of the deployment's scripts.
 fn check_tools(container: &Container) -> Result<()> {
@@ -33,6 +33,7 @@ fn check_tools(container: &Container) -> Result<()> {
     let version = exec("ovn-appctl -t /var/run/ovn/ovn_ic_nb_db.ctl version")?;
     ensure!(version.contains("ovn-ic-db"), "{version}");
     exec("ovn-ctl status_ovsdb")?;
+    exec("apt-get check")?;
     exec("bash ovn-ic-healthcheck.sh")?;
     exec("/kube-ovn/ovn-ic-healthcheck.sh --alive")?;
     Ok(())
@@ -81,6 +82,16 @@ fn check_clean_up(container: &Container) -> Result<()> {
     Ok(())
 }
 
+/// Checks that the image has the licence notices of the compiled-in code.
+fn check_notices(sandbox: &Sandbox, container: &Container) -> Result<()> {
+    let inside = format!("{}:/usr/share/doc/ovn-ic-db/NOTICES", container.name);
+    let copy = sandbox.folder().join("NOTICES");
+    docker(&["cp", &inside, copy.to_str().context("UTF-8")?])?;
+    let notices = String::from_utf8_lossy(&fs::read(copy)?).into_owned();
+    ensure!(notices.contains("\nopenraft ") && notices.contains("jemalloc"));
+    Ok(())
+}
+
 /// Checks that the container stops at once and without being killed.
 fn check_stop(container: &Container) -> Result<()> {
     let (took, status) = container.stop()?;
@@ -105,6 +116,8 @@ fn guide_command_works_with_docker() -> Result<()> {
     ensure!(zones.run("ts-list")?.contains("(ts)"));
     check_tools(&container)?;
     check_clean_up(&container)?;
+    check_notices(&sandbox, &container)?;
+    let program_size = container.exec(&["stat", "--format=%s", "/usr/bin/ovn-ic-db"])?;
     let ready = get(HTTP.into(), "/readyz")?;
     ensure!(ready.status == 200, "{ready:?}");
     let console = container.logs()?;
@@ -130,7 +143,7 @@ fn guide_command_works_with_docker() -> Result<()> {
 
     let image = &sandbox.images.ours;
     let size = docker(&["image", "inspect", "--format", "{{.Size}}", image])?;
-    let size: u64 = size.trim().parse()?;
+    let size = size.trim().parse::<u64>()? - program_size.trim().parse::<u64>()?;
     ensure!(size < MAX_IMAGE_SIZE, "the image has {size} bytes");
     Ok(())
 }
@@ -204,5 +217,6 @@ fn minimal_image_serves() -> Result<()> {
     let container = sandbox.run("minimal", &options, &[image])?;
     container.wait_for(&HEALTH)?;
     ensure!(container.exec(&["sh", "-c", "true"]).is_err());
+    check_notices(&sandbox, &container)?;
     check_stop(&container)
 }
