@@ -8,6 +8,8 @@
 # make faults what faults cost a cluster's clients, ours beside Debian's
 # make instructions  a report of the instructions that each step of a commit takes
 # make upgrade-test  a cluster of an earlier version is upgraded under writers
+# make kubernetes-test  the Helm chart on a real control plane, whose programs must be in PATH
+# make from-nothing-test  `docker build` and `cargo install` of a new clone: all PARTS, or some of docker, path, git
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
 CARGO ?= cargo
@@ -165,6 +167,31 @@ demo:
 	@[ "$$(id -u)" = 0 ] || { echo "make demo needs root, to create namespaces and network devices" >&2; exit 1; }
 	$(CARGO) build --workspace --bin ovn-ic-db --bin demo
 	@exec $${CARGO_TARGET_DIR:-target}/debug/demo
+
+EARLIER_RELEASE ?= 06d7285
+# That version's program, if it is built already, and a part of the names of the stories to run.
+EARLIER_OVN_IC_DB ?=
+STORIES ?=
+
+.PHONY: kubernetes-test from-nothing-test
+
+# Installs and upgrades the chart, also a release of EARLIER_RELEASE. Each story starts a control plane of its own.
+kubernetes-test: build
+	@set -e; tree=$$(mktemp -d); trap 'rm -rf $$tree' EXIT; \
+	git archive $(EARLIER_RELEASE) | tar --extract --directory $$tree; \
+	program=$(abspath $(EARLIER_OVN_IC_DB)); \
+	if [ -z "$$program" ]; then \
+		target=$$(realpath -m $${CARGO_TARGET_DIR:-target})/earlier-$(EARLIER_RELEASE); \
+		program=$$target/debug/ovn-ic-db; \
+		[ -x $$program ] || CARGO_TARGET_DIR=$$target $(CARGO) build --locked --manifest-path $$tree/Cargo.toml; \
+	fi; \
+	EARLIER_OVN_IC_DB=$$program EARLIER_CHART=$$tree/packaging/chart \
+		$(CARGO) test -p ovn-ic-db-tests --test helm_chart -- --ignored --test-threads 1 $(STORIES)
+
+PARTS ?= docker path git
+
+from-nothing-test:
+	tests/from-nothing.sh $(PARTS)
 
 # Two availability zones with real daemons on the reference and on ours, with times side by side.
 world: packages build

@@ -1,6 +1,8 @@
 # Three nodes of ovn-ic-db on the hosts' network, in place of Kube-OVN's ovn-ic-server.
 # Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
 # kube-ovn/role=master, and let them have the image. docs/user/container.md says more.
+#
+# Generated from packaging/chart: REWRITE=1 cargo test -p ovn-ic-db-tests --test helm_chart manifest
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -8,7 +10,8 @@ metadata:
   name: ovn-ic-server
   namespace: kube-system
 ---
-# The server labels its own pod with what it leads; nothing else.
+# The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
+# and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -53,6 +56,7 @@ metadata:
   namespace: kube-system
 spec:
   replicas: 3
+  # One pod at a time, so that the cluster keeps its quorum.
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -67,6 +71,9 @@ spec:
         app: ovn-ic-server
         component: network
         type: infra
+      annotations:
+        # The tag does not show a new image, so each upgrade replaces the pods.
+        ovn-ic-db/release: "0.1.0-1"
     spec:
       serviceAccountName: ovn-ic-server
       automountServiceAccountToken: true
@@ -76,6 +83,7 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+        # Only the hosts of the databases may have this label. With other masters, name the nodes instead (nodeNames).
         kube-ovn/role: master
       tolerations:
         - effect: NoSchedule
@@ -84,8 +92,8 @@ spec:
           operator: Exists
         - key: CriticalAddonsOnly
           operator: Exists
-      # Never two members of a cluster on one host.
       affinity:
+        # Never two members of a cluster on one host.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
@@ -98,7 +106,7 @@ spec:
       initContainers:
         # The hosts' folders may be root's, of an older deployment or just made.
         - name: hostpath-init
-          image: ovn-ic-db:latest
+          image: "ovn-ic-db:latest"
           imagePullPolicy: IfNotPresent
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
@@ -117,9 +125,9 @@ spec:
               mountPath: /var/log/ovn
       containers:
         - name: ovn-ic-server
-          image: ovn-ic-db:latest
+          image: "ovn-ic-db:latest"
           imagePullPolicy: IfNotPresent
-          command: ["/kube-ovn/start-ic-db.sh"]
+          command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false
             runAsUser: 65534
@@ -170,12 +178,12 @@ spec:
             - name: http
               containerPort: 6649
           resources:
-            requests:
-              cpu: 300m
-              memory: 200Mi
             limits:
               cpu: "3"
               memory: 1Gi
+            requests:
+              cpu: 300m
+              memory: 200Mi
           readinessProbe:
             exec:
               # An upgrade continues when this node serves both databases and knows their leaders.
@@ -216,3 +224,51 @@ spec:
           secret:
             secretName: kube-ovn-tls
             optional: true
+---
+# Narrows the Role: a server may change the two leader labels of its own pod, and nothing else. Needs Kubernetes 1.30.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ovn-ic-server.kube-system
+spec:
+  matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kube-system"
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["v1"]
+        operations: ["UPDATE"]
+        resources: ["pods"]
+  matchConditions:
+    - name: by-a-server
+      expression: request.userInfo.username == 'system:serviceaccount:kube-system:ovn-ic-server'
+  variables:
+    - name: leaders
+      expression: "['ovn-ic-nb-leader', 'ovn-ic-sb-leader']"
+    - name: before
+      expression: oldObject.metadata.?labels.orValue({})
+    - name: after
+      expression: object.metadata.?labels.orValue({})
+  validations:
+    # The token in a pod names that pod. One that an administrator has made names none, and counts for all servers.
+    - message: ovn-ic-server may change only its own pod
+      expression: >-
+        oldObject.spec.?serviceAccountName.orValue('') == 'ovn-ic-server' &&
+        request.userInfo.?extra[?'authentication.kubernetes.io/pod-name'].orValue([]).all(name, name == request.name)
+    - message: ovn-ic-server may change only the labels ovn-ic-nb-leader and ovn-ic-sb-leader
+      expression: >-
+        object.spec == oldObject.spec &&
+        object.metadata.?annotations == oldObject.metadata.?annotations &&
+        object.metadata.?finalizers == oldObject.metadata.?finalizers &&
+        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences &&
+        variables.before.all(key, key in variables.leaders || key in variables.after) &&
+        variables.after.all(key, key in variables.leaders || variables.before[?key] == variables.after[?key])
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ovn-ic-server.kube-system
+spec:
+  policyName: ovn-ic-server.kube-system
+  validationActions: ["Deny"]

@@ -1,13 +1,26 @@
-# Addresses of the hosts with the label kube-ovn/role=master that run the databases: one, or three for a cluster.
+# Addresses of the hosts that run the databases: one, or three for a cluster. The first one creates the cluster.
 nodes: []
 
+# Names of these hosts in Kubernetes. Helm looks them up; set them where it cannot: `helm template`, Argo CD.
+nodeNames: []
+
+# With the tag latest, each upgrade replaces the pods.
 image: ovn-ic-db:latest
+
+# If empty: Always for the tag latest of a registry, else IfNotPresent.
+imagePullPolicy: ""
 
 # Number of transit switches: ts, ts1, ts2, ...
 transitSwitches: 3
 
 # Whether clients may use TLS, with the keys of the secret kube-ovn-tls.
 tls: false
+
+# Further variables of the server, such as OVN_IC_DB_LOG_LEVEL: debug.
+env: {}
+
+# Whether a ValidatingAdmissionPolicy limits each server to the labels of its own pod, from Kubernetes 1.30 on.
+admissionPolicy: true
 
 resources:
   requests:

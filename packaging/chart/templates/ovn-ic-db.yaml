@@ -1,7 +1,7 @@
-{{- if not .Values.nodes }}
-{{- fail "set nodes to the addresses of the hosts: --set 'nodes={192.168.65.3,192.168.65.4,192.168.65.5}'" }}
-{{- end }}
-{{- $single := eq (len .Values.nodes) 1 }}
+{{- $addresses := include "ovn-ic-db.addresses" . | splitList "," }}
+{{- $nodeNames := include "ovn-ic-db.nodeNames" . | splitList "," | compact }}
+{{- $single := eq (len $addresses) 1 }}
+{{- $further := .Values.env | default dict }}
 ---
 apiVersion: v1
 kind: ServiceAccount
@@ -9,7 +9,8 @@ metadata:
   name: ovn-ic-server
   namespace: {{ .Release.Namespace }}
 ---
-# The server labels its own pod with what it leads; nothing else.
+# The server labels its own pod with what it leads. A Role cannot name the pods of a Deployment, so this one allows reading
+# and changing every pod of the namespace. The ValidatingAdmissionPolicy, where it is installed, narrows the changes.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -52,8 +53,14 @@ kind: Deployment
 metadata:
   name: ovn-ic-server
   namespace: {{ .Release.Namespace }}
+  {{- if $single }}
+  annotations:
+    # An upgrade to a cluster checks that this node creates it.
+    ovn-ic-db/address: {{ first $addresses | quote }}
+  {{- end }}
 spec:
-  replicas: {{ len .Values.nodes }}
+  replicas: {{ len $addresses }}
+  # One pod at a time, so that the cluster keeps its quorum.
   strategy:
     type: RollingUpdate
     rollingUpdate:
@@ -68,6 +75,11 @@ spec:
         app: ovn-ic-server
         component: network
         type: infra
+      {{- if include "ovn-ic-db.movingTag" . }}
+      annotations:
+        # The tag does not show a new image, so each upgrade replaces the pods.
+        ovn-ic-db/release: {{ printf "%s-%d" .Chart.Version (int .Release.Revision) | quote }}
+      {{- end }}
     spec:
       serviceAccountName: ovn-ic-server
       automountServiceAccountToken: true
@@ -77,7 +89,10 @@ spec:
       enableServiceLinks: false
       nodeSelector:
         kubernetes.io/os: linux
+        {{- if not $nodeNames }}
+        # Only the hosts of the databases may have this label. With other masters, name the nodes instead (nodeNames).
         kube-ovn/role: master
+        {{- end }}
       tolerations:
         - effect: NoSchedule
           operator: Exists
@@ -85,8 +100,16 @@ spec:
           operator: Exists
         - key: CriticalAddonsOnly
           operator: Exists
-      # Never two members of a cluster on one host.
       affinity:
+        {{- with $nodeNames }}
+        nodeAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              {{- range . }}
+              - matchFields: [{key: metadata.name, operator: In, values: [{{ quote . }}]}]
+              {{- end }}
+        {{- end }}
+        # Never two members of a cluster on one host.
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
@@ -99,8 +122,8 @@ spec:
       initContainers:
         # The hosts' folders may be root's, of an older deployment or just made.
         - name: hostpath-init
-          image: {{ .Values.image }}
-          imagePullPolicy: IfNotPresent
+          image: {{ .Values.image | quote }}
+          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
           command: ["chown", "-R", "65534:65534", "/etc/ovn", "/var/run/ovn", "/var/log/ovn"]
           securityContext:
             runAsUser: 0
@@ -118,9 +141,9 @@ spec:
               mountPath: /var/log/ovn
       containers:
         - name: ovn-ic-server
-          image: {{ .Values.image }}
-          imagePullPolicy: IfNotPresent
-          command: ["/kube-ovn/start-ic-db.sh"]
+          image: {{ .Values.image | quote }}
+          imagePullPolicy: {{ include "ovn-ic-db.pullPolicy" . }}
+          command: ["ovn-ic-db", "run"]
           securityContext:
             privileged: false
             runAsUser: 65534
@@ -132,15 +155,18 @@ spec:
               add: ["NET_BIND_SERVICE", "SYS_NICE"]
           env:
             {{- if not $single }}
+            # The hosts' addresses, the same list on each; the first one creates the cluster.
             - name: NODE_IPS
-              value: {{ join "," .Values.nodes | quote }}
+              value: {{ join "," $addresses | quote }}
             {{- end }}
             - name: TS_NUM
               value: {{ .Values.transitSwitches | quote }}
             - name: ENABLE_SSL
               value: {{ .Values.tls | quote }}
+            {{- if not (hasKey $further "OVN_LEADER_PROBE_INTERVAL") }}
             - name: OVN_LEADER_PROBE_INTERVAL
               value: "5"
+            {{- end }}
             {{- if not $single }}
             - name: POD_IP
               valueFrom:
@@ -151,9 +177,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: status.podIPs
+            {{- if not (hasKey $further "OVN_IC_DB_HTTP") }}
             # /metrics, /healthz and /readyz, for a Prometheus that is elsewhere.
             - name: OVN_IC_DB_HTTP
-              value: {{ printf "%s:6649" (ternary (first .Values.nodes) "$(POD_IP)" $single) | quote }}
+              value: {{ printf "%s:6649" (ternary (first $addresses) "$(POD_IP)" $single) | quote }}
+            {{- end }}
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -162,6 +190,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
+            {{- with include "ovn-ic-db.furtherVariables" . }}
+            {{- trim . | nindent 12 }}
+            {{- end }}
           ports:
             - name: northbound
               containerPort: 6645

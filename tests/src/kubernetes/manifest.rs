@@ -4,6 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Container, PodSpec, ServiceAccount};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -49,6 +52,13 @@ impl Manifest {
                 "RoleBinding",
             )?,
         };
+        let (version, policy) = (
+            "admissionregistration.k8s.io/v1",
+            "ValidatingAdmissionPolicy",
+        );
+        take::<ValidatingAdmissionPolicy>(&mut documents, version, policy)?;
+        let binding = format!("{policy}Binding");
+        take::<ValidatingAdmissionPolicyBinding>(&mut documents, version, &binding)?;
         ensure!(documents.is_empty(), "unexpected documents: {documents:?}");
         Ok(manifest)
     }

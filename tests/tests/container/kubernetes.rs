@@ -88,8 +88,7 @@ impl Cluster {
     }
 
     /// Runs the init container to its end, then starts the server's container.
-    fn start(&self, number: usize, place: &Place) -> Result<Container> {
-        let image = &self.sandbox.images.ours;
+    fn start(&self, number: usize, place: &Place, image: &str) -> Result<Container> {
         let volumes = place.volumes();
         let preparation = self.manifest.preparation()?;
         let options = security(preparation)?;
@@ -117,26 +116,38 @@ impl Cluster {
         options.extend(volumes);
         options.push(format!("--ip={}", self.addresses[number]));
         options.push(format!("--network={}", self.sandbox.network()?));
-        let line = [&[image.as_str()][..], &command(&server.command)?].concat();
+        let line = [&[image][..], &command(&server.command)?].concat();
         self.sandbox.run(&pod(number), &strs(&options), &line)
     }
+
+    /// Starts three pods, and waits until their probes succeed.
+    fn start_all(&self, image: &str) -> Result<Vec<Container>> {
+        let mut pods = Vec::new();
+        for number in 0..3 {
+            let place = self.sandbox.place(number)?;
+            pods.push(self.start(number, &place, image)?);
+        }
+        let server = self.manifest.server()?;
+        for pod in &pods {
+            for probe in [&server.readiness_probe, &server.liveness_probe] {
+                let exec = probe.as_ref().and_then(|probe| probe.exec.as_ref());
+                pod.wait_for(&command(&exec.context("no command")?.command)?)?;
+            }
+        }
+        Ok(pods)
+    }
+}
+
+#[test]
+fn pods_with_the_minimal_image_become_ready() -> Result<()> {
+    let cluster = Cluster::new()?;
+    cluster.start_all(&cluster.sandbox.images.minimal).map(drop)
 }
 
 #[test]
 fn pod_labels_name_leaders() -> Result<()> {
     let cluster = Cluster::new()?;
-    let mut pods = Vec::new();
-    for number in 0..3 {
-        let place = cluster.sandbox.place(number)?;
-        pods.push(cluster.start(number, &place)?);
-    }
-    let server = cluster.manifest.server()?;
-    for pod in &pods {
-        for probe in [&server.readiness_probe, &server.liveness_probe] {
-            let exec = probe.as_ref().and_then(|probe| probe.exec.as_ref());
-            pod.wait_for(&command(&exec.context("no command")?.command)?)?;
-        }
-    }
+    let pods = cluster.start_all(&cluster.sandbox.images.ours)?;
     for address in &cluster.addresses {
         let metrics = get((address.parse::<IpAddr>()?, 6649).into(), "/metrics")?;
         ensure!(metrics.status == 200, "{metrics:?}");
