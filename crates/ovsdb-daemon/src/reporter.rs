@@ -41,7 +41,7 @@ pub fn reporter(
 
 /// Returns the state of the database's file, or `None` if the cluster member has not opened it.
 fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
-    let (path, status, compacted, unwritten) = match handle {
+    let (path, status, compacted, unwritten, compaction_failure) = match handle {
         DatabaseHandle::Standalone(database) => {
             let file = &database.log;
             let path = file.path().to_owned();
@@ -50,12 +50,15 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
                 file.status(),
                 file.last_compaction(),
                 file.unwritten(),
+                file.counters().rewriting_failure(),
             )
         }
         DatabaseHandle::Member(member) => {
             let node = member.node()?;
             let status = node.file_status()?;
-            (node.path().to_owned(), status, node.last_compaction(), 0)
+            let failure = node.counters().file.rewriting_failure();
+            let path = node.path().to_owned();
+            (path, status, node.last_compaction(), 0, failure)
         }
     };
     Some(FileReport {
@@ -65,6 +68,7 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
         compacted: compacted.map(milliseconds),
         unwritten: u64::try_from(unwritten).unwrap_or(u64::MAX),
         failure: status.failed.map(|error| error.to_string()),
+        compaction_failure,
     })
 }
 

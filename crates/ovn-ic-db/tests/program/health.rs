@@ -1,5 +1,6 @@
 //! Tests of `ovn-ic-db health`.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -51,6 +52,34 @@ fn server_waiting_for_its_cluster_is_alive_but_unhealthy() -> Result<()> {
     for flag in ["--alive", "--may-wait"] {
         let (status, line) = health(&directory, &[flag])?;
         assert_eq!(status, Some(0), "{line}");
+    }
+    Ok(())
+}
+
+#[test]
+fn failed_compaction_is_named_until_one_succeeds() -> Result<()> {
+    let member = Program::new()?
+        .set("NODE_IPS", "127.21.9.3")
+        .set("LOCAL_IP", "127.21.9.3");
+    for mut program in [Program::new()?, member] {
+        program.start()?;
+        let directory = program.path("run");
+        program.wait("health", |_| {
+            Ok((health(&directory, &[])?.0 == Some(0)).then_some(()))
+        })?;
+        program.ctl("nb", &["ts-add", "a"])?;
+        let obstacle = program.path("db/ovn_ic_nb_db.db.tmp");
+        fs::create_dir(&obstacle)?;
+        let compact = || program.control("nb", &["ovsdb-server/compact"]);
+        assert!(compact().is_err());
+        let (status, line) = health(&directory, &[])?;
+        assert_eq!(status, Some(0), "{line}");
+        assert_eq!(line.matches("compaction failed").count(), 1, "{line}");
+        assert!(line.contains("ovn_ic_nb_db.db.tmp"), "{line}");
+        fs::remove_dir(obstacle)?;
+        compact()?;
+        let (_, line) = health(&directory, &[])?;
+        assert!(!line.contains("compaction"), "{line}");
     }
     Ok(())
 }

@@ -112,6 +112,9 @@ pub struct FileReport {
     pub unwritten: u64,
     /// Reason why the file cannot be written. `None` if it can.
     pub failure: Option<String>,
+    /// Reason why the last compaction has failed. `None` if it has succeeded or there was none.
+    #[serde(default)]
+    pub compaction_failure: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use ic_view::view::Role;
 
 use crate::client::server_status::Summary;
+use crate::client::server_status::summary::compaction_failure;
 
 /// The condition for a server to be healthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +36,12 @@ impl HealthResult {
                 HealthRequirement::ServesOrWaits => server.is_known() && server.usable,
                 HealthRequirement::Alive => server.is_known(),
             });
-            let text = format!("{}: {}", database.database, describe(database));
+            let mut text = format!("{}: {}", database.database, describe(database));
+            // The file only grows. Clients are still served, so a probe must not take the server from them.
+            let status = server.and_then(|server| server.status.as_ref());
+            if let Some(error) = status.and_then(compaction_failure) {
+                text.push_str(&format!(", but the last compaction failed: {error}"));
+            }
             (healthy, text)
         });
         let results: Vec<(bool, String)> = results.collect();

@@ -4,6 +4,7 @@ use ic_view::view;
 use ovsdb::Uuid;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
+use ovsdb_server::report::DatabaseStatus;
 
 use super::super::reply::{ReplyContent, ServerReply};
 
@@ -110,4 +111,11 @@ pub fn distinct(replies: &[ServerReply]) -> Vec<(ServerReply, Vec<String>)> {
         }
     }
     servers
+}
+
+/// Returns why the last compaction of a server has failed. Returns `None` also if the file cannot be written at all,
+/// which is reported instead.
+pub fn compaction_failure(status: &DatabaseStatus) -> Option<&str> {
+    let file = status.file.as_ref().filter(|file| file.failure.is_none())?;
+    file.compaction_failure.as_deref()
 }

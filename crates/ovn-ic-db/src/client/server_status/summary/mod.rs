@@ -15,7 +15,7 @@ use ovsdb_raft::status::{self as raft, MemberStatus, ServerStatus, short_id};
 use ovsdb_server::report::DatabaseStatus;
 
 use super::reply::{ReplyContent, ServerReply};
-pub use facts::by_usefulness;
+pub use facts::{by_usefulness, compaction_failure};
 use facts::{
     count_standalone, distinct, is_on_host, knows_leader, leader_of, member_of, newest_committed,
 };
@@ -101,6 +101,10 @@ impl Summary {
         let failure = status.file.iter().flat_map(|file| &file.failure);
         for issue in troubles.chain(failure) {
             self.issues.push(format!("{remote}: {issue}"));
+        }
+        if let Some(error) = compaction_failure(status) {
+            self.issues
+                .push(format!("{remote}: the last compaction failed: {error}"));
         }
         if let Some(count @ 1..) = status.file.as_ref().map(|file| file.unwritten) {
             self.issues.push(format!(

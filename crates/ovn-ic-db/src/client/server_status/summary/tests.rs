@@ -35,6 +35,7 @@ pub(crate) fn report(rows: u64) -> DatabaseStatus {
             compacted: None,
             unwritten: 0,
             failure: None,
+            compaction_failure: None,
         }),
         member: None,
         sessions: Vec::new(),
