@@ -255,6 +255,7 @@ fn open_resources(
     Ok(ServerResources {
         pid_file: Some(pid_file),
         control: Some(control),
+        renew_files: true,
         remotes: remotes.collect(),
         listeners,
         run_dir: directories.run.clone(),

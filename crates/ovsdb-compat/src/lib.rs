@@ -242,6 +242,7 @@ fn open_resources(
     Ok(ServerResources {
         pid_file,
         control,
+        renew_files: false,
         listeners: Vec::new(),
         remotes: Vec::new(),
         run_dir: paths.run_dir.clone(),

@@ -23,6 +23,7 @@ use tracing::{Instrument as _, Span};
 use crate::control::Commands;
 use crate::control::server_commands;
 use crate::control::server_commands::ServerContext;
+use crate::file_renewal::FileRenewal;
 use crate::logging::DatabaseLog;
 use crate::pid_file::PidFile;
 use crate::remote_reconciler::RemoteReconciler;
@@ -36,6 +37,8 @@ pub struct ServerResources {
     pub pid_file: Option<PidFile>,
     /// The control socket; `None` if the server has none.
     pub control: Option<Listener>,
+    /// Whether the pid file and the Unix sockets are created again after another program has removed them.
+    pub renew_files: bool,
     /// The sockets for clients that stay open regardless of the configured remotes.
     pub listeners: Vec<Listener>,
     /// The listeners as `ovsdb-server/list-remotes` names them.
@@ -74,8 +77,10 @@ pub struct DatabaseServer {
     /// The span of log lines about this server.
     span: Span,
     tasks: JoinSet<()>,
+    /// The task that creates removed files again. It holds the pid file until the server is closed.
+    renewal: Option<JoinHandle<Option<PidFile>>>,
     /// The last field, as fields are dropped in order: without a pid file, another server may start on the same files.
-    _pid_file: Option<PidFile>,
+    pid_file: Option<PidFile>,
 }
 
 impl DatabaseServer {
@@ -97,16 +102,16 @@ impl DatabaseServer {
         } = options;
         let service = Service::with_memory(memory).context("cannot create the database _Server")?;
         let port = ServedPort::of_listeners(&resources.listeners, default_options.of("ptcp:"));
-        let remotes = RemoteManager::new(
+        let remotes = Arc::new(RemoteManager::new(
             Arc::clone(&service),
             resources.run_dir,
             resources.keys,
             resources.tcp,
             port.clone(),
-        );
+        ));
         let remote_reconciler = RemoteReconciler::new(
             Arc::clone(&service),
-            Arc::new(remotes),
+            Arc::clone(&remotes),
             resources.tls,
             default_options,
             resources.allow_missing_databases,
@@ -123,6 +128,13 @@ impl DatabaseServer {
         let (databases, members) = (Arc::clone(databases), Arc::clone(members));
         let reporter = reporter(&version, databases, members, log.clone());
         context.service.set_context_provider(reporter);
+        let mut pid_file = resources.pid_file;
+        let renewal = resources.renew_files.then(|| {
+            let listeners = resources.control.iter().chain(&resources.listeners);
+            let sockets = listeners.filter_map(Listener::unix_socket).collect();
+            let renewal = FileRenewal::new(pid_file.take(), sockets, remotes);
+            tokio::spawn(renewal.run(stop.clone()).in_current_span())
+        });
         let control = resources.control.map(|listener| {
             let mut commands =
                 server_commands::commands(&version, Arc::clone(&context), log, stop.clone());
@@ -144,7 +156,8 @@ impl DatabaseServer {
             control,
             span: Span::current(),
             tasks: JoinSet::new(),
-            _pid_file: resources.pid_file,
+            renewal,
+            pid_file,
         })
     }
 
@@ -202,6 +215,10 @@ impl DatabaseServer {
     ///
     /// Clients receive the replies to transactions in progress. All acknowledged transactions are written to the files.
     pub async fn close(mut self) {
+        if let Some(renewal) = self.renewal.take() {
+            // The task is not cancelled, as a check in progress could leave a new file behind.
+            self.pid_file = renewal.await.ok().flatten();
+        }
         self.tasks.shutdown().await;
         self.listeners.clear();
         self.context.remote_reconciler.remotes().close();

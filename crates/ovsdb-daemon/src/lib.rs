@@ -6,6 +6,7 @@
 mod cgroup;
 pub mod control;
 pub mod database_server;
+mod file_renewal;
 pub mod logging;
 pub mod pid_file;
 pub mod program;

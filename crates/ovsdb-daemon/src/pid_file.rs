@@ -117,6 +117,16 @@ impl PidFile {
         })
     }
 
+    /// Creates the file again unless it is in place, and returns whether it did. As in [`create`](Self::create), the
+    /// file of another running process is not replaced.
+    pub(crate) fn renew(&mut self) -> Result<bool, PidFileError> {
+        if ovsdb_net::runtime_files::is_in_place(&self.path, self.id) {
+            return Ok(false);
+        }
+        *self = PidFile::create(&self.path)?;
+        Ok(true)
+    }
+
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -7,6 +7,7 @@ pub mod client;
 pub mod connect;
 pub mod in_memory_stream;
 pub mod probe;
+pub mod renewable_listener;
 pub mod runtime_files;
 pub mod stream;
 pub mod tls;

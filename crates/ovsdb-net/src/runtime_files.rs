@@ -38,8 +38,13 @@ pub fn remove_all() {
     }
 }
 
+/// Returns whether the path still leads to the file with this device and inode.
+pub fn is_in_place(path: &Path, id: (u64, u64)) -> bool {
+    file_id(path).is_ok_and(|found| found == id)
+}
+
 fn remove_if_same(path: &Path, id: (u64, u64)) {
-    if file_id(path).is_ok_and(|found| found == id) {
+    if is_in_place(path, id) {
         // The process is about to exit: there is nothing left to do about a failure.
         let _ = fs::remove_file(path);
     }

@@ -24,6 +24,13 @@ pub struct SocketFile {
     id: (u64, u64),
 }
 
+impl SocketFile {
+    /// Returns whether the file is neither removed nor replaced.
+    pub(crate) fn is_in_place(&self) -> bool {
+        runtime_files::is_in_place(&self.path, self.id)
+    }
+}
+
 impl Drop for SocketFile {
     fn drop(&mut self) {
         runtime_files::remove(&self.path, self.id);

@@ -4,16 +4,16 @@
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use ovsdb_net::renewable_listener::RenewableListener;
 use ovsdb_net::stream::{Connection, Stream, mark};
-use ovsdb_net::unix::{self, SocketFile};
 use ovsdb_util::descriptors::{self, ClientDescriptor};
 use parking_lot::Mutex;
 use socket2::{Domain, SockAddr, SockRef, Socket, Type};
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::TcpListener;
 
 use crate::admission::{Admission, Plaintext};
 use crate::remote::Remote;
@@ -40,10 +40,7 @@ pub struct Listener {
 #[derive(Debug)]
 enum ListeningSocket {
     Tcp(TcpListener),
-    Unix {
-        listener: UnixListener,
-        _file: SocketFile,
-    },
+    Unix(Arc<RenewableListener>),
 }
 
 impl Listener {
@@ -101,14 +98,9 @@ impl Listener {
 
     fn open_unix(path: &Path) -> io::Result<Listener> {
         let name = format!("punix:{}", path.display());
-        let (listener, file) = unix::listen(path, BACKLOG).map_err(|e| named(&name, e))?;
-        Ok(Listener::new(
-            ListeningSocket::Unix {
-                listener,
-                _file: file,
-            },
-            name,
-        ))
+        let listener = RenewableListener::open(path, BACKLOG).map_err(|e| named(&name, e))?;
+        let socket = ListeningSocket::Unix(Arc::new(listener));
+        Ok(Listener::new(socket, name))
     }
 
     fn new(socket: ListeningSocket, name: String) -> Listener {
@@ -166,13 +158,21 @@ impl Listener {
     pub fn address(&self) -> Option<SocketAddr> {
         match &self.socket {
             ListeningSocket::Tcp(listener) => listener.local_addr().ok(),
-            ListeningSocket::Unix { .. } => None,
+            ListeningSocket::Unix(_) => None,
+        }
+    }
+
+    /// Returns the Unix socket, or `None` for a TCP socket. The reference does not keep the socket open.
+    pub fn unix_socket(&self) -> Option<Weak<RenewableListener>> {
+        match &self.socket {
+            ListeningSocket::Tcp(_) => None,
+            ListeningSocket::Unix(listener) => Some(Arc::downgrade(listener)),
         }
     }
 
     /// Waits until the process has a file descriptor for another client. Connections wait in the backlog meanwhile.
     pub(crate) async fn reserve_descriptor(&self) -> ClientDescriptor {
-        let is_local = matches!(self.socket, ListeningSocket::Unix { .. });
+        let is_local = matches!(self.socket, ListeningSocket::Unix(_));
         if let Some(descriptor) = ClientDescriptor::try_reserve(is_local) {
             return descriptor;
         }
@@ -215,7 +215,7 @@ impl Listener {
                     peer: format!("tcp:{peer}"),
                 })
             }
-            ListeningSocket::Unix { listener, .. } => {
+            ListeningSocket::Unix(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 let peer = match peer.as_pathname() {
                     Some(path) => format!("unix:{}", path.display()),

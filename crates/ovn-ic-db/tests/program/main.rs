@@ -24,6 +24,7 @@ mod pod_labels;
 mod program;
 mod recovery;
 mod refusals;
+mod removed_files;
 mod repair;
 mod restore_keys;
 mod schemas;

@@ -10,10 +10,11 @@ mod status;
 use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ovsdb_net::probe;
+use ovsdb_net::renewable_listener::RenewableListener;
 use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
@@ -222,6 +223,16 @@ impl RemoteManager {
             OpenKind::Active(_) => vec![open.remote.name().to_owned()],
         });
         names.flatten().collect()
+    }
+
+    /// Returns the Unix sockets of the open remotes.
+    pub fn unix_sockets(&self) -> Vec<Weak<RenewableListener>> {
+        let state = self.state.lock();
+        let sockets = state.open.values().filter_map(|open| match &open.kind {
+            OpenKind::Passive(listener) => listener.unix_socket(),
+            OpenKind::Active(_) => None,
+        });
+        sockets.collect()
     }
 
     /// Returns the status of a remote. One that is not open counts as not connected.

@@ -1,0 +1,120 @@
+//! Tests with pid files and sockets that another program removes while the server runs.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixListener;
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::program::Program;
+
+/// Removes all files of the run directory at once, so that the server cannot create one in between.
+fn empty_run_directory(program: &Program) -> Result<()> {
+    let removed = tempfile::tempdir_in(program.path(""))?;
+    fs::rename(program.path("run"), removed.path().join("run"))?;
+    Ok(fs::create_dir(program.path("run"))?)
+}
+
+/// Waits until both databases answer on both sockets, and checks that the pid files name the program.
+fn wait_for_own_files(program: &mut Program) -> Result<()> {
+    let pid = format!("{}\n", program.pid().context("not running")?);
+    program.wait_for_databases()?;
+    for db in ["nb", "sb"] {
+        program.wait("the control socket", |program| {
+            Ok(program.control(db, &["version"]).ok())
+        })?;
+        let file = program.path(&format!("run/ovn_ic_{db}_db.pid"));
+        program.wait("the pid file", |_| {
+            Ok(fs::read_to_string(&file).ok().filter(|text| *text == pid))
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    program.ctl("nb", &["set-connection", "punix:configured.sock"])?;
+    let configured = program.path("run/configured.sock");
+    let wait_for_configured = |program: &mut Program| {
+        program.wait("the configured socket", |_| {
+            Ok(configured.exists().then_some(()))
+        })
+    };
+    wait_for_configured(&mut program)?;
+    let mut connected = program.client("nb")?;
+    connected.call("list_dbs", json!([]))?;
+    for _ in 0..2 {
+        empty_run_directory(&program)?;
+        wait_for_own_files(&mut program)?;
+        wait_for_configured(&mut program)?;
+    }
+    connected.call("list_dbs", json!([]))?;
+    program.wait_for_output("ovn_ic_nb_db.ctl: removed by another program; created again")?;
+
+    // The new pid file is locked.
+    let run = program.path("run").display().to_string();
+    let (status, said) = Program::new()?.set("OVN_RUNDIR", &run).run_to_end()?;
+    ensure!(
+        status == 1 && said.contains("already running as pid"),
+        "{said}"
+    );
+    program.stop()?;
+    assert_eq!(program.run_files()?, [""; 0]);
+    Ok(())
+}
+
+/// Returns a server, and a second one that has started on its run directory after the files there were removed.
+fn displaced_and_other_server() -> Result<(Program, Program)> {
+    let mut displaced = Program::new()?;
+    // The directory is exchanged through a link, so that the first server never finds the names free.
+    let link = displaced.path("run");
+    fs::create_dir(displaced.path("first"))?;
+    std::os::unix::fs::symlink("first", &link)?;
+    displaced.start()?;
+    let mut other = Program::new()?;
+    other.start()?;
+    std::os::unix::fs::symlink(other.path("run"), displaced.path("next"))?;
+    fs::rename(displaced.path("next"), link)?;
+    let pid = other.pid().context("not running")?;
+    for db in ["nb", "sb"] {
+        displaced.wait_for_output(&format!("{db}_db.pid: already running as pid {pid}"))?;
+    }
+    Ok((displaced, other))
+}
+
+#[test]
+fn files_of_another_server_are_neither_taken_nor_removed() -> Result<()> {
+    let (mut displaced, mut other) = displaced_and_other_server()?;
+    displaced.stop()?;
+    assert_eq!(other.run_files()?.len(), 6, "{:?}", other.run_files());
+    wait_for_own_files(&mut other)?;
+    ensure!(!other.said().contains("created again"), "{}", other.said());
+    other.stop()
+}
+
+#[test]
+fn files_of_a_killed_server_are_replaced() -> Result<()> {
+    let (mut displaced, mut other) = displaced_and_other_server()?;
+    other.signal(Signal::KILL)?;
+    other.end()?;
+    wait_for_own_files(&mut displaced)?;
+    displaced.stop()
+}
+
+#[test]
+fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    let (socket, control) = (program.path("run/other"), program.control_socket("nb"));
+    let _listener = UnixListener::bind(&socket)?;
+    let inode = fs::metadata(&socket)?.ino();
+    fs::rename(socket, &control)?;
+    program.wait_for_output("cannot be created again: in use by a live server")?;
+    program.stop()?;
+    assert_eq!(fs::metadata(control)?.ino(), inode);
+    Ok(())
+}
