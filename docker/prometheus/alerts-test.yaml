@@ -84,6 +84,25 @@ tests:
               summary: "Zone az1 is not connected"
               description: "See why its ovn-ic does not connect. If the zone is gone permanently: `ovn-ic-db zone remove`."
 
+  - name: accepted findings raise no alert, and hide no other one
+    interval: 15s
+    input_series:
+      - { series: 'ovn_ic_db_zone_connected{job="ovn-ic-db", instance="a", zone="az1"}', values: "0x40" }
+      - { series: 'ovn_ic_db_zone_gone_accepted{job="ovn-ic-db", instance="a", zone="az1"}', values: "1x20 0x20" }
+      - { series: 'ovn_ic_db_raft_members{job="ovn-ic-db", instance="a", database="N"}', values: "5x40" }
+      - { series: 'ovn_ic_db_raft_connected_members{job="ovn-ic-db", instance="a", database="N"}', values: "3x20 2x20" }
+      - { series: 'ovn_ic_db_accepted_findings{job="ovn-ic-db", instance="a", kind="member_gone"}', values: "1x40" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="member_gone", severity="warning"}', values: "0x20 1x20" }
+    promql_expr_test:
+      - expr: 'ALERTS'
+        eval_time: 4m
+        exp_samples: []
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 9m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbZoneGone"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbMemberMissing"}', value: 1 }
+
   - name: each critical finding about zones has its alert
     interval: 15s
     input_series:

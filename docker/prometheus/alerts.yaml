@@ -32,7 +32,7 @@ groups:
           description: "Nothing can be written. A majority of the members must run and reach each other: `ovn-ic-db status --host A,B,C`."
 
       - alert: OvnIcDbZoneGone
-        expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0
+        expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0 unless on (job, zone) ovn_ic_db_zone_gone_accepted == 1
         for: 1m
         labels:
           severity: critical
@@ -56,7 +56,7 @@ groups:
           severity: critical
         annotations:
           summary: "Several clusters are registered under one name"
-          description: "They overwrite each other's rows. Change the az-name of one, and restart its ovn-ic-controller at once. `ovn-ic-db doctor` says which."
+          description: "They overwrite each other's rows. Stop one of them before you change its name, or it takes the rows of the other one away. `ovn-ic-db doctor` has the steps."
 
       - alert: OvnIcDbAddressTwice
         expr: max by (job, kind) (ovn_ic_db_findings{kind="address_twice", severity="critical"}) > 0
@@ -113,7 +113,10 @@ groups:
           description: "No zone can use it. `ovn-ic-db doctor` says what to do."
 
       - alert: OvnIcDbDecisionNeeded
-        expr: ovn_ic_db_raft_decision_needed == 1
+        expr: >-
+          ovn_ic_db_raft_decision_needed == 1
+          unless on (job) (ovn_ic_db_accepted_findings{kind="decision_needed"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="decision_needed"} > 0)
         for: 1m
         labels:
           severity: warning
@@ -122,7 +125,10 @@ groups:
           description: "Another cluster has the majority of its nodes, and its own file holds data. `ovn-ic-db status --all` on it says what, and which two commands there are."
 
       - alert: OvnIcDbMemberMissing
-        expr: ovn_ic_db_raft_connected_members < ovn_ic_db_raft_members - 1
+        expr: >-
+          ovn_ic_db_raft_connected_members < ovn_ic_db_raft_members - 1
+          unless on (job) (ovn_ic_db_accepted_findings{kind="member_gone"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="member_gone"} > 0)
         for: 2m
         labels:
           severity: warning
@@ -131,7 +137,10 @@ groups:
           description: "It is connected with {{ $value }} other members. While one of three is gone, the loss of another one stops all writes."
 
       - alert: OvnIcDbMemberLags
-        expr: ovn_ic_db_raft_leader_lag_entries > 1000 or ovn_ic_db_raft_apply_lag_entries > 1000
+        expr: >-
+          (ovn_ic_db_raft_leader_lag_entries > 1000 or ovn_ic_db_raft_apply_lag_entries > 1000)
+          unless on (job) (ovn_ic_db_accepted_findings{kind="member_behind"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="member_behind"} > 0)
         for: 2m
         labels:
           severity: warning
@@ -140,7 +149,10 @@ groups:
           description: "Its clients see old contents. Its disk, its CPU or its network is too slow."
 
       - alert: OvnIcDbPeerLags
-        expr: ovn_ic_db_raft_peer_lag_entries > 1000
+        expr: >-
+          ovn_ic_db_raft_peer_lag_entries > 1000
+          unless on (job) (ovn_ic_db_accepted_findings{kind=~"member_behind|member_gone|disk_full"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind=~"member_behind|member_gone|disk_full"} > 0)
         for: 5m
         labels:
           severity: warning
@@ -157,7 +169,10 @@ groups:
           description: "Members lose each other, or a disk is so slow that a leader falls silent. See the round trips and the duration of fsyncs, and the election timer."
 
       - alert: OvnIcDbDiskFailure
-        expr: ovn_ic_db_file_writable == 0 or increase(ovn_ic_db_disk_failures_total[10m]) > 0
+        expr: >-
+          (ovn_ic_db_file_writable == 0 or increase(ovn_ic_db_disk_failures_total[10m]) > 0)
+          unless on (job) (ovn_ic_db_accepted_findings{kind="disk_full"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="disk_full"} > 0)
         labels:
           severity: critical
         annotations:
@@ -202,6 +217,8 @@ groups:
       - alert: OvnIcDbCertificateEnds
         expr: >-
           ovn_ic_db_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          unless on (job) (ovn_ic_db_accepted_findings{kind="certificate_ends"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="certificate_ends"} > 0)
           or ovn_ic_db_authority_expiry_timestamp_seconds - time() < 14 * 86400
         labels:
           severity: warning

@@ -1,8 +1,9 @@
 //! Findings before they have a number and a start, and the keys that identify them.
 
+use crate::acceptance::fingerprint;
 use crate::input::RowId;
 use crate::text::Text;
-use crate::view::{Command, FindingKind, Severity, Subject, Timestamp};
+use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
 
 /// Maximum length of a name in a key. Longer names are replaced by the beginning of their row's UUID.
 const MAX_KEY_NAME: usize = 64;
@@ -27,6 +28,9 @@ pub struct Issue {
     pub commands: Vec<Command>,
     /// What it is about. The first one is the main one.
     pub subjects: Vec<Subject>,
+    /// What tells it from another trouble with the same key, beyond its subjects and the names and addresses in `what`.
+    /// An acceptance does not cover a detail that the issue did not have.
+    pub details: Vec<String>,
     /// How long it must last before it counts, in milliseconds.
     pub grace: u64,
     /// When it began. `None` if it began when it was first seen.
@@ -52,8 +56,27 @@ impl Issue {
             evidence: Text::new(),
             commands: Vec::new(),
             subjects: Vec::new(),
+            details: Vec::new(),
             grace: 0,
             since: None,
+        }
+    }
+
+    /// Returns the finding, which has no number yet.
+    pub fn into_finding(self, since: Timestamp) -> Finding {
+        Finding {
+            fingerprint: fingerprint(&self),
+            key: self.key,
+            number: 0,
+            kind: self.kind,
+            severity: self.severity,
+            since,
+            what: self.what,
+            remedy: self.remedy,
+            effect: self.effect,
+            evidence: self.evidence,
+            commands: self.commands,
+            subjects: self.subjects,
         }
     }
 }

@@ -27,6 +27,8 @@ pub enum Row {
         /// The networks of a router's port, separated by spaces.
         networks: String,
     },
+    /// `IC_SB_Global`: the keys of accepted findings, each with its stored value.
+    Acceptances(Vec<(String, String)>),
     /// `Availability_Zone`.
     Zone { name: String },
     /// `Gateway`.
@@ -156,6 +158,13 @@ pub struct MemberReport {
     pub schemas: Option<SchemaReport>,
     /// Its ports for clients and for members. Empty if they are unknown.
     pub ports: Vec<u16>,
+    /// The addresses in `NODE_IPS`. Empty if it has none.
+    pub nodes: Vec<String>,
+    pub deployment: Deployment,
+    /// The directory of its databases. Empty if it is unknown.
+    pub directory: String,
+    /// The file of its certificate. Empty if it has none, or if that is unknown.
+    pub certificate_file: String,
     /// Open files and their limit.
     pub open_files: Option<(u64, u64)>,
     /// When the certificate in use ends.
@@ -166,6 +175,21 @@ pub struct MemberReport {
     pub sightings: Vec<Sighting>,
     /// Since when it knows of its findings.
     pub findings: Vec<FindingStart>,
+}
+
+/// What runs a server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Deployment {
+    /// systemd.
+    Service,
+    /// Docker or the like.
+    Container,
+    /// Kubernetes.
+    Pod,
+    #[default]
+    #[serde(other)]
+    Unknown,
 }
 
 /// What a server knows of one of its databases.
@@ -218,6 +242,8 @@ pub struct ConversionFailure {
 #[serde(default)]
 pub struct RaftReport {
     pub role: Role,
+    /// Whether it has left the cluster, or was removed from it.
+    pub has_left: bool,
     pub term: u64,
     /// The leader's host.
     pub leader: Option<String>,

@@ -5,6 +5,7 @@
 //! the cluster report. The terminal, JSON, metrics and the page in the browser all show this view, and none of them
 //! computes anything of its own. Nothing here does I/O or reads a clock.
 
+pub mod acceptance;
 pub mod contents;
 #[cfg(any(test, feature = "examples"))]
 pub mod examples;

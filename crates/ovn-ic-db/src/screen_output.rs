@@ -4,6 +4,7 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use ic_node::settings::Environment;
+use ic_view::terminal;
 use ovsdb_daemon::program;
 use serde::Serialize;
 
@@ -24,6 +25,16 @@ pub fn print_json(value: &impl Serialize) -> ExitCode {
         Ok(json) => program::print(&(ovsdb_util::text::json(json) + "\n")),
         Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
     }
+}
+
+/// Fits the screens to the terminal's present width. Without a terminal, `COLUMNS` may have one.
+pub fn fit_screens() {
+    let size = console::Term::stdout().size_checked();
+    let columns = size.map(|(_, columns)| usize::from(columns)).or_else(|| {
+        let variable = std::env::var("COLUMNS").ok()?;
+        variable.trim().parse().ok().filter(|columns| *columns > 0)
+    });
+    terminal::set_width(columns.unwrap_or(terminal::WIDTH));
 }
 
 /// Returns whether texts on the standard output have colours.

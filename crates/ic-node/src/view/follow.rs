@@ -257,7 +257,7 @@ mod tests {
         transact(&database, &insert("b")).await;
         transact(
             &database,
-            r#"{"op":"insert","table":"IC_SB_Global","row":{}}"#,
+            r#"{"op":"insert","table":"Connection","row":{"target":"ptcp:1"}}"#,
         )
         .await;
         transact(&database, &insert("c")).await;

@@ -4,6 +4,7 @@
 //! state and the answers of other members, and makes the view. All of that is on a blocking thread, and the pauses are
 //! much longer than the work, so that clients do not notice it.
 
+mod events_file;
 mod follow;
 mod handle;
 mod methods;
@@ -31,6 +32,7 @@ use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use self::events_file::EventsFile;
 use self::follow::{DatabaseFollower, session_number};
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
@@ -128,6 +130,7 @@ struct Driver {
     nodes: BTreeSet<String>,
     peers: Peers,
     file: RememberedFile,
+    events_file: EventsFile,
     event_log_limit: LogRateLimiter,
 }
 
@@ -144,8 +147,12 @@ impl Driver {
         let host = reporter.host();
         let [northbound, southbound] = config.client_ports;
         let databases = config.databases.iter();
+        let events_file = EventsFile::open(&config.directory);
+        let mut observer = Observer::new(host.clone());
+        observer.restore_history(events_file.history());
         Driver {
-            handle: InterconnectionHandle::new(Observer::new(host.clone())),
+            handle: InterconnectionHandle::new(observer),
+            events_file,
             host,
             followers: databases
                 .map(|(database, server)| {
@@ -222,6 +229,7 @@ impl Driver {
         drop(observer);
 
         self.handle.set_view(view);
+        self.save_events(now);
         self.log(&events);
         if self.file.is_due(now) {
             self.save(now);
@@ -243,7 +251,10 @@ impl Driver {
         if let Some(remembered) = self.file.read() {
             observer.remember(remembered);
         }
-        *self.handle.observer() = observer;
+        let mut current = self.handle.observer();
+        observer.take_history_of(&mut current);
+        *current = observer;
+        drop(current);
         self.host = host;
         self.reported = 0;
         for follower in &mut self.followers {
@@ -296,6 +307,7 @@ impl Driver {
         let mut report = self.reporter.report(now);
         report.ports = ports;
         report.schemas = Some(self.schemas.report());
+        report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());
         Some(report)
     }
@@ -318,8 +330,14 @@ impl Driver {
         }
     }
 
-    /// Writes what is kept over a restart, unless this server does not have all data yet.
+    fn save_events(&mut self, now: Timestamp) {
+        let change = self.handle.observer().take_history_change();
+        self.events_file.write(now, change);
+    }
+
+    /// Writes what is kept over a restart: only the events, if this server does not have all data yet.
     fn save(&mut self, now: Timestamp) {
+        self.save_events(now);
         if self.served.contains(&false) {
             return;
         }

@@ -1,11 +1,11 @@
 //! What this server knows of itself: its databases, its members of their clusters, its disk and its certificate.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
-use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ic_view::input::{DatabaseReport, Deployment, MemberReport, RaftMember, RaftReport};
 use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
 use ovsdb_net::tls::Tls;
@@ -26,6 +26,7 @@ pub struct OwnReporter {
     /// The name of this machine at the start of the server.
     host_name: String,
     program: String,
+    deployment: Deployment,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     directory: PathBuf,
     tls: Option<Arc<Tls>>,
@@ -46,6 +47,7 @@ impl OwnReporter {
             address,
             host_name: host_name(),
             program: program.to_owned(),
+            deployment: deployment(),
             servers,
             directory,
             tls,
@@ -133,6 +135,11 @@ impl OwnReporter {
                 .flat_map(|member| unreachable(&member))
                 .collect(),
             violations: self.violations(),
+            nodes: Vec::new(),
+            deployment: self.deployment,
+            directory: absolute(&self.directory),
+            certificate_file: (self.tls.as_ref())
+                .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
             ports: Vec::new(),
             schemas: None,
             sightings: Vec::new(),
@@ -189,6 +196,7 @@ fn raft_report(member: &MemberStatus) -> RaftReport {
     }
     RaftReport {
         role,
+        has_left: member.state == MemberState::Left,
         term: member.term,
         leader: leader.map(|leader| client_host(&leader.address)),
         last_index,
@@ -237,9 +245,30 @@ fn disk_failure(handle: &DatabaseHandle) -> Option<String> {
     (status != "ok").then(|| status.to_owned())
 }
 
-fn disk_free(directory: &std::path::Path) -> Option<u64> {
+fn disk_free(directory: &Path) -> Option<u64> {
     let disk = rustix::fs::statvfs(directory).ok()?;
     disk.f_bavail.checked_mul(disk.f_frsize)
+}
+
+/// Returns a path for a command that is typed in any directory.
+fn absolute(path: &Path) -> String {
+    let absolute = std::path::absolute(path);
+    ovsdb_util::text::path(absolute.as_deref().unwrap_or(path))
+}
+
+/// Returns what runs this server, as far as its environment shows it.
+fn deployment() -> Deployment {
+    let is_set = |variable| std::env::var_os(variable).is_some();
+    let markers = ["/.dockerenv", "/run/.containerenv"];
+    if is_set("KUBERNETES_SERVICE_HOST") {
+        Deployment::Pod
+    } else if is_set("NOTIFY_SOCKET") && is_set("INVOCATION_ID") {
+        Deployment::Service
+    } else if markers.iter().any(|marker| Path::new(marker).exists()) {
+        Deployment::Container
+    } else {
+        Deployment::Unknown
+    }
 }
 
 fn host_name() -> String {

@@ -81,7 +81,8 @@ impl RememberedFile {
     }
 }
 
-fn warn(path: &Path, reason: &str) {
+/// Logs that a file beside the databases cannot be used.
+pub fn warn(path: &Path, reason: &str) {
     let db = IcDatabase::Southbound.short();
     tracing::warn!(db, "{}: {reason}", path.display());
 }
@@ -107,20 +108,28 @@ fn read(path: &Path) -> anyhow::Result<Option<Remembered>> {
     Ok(Some(remembered))
 }
 
-/// Replaces the file, so that a reader never finds an incomplete one.
 fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
     let text = serde_json::to_vec(remembered)?;
-    let new = path.with_extension("json.new");
+    replace(path, &text, false).map_err(|error| anyhow::anyhow!(os_error_text(&error)))
+}
+
+/// Replaces a file, so that a reader never finds an incomplete one. With `sync`, that also holds after a power cut.
+pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
+    let mut new = path.as_os_str().to_owned();
+    new.push(".new");
     let written = (|| {
         let mut options = OpenOptions::new();
         let options = options.write(true).create(true).truncate(true).mode(0o640);
-        options.open(&new)?.write_all(&text)?;
+        let mut file = options.open(&new)?;
+        file.write_all(text)?;
+        if sync {
+            file.sync_data()?;
+        }
         fs::rename(&new, path)
     })();
-    written.map_err(|error| {
+    written.inspect_err(|_| {
         // An incomplete file takes room on a full disk.
         let _ = fs::remove_file(&new);
-        anyhow::anyhow!(os_error_text(&error))
     })
 }
 

@@ -1,8 +1,8 @@
 //! Turns rows of the databases into those that the view is made from. Columns are found by name, once per schema: older
 //! schemas lack some of them.
 
-use ic_view::input;
 use ic_view::view::Platform;
+use ic_view::{acceptance, input};
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
 use ovsdb_engine::Row;
 
@@ -23,6 +23,7 @@ enum Columns {
         chassis: MaybeColumn,
         networks: MaybeColumn,
     },
+    Acceptances(MaybeColumn),
     Zone {
         name: MaybeColumn,
     },
@@ -115,6 +116,7 @@ impl RowReader {
                 chassis: text(row, chassis),
                 networks: words(row, networks),
             },
+            Columns::Acceptances(column) => input::Row::Acceptances(acceptances(row, column)),
             Columns::Zone { name } => input::Row::Zone {
                 name: text(row, name),
             },
@@ -200,6 +202,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
             chassis: find("chassis"),
             networks: find("networks"),
         },
+        "IC_SB_Global" => Columns::Acceptances(find("external_ids")),
         "Availability_Zone" => Columns::Zone { name: find("name") },
         "Gateway" => Columns::Gateway {
             zone: find("availability_zone"),
@@ -298,6 +301,16 @@ fn names_router(row: &Row, external_ids: MaybeColumn) -> Option<bool> {
     let ids = row.get(external_ids?);
     ids.map_value("nb-id")
         .map(|_| ids.map_value("lr-id").is_some())
+}
+
+/// Returns the keys of accepted findings in `external_ids`, each with its value.
+fn acceptances(row: &Row, column: MaybeColumn) -> Vec<(String, String)> {
+    let pairs = column.map_or(&[][..], |column| row.get(column).pairs());
+    let pairs = pairs.iter().filter_map(|(key, value)| {
+        let key = key.as_str()?.strip_prefix(acceptance::KEY_PREFIX)?;
+        Some((key.to_owned(), value.as_str()?.to_owned()))
+    });
+    pairs.take(acceptance::MAX_ACCEPTANCES).collect()
 }
 
 fn map_value(row: &Row, column: MaybeColumn, key: &str) -> Option<String> {

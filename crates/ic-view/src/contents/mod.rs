@@ -211,6 +211,7 @@ impl Contents {
             }
             // Routes have indexes of their own.
             Row::Route { .. } => {}
+            Row::Acceptances(_) => {}
             Row::PortRequest { .. } => {}
         }
     }

@@ -156,6 +156,7 @@ pub fn finding(
         evidence: text(evidence),
         commands: commands.collect(),
         subjects,
+        fingerprint: Vec::new(),
     }
 }
 
@@ -186,6 +187,7 @@ pub fn databases(leader: u8, changes: [f64; 2]) -> Vec<Database> {
             name: name.to_owned(),
             served: true,
             clustered: true,
+            removed: false,
             voters: 3,
             connected: 3,
             leader: Some(format!("192.168.65.{leader}")),
@@ -275,7 +277,6 @@ pub fn checks() -> Vec<Text> {
         "Open files: 58 of 1,024 at most.",
         "All members run ovn-ic-db 0.1.0, with schemas 1.4.0 and 2.7.0.",
         "No certificate expires within 30 days.",
-        "No tunnel key and no tunnel address is used twice.",
     ];
     checks.map(Text::from).into()
 }

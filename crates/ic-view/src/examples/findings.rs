@@ -188,14 +188,16 @@ fn critical() -> [Finding; 5] {
             "18T13:51:27",
             [
                 "Two clusters are registered as {az2}",
-                "Change the `az-name` of one, and restart its `ovn-ic-controller` at once.",
+                "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. \
+                 While it runs, it deletes the rows of the old name: those of the other cluster.",
                 "Traffic to {az2} alternates between two clusters.",
                 "They overwrite each other's rows 140 times a second. One has the gateway az2-worker1 and connects \
                  from [192.168.72.10], the other has lab-worker1 and connects from [192.168.75.10].",
             ],
             &[
+                "az2$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0",
                 "az2$ kubectl -n kube-system edit cm ovn-ic-config  # az-name",
-                "az2$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller",
+                "az2$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=1",
             ],
             vec![zone("az2")],
         ),

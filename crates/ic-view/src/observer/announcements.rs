@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::Observer;
+use super::finding_events::summarize;
 use super::presence::{PresenceChange, PresenceChangeKind};
 use crate::text::Text;
-use crate::view::{Connection, Timestamp};
+use crate::view::{Connection, Timestamp, is_starting};
 
 /// More zones to which the same happens at the same time are one event: a member or a network has changed, or a tool has
 /// written them.
@@ -68,6 +69,27 @@ impl Observer {
                 self.events
                     .add_limited(now, event.time, &event.zone, event.what);
             }
+        }
+    }
+
+    /// Adds the events of findings and acceptances. `is_start` says whether the observer has started a moment ago.
+    pub(super) fn add_finding_events(&mut self, now: Timestamp, is_start: bool) {
+        let (own, findings) = (self.host.as_str(), &mut self.finding_events);
+        let mut events = findings.began(now, own, &self.tracker);
+        // Without data or a quorum, findings disappear because nothing is known of them.
+        let databases = self.members.databases(now);
+        if !is_starting(&databases) && databases.iter().all(|database| database.served) {
+            events.extend(findings.ended(now, own, &self.tracker, is_start));
+            let changes = self.acceptances.take_events().into_iter();
+            let changes = changes.map(|(key, what)| {
+                let subject = findings.subject_of(&key).unwrap_or(own);
+                (now, subject.to_owned(), what)
+            });
+            let verb = "were accepted, or are not any more";
+            events.extend(summarize(now, own, verb, changes.collect()));
+        }
+        for (time, subject, what) in events {
+            self.events.add(now, time, &subject, what);
         }
     }
 

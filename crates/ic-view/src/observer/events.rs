@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use super::history::History;
 use super::wording;
 use crate::format;
 use crate::text::{Span, Text};
 use crate::view::{Event, Timestamp};
 
 /// Number of events that are kept. Older ones are dropped, and are in the log.
-const MAX_EVENTS: usize = 500;
+pub const MAX_EVENTS: usize = 500;
 
 /// Maximum number of events about one subject in [`LIMIT_TIME`]. The others are counted, and one event has their number.
 const MAX_PER_SUBJECT: u32 = 30;
@@ -22,6 +23,12 @@ const MAX_SUBJECTS: usize = 2_000;
 /// Maximum length of a subject or a part of a text, in characters.
 const MAX_TEXT: usize = 300;
 
+/// Maximum length of a whole text, in characters. The parts beyond it are left out.
+const MAX_WHOLE_TEXT: usize = 600;
+
+/// Maximum difference between the times of an event and its repetition, in milliseconds.
+const REPETITION_TOLERANCE: u64 = 1_000;
+
 /// What has happened lately.
 #[derive(Debug, Default)]
 pub struct EventLog {
@@ -29,6 +36,10 @@ pub struct EventLog {
     last_number: u64,
     /// The number up to which [`EventLog::take_new`] has returned events.
     taken: u64,
+    /// The same for [`EventLog::take_unsaved`].
+    saved: u64,
+    /// The number of the last event of a former observer in this process, or 0 if there was none.
+    inherited: u64,
     limits: BTreeMap<String, Limit>,
 }
 
@@ -41,8 +52,34 @@ struct Limit {
 }
 
 impl EventLog {
+    /// Creates it with the events of before a restart, which are logged and saved already.
+    pub fn with_history(history: &History) -> EventLog {
+        let last_number = history.events.back().map_or(0, |event| event.number);
+        EventLog {
+            events: history.events.clone(),
+            last_number,
+            taken: last_number,
+            saved: last_number,
+            ..EventLog::default()
+        }
+    }
+
+    /// Notes that the observer starts again. It reads the last commits once more, which must not repeat their events.
+    pub fn start_again(&mut self) {
+        self.inherited = self.last_number;
+    }
+
     /// Adds an event about changed rows, unless there are too many about its subject.
     pub fn add_limited(&mut self, now: Timestamp, time: Timestamp, subject: &str, what: Text) {
+        let is_same = |event: &Event| {
+            event.number <= self.inherited
+                && event.time.abs_diff(time) <= REPETITION_TOLERANCE
+                && (event.subject.as_str(), &event.what) == (subject, &what)
+        };
+        // Numbers are times, so a later change cannot be a repetition.
+        if time <= self.inherited && self.events.iter().any(is_same) {
+            return;
+        }
         let key = match self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
             true => subject,
             false => "",
@@ -79,13 +116,8 @@ impl EventLog {
 
     /// Adds an event that is never left out: a command, or a change of a connection or a member.
     pub fn add(&mut self, now: Timestamp, time: Timestamp, subject: &str, mut what: Text) {
-        for span in &mut what.0 {
-            let (Span::Plain(text) | Span::Code(text) | Span::Name(text) | Span::Address(text)) =
-                span;
-            wording::shorten(text, MAX_TEXT);
-        }
         let mut subject = subject.to_owned();
-        wording::shorten(&mut subject, MAX_TEXT);
+        shorten_event(&mut subject, &mut what);
         // Numbers also grow over a restart, so that who asks for later events does not miss any.
         self.last_number = now.max(self.last_number.saturating_add(1));
         self.events.push_back(Event {
@@ -105,6 +137,12 @@ impl EventLog {
         self.after(after)
     }
 
+    /// Returns the events since the last call, for the file.
+    pub fn take_unsaved(&mut self) -> Vec<Event> {
+        let after = std::mem::replace(&mut self.saved, self.last_number);
+        self.after(after)
+    }
+
     /// Returns the events with larger numbers.
     pub fn after(&self, number: u64) -> Vec<Event> {
         let events = self.events.iter();
@@ -120,6 +158,24 @@ impl EventLog {
         events.sort_by_key(|event| (event.time, event.number));
         events
     }
+}
+
+/// Cuts the texts of an event, which users choose, to their maximum length.
+pub fn shorten_event(subject: &mut String, what: &mut Text) {
+    wording::shorten(subject, MAX_TEXT);
+    // A text that was read from a file has one part.
+    let max_part = match what.0.len() {
+        1 => MAX_WHOLE_TEXT,
+        _ => MAX_TEXT,
+    };
+    let mut left = MAX_WHOLE_TEXT;
+    what.0.retain_mut(|span| {
+        let (Span::Plain(text) | Span::Code(text) | Span::Name(text) | Span::Address(text)) = span;
+        let has_room = left > 0;
+        wording::shorten(text, left.min(max_part));
+        left = left.saturating_sub(text.chars().count());
+        has_room
+    });
 }
 
 #[cfg(test)]
@@ -164,6 +220,17 @@ mod tests {
         assert_eq!(all.len(), MAX_EVENTS);
         assert!(all.is_sorted_by(|a, b| a.number < b.number));
         assert!(events.by_time().is_sorted_by(|a, b| a.time < b.time));
-        assert_eq!(all[0].what.to_string().chars().count(), MAX_TEXT + 1);
+        assert_eq!(all[0].what.to_string().chars().count(), MAX_WHOLE_TEXT + 1);
+    }
+
+    #[test]
+    fn commit_that_is_read_again_is_no_second_event() {
+        let mut events = EventLog::default();
+        events.add_limited(7_000, 5_000, "az1", Text::from("registered"));
+        events.start_again();
+        events.add_limited(9_000, 5_003, "az1", Text::from("registered"));
+        assert_eq!(events.take_new().len(), 1);
+        events.add_limited(11_000, 9_000, "az1", Text::from("registered"));
+        assert_eq!(events.take_new().len(), 1);
     }
 }

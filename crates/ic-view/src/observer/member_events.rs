@@ -38,6 +38,10 @@ impl MemberEvents {
         is_gone: impl Fn(&Member) -> bool,
     ) -> Vec<(String, Text)> {
         let mut events = Vec::new();
+        // A removed node knows nothing of the members any more. Its finding is the event.
+        if databases.iter().any(|database| database.removed) {
+            return events;
+        }
         let is_served = !databases.is_empty() && databases.iter().all(|d| d.served);
         let mut leaders = self.known.as_ref().map(|k| k.leaders.clone());
         let leaders_now = databases

@@ -3,9 +3,13 @@
 //! An [`Observer`] is told of commits, sessions and reports of members, each with its time. [`Observer::tick`], called
 //! about once a second, draws the conclusions; views and lists are as of the last tick.
 
+mod acceptances;
 mod announcements;
 mod contests;
 mod events;
+mod finding_events;
+mod gateway_changes;
+mod history;
 mod load;
 mod location;
 mod member_events;
@@ -14,6 +18,7 @@ mod peers;
 mod presence;
 mod rejections;
 mod remembered;
+mod reservations;
 #[cfg(test)]
 mod tests;
 mod tracker;
@@ -34,8 +39,10 @@ use crate::finding::Issue;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Session, Sighting};
 use crate::text::Text;
 use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
+use acceptances::Acceptances;
 use contests::Contests;
 use events::EventLog;
+use finding_events::FindingEvents;
 use load::LoadHistory;
 use member_events::MemberEvents;
 use members::Members;
@@ -47,6 +54,7 @@ use writers::Writers;
 use zone_changes::ZoneChanges;
 use zone_list::ZoneList;
 
+pub use history::{History, HistoryChange, OpenFinding};
 pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
 
 /// How long after the start the findings of before are taken for the same, in milliseconds.
@@ -70,6 +78,8 @@ pub struct Observer {
     former_names: BTreeSet<String>,
     zones: ZoneList,
     tracker: Tracker,
+    acceptances: Acceptances,
+    finding_events: FindingEvents,
     /// The findings of before the start.
     former_findings: Vec<FindingStart>,
     events: EventLog,
@@ -96,6 +106,8 @@ impl Observer {
             former_names: BTreeSet::new(),
             zones: ZoneList::default(),
             tracker: Tracker::default(),
+            acceptances: Acceptances::default(),
+            finding_events: FindingEvents::default(),
             former_findings: Vec::new(),
             events: EventLog::default(),
             member_events: MemberEvents::default(),
@@ -113,6 +125,7 @@ impl Observer {
     /// differs is an event.
     pub fn commit(&mut self, commit: Commit) {
         let Commit { time, origin, rows } = commit;
+        self.acceptances.apply(&rows);
         if self.started.is_none() && origin.is_none() {
             self.contents.apply(rows);
             return;
@@ -320,7 +333,8 @@ impl Observer {
         let starts = self.peers.finding_starts().chain(&self.former_findings);
         self.tracker.set_known_starts(starts);
         let issues = self.issues(now);
-        self.tracker.update(now, issues);
+        self.tracker.update(now, issues, &self.acceptances);
+        self.add_finding_events(now, is_start);
         self.events.tick(now);
         self.events.take_new()
     }
@@ -382,7 +396,7 @@ impl Observer {
         let databases = self.members.databases(now);
         let members = self.members.members(now);
         let findings = self.tracker.findings().to_vec();
-        View {
+        let view = View {
             server: self.host.clone(),
             time: now,
             verdict: verdict::verdict(
@@ -393,8 +407,9 @@ impl Observer {
                 self.zones.iter(),
                 &findings,
             ),
-            checks: members::checks(&self.members, now, &findings),
             notes: members::schemas::notes(&self.members),
+            checks: members::checks(&self.members, now),
+            accepted: self.acceptances.list(self.tracker.accepted()),
             databases,
             members,
             switches: self.contents.switches(),
@@ -402,7 +417,8 @@ impl Observer {
             findings,
             events: self.events.by_time(),
             load: self.load.series(),
-        }
+        };
+        reservations::qualify_verdict(view)
     }
 
     /// Returns the view with all subnets of one zone. `None` if it is not registered.

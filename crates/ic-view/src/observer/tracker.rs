@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use super::acceptances::Acceptances;
 use crate::finding::Issue;
 use crate::input::FindingStart;
 use crate::view::{Finding, Timestamp};
@@ -19,6 +20,8 @@ pub struct Tracker {
     /// Starts that other members or this one before its restart knew.
     known_starts: HashMap<String, Timestamp>,
     findings: Vec<Finding>,
+    /// The findings that are accepted. They have no number.
+    accepted: Vec<Finding>,
     last_update: Timestamp,
 }
 
@@ -46,9 +49,9 @@ impl Tracker {
     }
 
     /// Takes all issues that there are now.
-    pub fn update(&mut self, now: Timestamp, issues: Vec<Issue>) {
+    pub fn update(&mut self, now: Timestamp, issues: Vec<Issue>, acceptances: &Acceptances) {
         let last_update = std::mem::replace(&mut self.last_update, now);
-        let mut findings = Vec::new();
+        let mut findings: Vec<Finding> = Vec::new();
         for issue in issues {
             let known = self.known_starts.get(&issue.key).copied();
             let start = issue.since.into_iter().chain(known).min().unwrap_or(now);
@@ -69,11 +72,12 @@ impl Tracker {
             let present_since = issue.since.unwrap_or(now).min(tracked.present_since);
             tracked.counts |= known.is_some() || now.saturating_sub(present_since) >= issue.grace;
             if tracked.counts {
-                findings.push(finding(issue, tracked.since));
+                findings.push(issue.into_finding(tracked.since));
             }
         }
         self.tracked
             .retain(|_, tracked| now.saturating_sub(tracked.seen) <= MAX_ABSENCE);
+        (self.accepted, findings) = findings.into_iter().partition(|it| acceptances.covers(it));
         findings.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
         findings.truncate(MAX_FINDINGS);
         for (i, finding) in findings.iter_mut().enumerate() {
@@ -82,35 +86,33 @@ impl Tracker {
         self.findings = findings;
     }
 
+    /// Returns the findings that are not accepted.
     pub fn findings(&self) -> &[Finding] {
         &self.findings
     }
 
+    pub fn accepted(&self) -> &[Finding] {
+        &self.accepted
+    }
+
+    /// Returns all findings, accepted or not.
+    pub fn all(&self) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().chain(&self.accepted)
+    }
+
+    /// Returns when an issue was last there, or `None` if it would be a new one by now.
+    pub fn last_seen(&self, key: &str) -> Option<Timestamp> {
+        self.tracked.get(key).map(|tracked| tracked.seen)
+    }
+
     /// Returns since when the findings are known.
     pub fn starts(&self) -> Vec<FindingStart> {
-        self.findings
-            .iter()
+        self.all()
             .map(|finding| FindingStart {
                 key: finding.key.clone(),
                 since: finding.since,
             })
             .collect()
-    }
-}
-
-fn finding(issue: Issue, since: Timestamp) -> Finding {
-    Finding {
-        key: issue.key,
-        number: 0,
-        kind: issue.kind,
-        severity: issue.severity,
-        since,
-        what: issue.what,
-        remedy: issue.remedy,
-        effect: issue.effect,
-        evidence: issue.evidence,
-        commands: issue.commands,
-        subjects: issue.subjects,
     }
 }
 
@@ -130,7 +132,7 @@ mod tests {
 
     /// Returns the findings as `1 key since`.
     fn update(tracker: &mut Tracker, now: Timestamp, issues: Vec<Issue>) -> String {
-        tracker.update(now, issues);
+        tracker.update(now, issues, &Acceptances::default());
         let findings = tracker.findings().iter();
         let findings = findings.map(|f| format!("{} {} {}", f.number, f.key, f.since));
         findings.collect::<Vec<_>>().join(", ")

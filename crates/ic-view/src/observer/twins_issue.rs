@@ -1,11 +1,13 @@
 //! The finding that several clusters are registered under one name.
 
+use std::collections::BTreeSet;
+
 use super::contests::Contest;
 use super::zone_issues::issue;
-use crate::finding::Issue;
+use crate::finding::{Issue, shell_argument};
 use crate::format::count;
 use crate::text::Text;
-use crate::view::{Command, FindingKind, Zone};
+use crate::view::{Command, FindingKind, Platform, Zone};
 
 /// Returns the finding that several clusters are registered under one name.
 pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
@@ -17,12 +19,7 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     };
     let what = Text::new().plain(format!("{number} clusters are registered as "));
     let what = what.name(name);
-    // Until it restarts, Kube-OVN's controller deletes the rows of its former name every second. They are the rows of the
-    // cluster that keeps the name.
-    let remedy = Text::from("Change the ")
-        .code("az-name")
-        .plain(" of one, and restart its ");
-    let remedy = remedy.code("ovn-ic-controller").plain(" at once.");
+    let remedy = remedy(zone.platform);
     let mut issue = issue(FindingKind::ZoneTwice, "twins", zone, what, remedy);
     issue.effect = Text::from(
         "The other zones learn the subnets of one and then of the other, many times a second.",
@@ -41,15 +38,95 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
         evidence = evidence.plain(" connects from ").address(&writer.host);
     }
     issue.evidence = evidence.plain(".");
-    let lines = [
-        "kubectl -n kube-system edit cm ovn-ic-config  # az-name",
-        "kubectl -n kube-system rollout restart deploy/ovn-ic-controller",
-    ];
-    let command = |line: &str| Command {
-        at: name.clone(),
-        line: line.to_owned(),
-    };
-    issue.commands = lines.map(command).into();
+    issue.commands = commands(zone);
+    issue.details = writers.iter().map(|writer| writer.host.clone()).collect();
     issue.since = Some(contest.since);
     issue
+}
+
+/// Returns how one cluster gets another name. The rows of the old name belong to the cluster that keeps it, and whatever
+/// runs during the change takes them for its own: Kube-OVN's controller deletes them every second, also for
+/// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
+fn remedy(platform: Platform) -> Text {
+    let kube_ovn = Text::from("In one of them, stop ")
+        .code("ovn-ic-controller")
+        .plain(", change ")
+        .code("az-name")
+        .plain(", and only then restart it. While it runs, it deletes the rows of the old name: those of the other cluster.");
+    let other = Text::from("In one of them, stop ").code("ovn-ic").plain(
+        ", change the zone's name and the names of ports that both have, and only then restart it.",
+    );
+    platform.remedy(kube_ovn, other)
+}
+
+fn commands(zone: &Zone) -> Vec<Command> {
+    let name = &zone.name;
+    let kubectl = |line: &str| format!("kubectl -n kube-system {line}");
+    let mut kube_ovn = vec![
+        kubectl("scale deploy/ovn-ic-controller --replicas=0"),
+        kubectl("wait --for=delete pod -l app=ovn-ic-controller"),
+    ];
+    // The ports are named after the zone, and a controller that starts with another name leaves them there.
+    let writers = zone.writers.iter().flat_map(|writer| &writer.ports);
+    let ports = writers.chain(&zone.ports);
+    for switch in BTreeSet::from_iter(ports.map(|port| &port.switch)) {
+        let on_switch = shell_argument(&format!("{switch}-{name}"));
+        let on_router = shell_argument(&format!("{name}-{switch}"));
+        kube_ovn.push(format!("kubectl ko nbctl lsp-del {on_switch}"));
+        kube_ovn.push(format!("kubectl ko nbctl lrp-del {on_router}"));
+    }
+    kube_ovn.extend([
+        kubectl("edit cm ovn-ic-config  # az-name"),
+        kubectl("scale deploy/ovn-ic-controller --replicas=1"),
+        kubectl("rollout restart deploy/ovn-ic-controller  # at once, if it ran during the edit"),
+    ]);
+    let other = [
+        "systemctl stop ovn-ic",
+        "ovn-nbctl set NB_Global . name=NEW-NAME",
+        "systemctl start ovn-ic",
+    ];
+    zone.platform.commands(
+        kube_ovn.into_iter().map(|line| Command::new(name, line)),
+        other.map(|line| Command::new(name, line)),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::Port;
+
+    #[test]
+    fn name_is_changed_while_nothing_runs() {
+        let lines = |platform| {
+            let zone = Zone {
+                name: "az2".to_owned(),
+                platform,
+                ports: vec![Port {
+                    switch: "ts".to_owned(),
+                    ..Port::default()
+                }],
+                ..Zone::default()
+            };
+            let lines = commands(&zone).into_iter().map(|command| command.line);
+            lines.collect::<Vec<_>>().join("\n")
+        };
+        let kube_ovn = [
+            "=0",
+            "=delete",
+            "lsp-del ts-az2",
+            "lrp-del az2-ts",
+            "az-name",
+            "=1",
+        ];
+        for (platform, steps) in [
+            (Platform::KubeOvn, &kube_ovn[..]),
+            (Platform::Incus, &["stop", "name=", "start"]),
+        ] {
+            let lines = lines(platform);
+            let places = steps.iter().map(|step| lines.find(step).expect(step));
+            assert!(places.is_sorted(), "{lines}");
+            assert_eq!(lines.contains("kubectl"), platform == Platform::KubeOvn);
+        }
+    }
 }

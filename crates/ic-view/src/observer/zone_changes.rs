@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use super::gateway_changes::gateway_events;
 use super::wording;
 use crate::contents::Contents;
 use crate::input::RowId;
 use crate::text::Text;
-use crate::view::{Port, Subnet, Timestamp, Zone};
+use crate::view::{Subnet, Timestamp, Zone};
 
 /// A zone that has not changed for so long has written all that belongs together, in milliseconds.
 const QUIET_TIME: u64 = 2_000;
@@ -118,26 +119,11 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
     }
     let nothing = Zone::default();
     let before = before.unwrap_or(&nothing);
-    events.extend(moved_gateways(&before.ports, &zone.ports));
+    events.extend(gateway_events(before, zone));
     events.extend(advertised(&before.subnets, &zone.subnets));
     events.extend(withdrawn(&before.subnets, &zone.subnets));
     let events = events.into_iter();
     events.map(|what| (zone.name.clone(), what)).collect()
-}
-
-fn moved_gateways(before: &[Port], after: &[Port]) -> Vec<Text> {
-    let former: HashMap<(&str, &str), &str> = before
-        .iter()
-        .filter_map(|port| Some(((&*port.switch, &*port.name), port.gateway.as_deref()?)))
-        .collect();
-    let moved = after.iter().filter_map(|port| {
-        let to = port.gateway.as_deref()?;
-        let from = *former.get(&(&*port.switch, &*port.name))?;
-        let text = Text::from("the gateway of ").name(&port.switch);
-        let text = text.plain(" moved from ").name(from).plain(" to ").name(to);
-        (from != to).then_some(text)
-    });
-    moved.collect()
 }
 
 /// Returns the subnets that are advertised over more switches than before, those over the same ones together.

@@ -47,28 +47,26 @@ fn counts(findings: &[Finding]) -> String {
 
 fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
     let class = marks::class(finding.severity);
-    let has_more = !finding.evidence.is_empty() || !finding.commands.is_empty();
     html! {
         li id=(marks::anchor(&finding.key)) {
             details open[is_open] {
                 summary {
                     span.no.(class) {
-                        span.vh { (marks::word(finding.severity)) " " }
+                        span.vh { (finding.severity.name()) " " }
                         (finding.number)
                     }
                     " " h3 { (text(&finding.what)) }
                     " " (age(view, finding.since))
                     p {
                         (text(&finding.remedy))
-                        @if has_more { " " span.how aria-hidden="true" { "How" } }
+                        " " span.how aria-hidden="true" { "How" }
                     }
                 }
-                @if has_more {
-                    div.more {
-                        (overlap::picture(finding))
-                        @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
-                        @for line in &finding.commands { (command(line)) }
-                    }
+                div.more {
+                    (overlap::picture(finding))
+                    @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
+                    @for line in &finding.commands { (command(line)) }
+                    p { "If it is intended: " code { "ovn-ic-db doctor accept " (visible(&finding.key)) } }
                 }
             }
         }

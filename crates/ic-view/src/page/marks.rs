@@ -118,13 +118,6 @@ pub fn class(severity: Severity) -> &'static str {
     }
 }
 
-pub fn word(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Critical => "critical",
-        Severity::Warning => "warning",
-    }
-}
-
 /// Returns a finding's number, which leads to the finding.
 pub fn mark(finding: &Finding) -> Markup {
     let Finding {
@@ -132,7 +125,7 @@ pub fn mark(finding: &Finding) -> Markup {
     } = finding;
     let class = class(*severity);
     let what = unmarked(&finding.what);
-    let label = format!("{} {number}: {what}", word(*severity));
+    let label = format!("{} {number}: {what}", severity.name());
     html! {
         @if *number <= MAX_LISTED {
             a.no.(class) href={ "#" (anchor(&finding.key)) } aria-label=(label) { (number) }

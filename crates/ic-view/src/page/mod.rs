@@ -1,5 +1,6 @@
 //! The page in the browser: one document with its style and its script, made from a [`View`].
 
+mod acceptances;
 mod databases;
 mod elements;
 mod events;
@@ -123,6 +124,7 @@ pub fn render(view: &View) -> String {
                         (findings::findings(view))
                         (picture::picture(&page))
                     }
+                    (acceptances::acceptances(view))
                     (zones::ZoneTable(&page))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {

@@ -88,6 +88,9 @@ fn connected(view: &View) -> String {
 
 /// Returns the state of the quorum. The worse of the databases counts. `None` if no database is clustered.
 pub fn quorum(databases: &[Database]) -> Option<String> {
+    if databases.iter().any(|database| database.removed) {
+        return Some("unknown: not a member".to_owned());
+    }
     let clustered = databases.iter().filter(|database| database.clustered);
     let worst = clustered.min_by_key(|database| (database.served, database.connected))?;
     let Database {

@@ -1,8 +1,9 @@
 //! The screen of `doctor`.
 
+use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::names::sentence;
-use super::style::BOLD;
+use super::style::{BOLD, DIM};
 use super::wrap::{write_item, write_paragraph};
 use crate::format::counted;
 use crate::view::{Finding, Severity, View};
@@ -10,11 +11,22 @@ use crate::view::{Finding, Severity, View};
 /// Returns the screen of `doctor`: all findings with the commands that help, and what was found in order.
 pub fn doctor(view: &View) -> String {
     let mut out = String::new();
-    write_paragraph(&mut out, &summary(&view.findings), BOLD);
+    let accepted = match view.accepted_findings().count() {
+        0 => String::new(),
+        count => format!(" {count} accepted."),
+    };
+    write_paragraph(&mut out, &(summary(&view.findings) + &accepted), BOLD);
     if !view.findings.is_empty() {
         out.push('\n');
         let findings: Vec<&Finding> = view.findings.iter().collect();
         write_findings(&mut out, &findings, view.time, true);
+        let hint = "If a finding is intended: ovn-ic-db doctor accept KEY --reason TEXT";
+        write_paragraph(&mut out, hint, DIM);
+    }
+    write_acceptances(&mut out, view, view.accepted.iter());
+    if !view.accepted.is_empty() {
+        let hint = "To take an acceptance back: ovn-ic-db doctor revoke KEY";
+        write_paragraph(&mut out, hint, DIM);
     }
     if !view.checks.is_empty() {
         out.push('\n');

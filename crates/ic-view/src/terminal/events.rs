@@ -5,15 +5,17 @@ use std::fmt::Write;
 use jiff::civil::Date;
 use unicode_width::UnicodeWidthStr;
 
-use super::WIDTH;
 use super::names::{name, sentence};
 use super::style::{DIM, paint};
+use super::width;
 use super::wrap::wrap;
 use crate::format::utc;
 use crate::view::{Event, Subject};
 
 /// Width of the time and the spaces after it.
 const TIME: usize = 10;
+/// Least number of columns beside the subjects. With fewer, texts stand below their subjects.
+const MIN_ROOM: usize = 30;
 
 /// Returns events as lines, oldest first.
 pub fn events(events: &[Event]) -> String {
@@ -44,17 +46,17 @@ impl EventLog {
                 self.date = Some(time.date());
                 let _ = writeln!(out, "{}", paint(&format!("{}, UTC", time.date()), DIM));
             }
-            let gap = self.width.saturating_sub(subject.width()) + 2;
-            let indent = TIME + self.width + 2;
+            let time = paint(&time.strftime("%H:%M:%S").to_string(), DIM);
+            let _ = write!(out, "{time}  {subject}");
+            let mut indent = TIME + self.width + 2;
+            let _ = if indent + MIN_ROOM <= width() {
+                write!(out, "{:1$}", "", indent - TIME - subject.width())
+            } else {
+                indent = 2;
+                write!(out, "\n{:indent$}", "")
+            };
             let named = Subject::Zone(event.subject.clone());
-            let what = sentence(&event.what, &[named]);
-            let _ = write!(
-                out,
-                "{}  {subject}{:gap$}",
-                paint(&time.strftime("%H:%M:%S").to_string(), DIM),
-                ""
-            );
-            let lines = wrap(&what, WIDTH.saturating_sub(indent));
+            let lines = wrap(&sentence(&event.what, &[named]), width() - indent);
             let _ = writeln!(out, "{}", lines.join(&format!("\n{:indent$}", "")));
         }
         out

@@ -4,34 +4,38 @@ use std::fmt::Write;
 
 use unicode_width::UnicodeWidthStr;
 
-use super::WIDTH;
 use super::names::{name, sentence};
 use super::style::{DIM, of_severity, paint};
+use super::width;
 use super::wrap::wrap;
 use crate::format::age;
-use crate::view::{Finding, Severity, Timestamp};
+use crate::view::{Finding, Timestamp};
 
 /// Least number of spaces between a finding and its severity.
 const GAP: usize = 2;
+/// Least number of columns beside the severity. With fewer, the severity gets a line of its own.
+const MIN_ROOM: usize = 40;
 
-/// Appends findings, each with what to do.
+/// Appends findings, each with what to do. With `commands`, each also has its commands and its key.
 pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
     let numbers = findings
         .iter()
         .map(|finding| finding.number.to_string().len());
-    let width = numbers.max().unwrap_or(0);
+    let digits = numbers.max().unwrap_or(0);
     // "! 1  "
-    let indent = 2 + width + 2;
+    let indent = 2 + digits + 2;
     for finding in findings {
-        write_what(out, finding, width, now);
+        write_what(out, finding, digits, now);
         for line in wrap(
             &sentence(&finding.remedy, &finding.subjects),
-            WIDTH - indent,
+            width() - indent,
         ) {
             let _ = writeln!(out, "{:indent$}{line}", "");
         }
-        let commands = finding.commands.iter().filter(|_| commands);
-        for command in commands {
+        if !commands {
+            continue;
+        }
+        for command in &finding.commands {
             // Commands are not wrapped, so that they can be copied.
             let at = match command.at.as_str() {
                 "" => "$ ".to_owned(),
@@ -40,34 +44,42 @@ pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, c
             let line = ovsdb_util::text::line(&command.line);
             let _ = writeln!(out, "{:indent$}{}{line}", "", paint(&at, DIM));
         }
+        let key = format!("key: {}", ovsdb_util::text::line(&finding.key));
+        let _ = writeln!(out, "{:indent$}{}", "", paint(&key, DIM));
     }
 }
 
-/// Appends the lines that say what is wrong. The severity and the age stand at the end of the first one.
-fn write_what(out: &mut String, finding: &Finding, width: usize, now: Timestamp) {
-    let severity = match finding.severity {
-        Severity::Critical => "critical",
-        Severity::Warning => "warning",
-    };
-    let age = age(now, finding.since);
-    let end = format!("{severity}, {age}").width();
-    let indent = 2 + width + 2;
-    let room = WIDTH.saturating_sub(indent + GAP + end);
+/// Appends the lines that say what is wrong, with the severity and the age.
+fn write_what(out: &mut String, finding: &Finding, digits: usize, now: Timestamp) {
     let style = of_severity(finding.severity);
-    let lines = wrap(&sentence(&finding.what, &finding.subjects), room);
-    for (index, line) in lines.iter().enumerate() {
-        let _ = match index {
-            0 => writeln!(
-                out,
-                "{} {:<width$}  {line}{:gap$}{}, {}",
-                paint("!", style),
-                finding.number,
-                "",
-                paint(severity, style),
-                paint(&age, DIM),
-                gap = room - line.width().min(room) + GAP
-            ),
-            _ => writeln!(out, "{:indent$}{line}", ""),
-        };
+    let (severity, age) = (finding.severity.name(), age(now, finding.since));
+    let start = format!("{} {:<digits$}  ", paint("!", style), finding.number);
+    let end = format!("{}, {}", paint(severity, style), paint(&age, DIM));
+    write_headline(
+        out,
+        (&start, 2 + digits + 2),
+        &sentence(&finding.what, &finding.subjects),
+        (&end, format!("{severity}, {age}").width()),
+    );
+}
+
+/// Appends a text between a start and an end, each with its number of columns. The end stands at the right of the first
+/// line, or below the text in a narrow terminal.
+pub fn write_headline(
+    out: &mut String,
+    (start, indent): (&str, usize),
+    text: &str,
+    (end, end_columns): (&str, usize),
+) {
+    let room = width().saturating_sub(indent + GAP + end_columns);
+    let is_narrow = room < MIN_ROOM;
+    let mut lines = wrap(text, if is_narrow { width() - indent } else { room });
+    match lines.first_mut() {
+        Some(first) if !is_narrow => {
+            let gap = room.saturating_sub(first.width()) + GAP;
+            let _ = write!(first, "{:gap$}{end}", "");
+        }
+        _ => lines.push(end.to_owned()),
     }
+    let _ = writeln!(out, "{start}{}", lines.join(&format!("\n{:indent$}", "")));
 }

@@ -37,6 +37,9 @@ pub fn members(view: &View) -> String {
 
 /// Returns the sentence about the quorum. Where the databases differ, the worse one counts.
 fn quorum(databases: &[Database]) -> String {
+    if databases.iter().any(|database| database.removed) {
+        return "This node was removed from its cluster.".to_owned();
+    }
     let clustered = databases.iter().filter(|database| database.clustered);
     let Some(worst) = clustered.min_by_key(|database| (has_quorum(database), database.connected))
     else {

@@ -1,9 +1,10 @@
 //! Shows the view in a terminal: each function returns what a command prints.
 //!
-//! The texts have colours; where there is no terminal, the program removes them. No line is wider than [`WIDTH`], except
+//! The texts have colours; where there is no terminal, the program removes them. No line is wider than [`width()`], except
 //! for commands to be copied and the tables of `status --all`. Nothing is said by colour alone, and "! " at the start of
 //! a line begins a finding and nothing else.
 
+mod acceptances;
 mod doctor;
 mod events;
 mod findings;
@@ -14,6 +15,7 @@ mod status;
 mod status_all;
 pub mod style;
 pub mod table;
+mod width;
 mod wrap;
 mod zone;
 mod zones;
@@ -24,12 +26,10 @@ mod tests;
 pub use doctor::doctor;
 pub use events::{EventLog, events};
 pub use members::members;
-pub use removal::{zone_removal, zone_removal_refusal};
+pub use removal::{OtherRows, zone_removal, zone_removal_refusal};
 pub use status::status;
 pub use status_all::status_all;
+pub use width::{WIDTH, set_width, width};
 pub use wrap::paragraph;
 pub use zone::zone_show;
 pub use zones::zone_list;
-
-/// The number of columns that the screens need.
-pub const WIDTH: usize = 80;

@@ -4,17 +4,26 @@ use super::names::name;
 use super::table::{Cell, Table};
 use super::wrap::paragraph;
 use crate::format::{age, counted, sentence_list};
-use crate::view::{Connection, Timestamp, View, Zone};
+use crate::view::{Connection, Platform, Timestamp, View, Zone};
 
-/// Maximum number of listed gateways, ports and subnets each, and of named zones.
+/// Maximum number of listed rows of each kind, and of named zones.
 const MAX_ITEMS: usize = 5;
 
+/// What a removal takes beyond the gateways, ports and subnets of the view.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OtherRows {
+    /// Each kind of rows as a noun, with a text for each row.
+    pub removed: Vec<(String, Vec<String>)>,
+    /// The number of other zones' health checks that are set to `offline`, as their backends are in the zone.
+    pub offline_checks: usize,
+}
+
 /// Returns what a removal does, or has done if `done`.
-pub fn zone_removal(view: &View, zone: &str, done: bool) -> String {
+pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> String {
     let Some(zone) = view.zones.iter().find(|other| other.name == zone) else {
         return paragraph(&format!("There is no zone {}.", name(zone)));
     };
-    let rows = rows(zone);
+    let rows = rows(zone, others);
     let state = state(zone, view.time);
     let removal = match (done, zone.connection) {
         (true, _) => "It has been removed",
@@ -31,9 +40,15 @@ pub fn zone_removal(view: &View, zone: &str, done: bool) -> String {
     }
     table.write(&mut out);
     let mut end = String::new();
-    if let Some(learners) = learners(view, zone) {
-        let lose = if done { "lose" } else { "would lose" };
-        end += &format!("{learners} {lose} their routes to it. ");
+    if let Some((learners, count)) = learners(view, zone) {
+        let lose = verb("lose", count, done);
+        let their = if count == 1 { "its" } else { "their" };
+        end += &format!("{learners} {lose} {their} routes to it. ");
+    }
+    if others.offline_checks > 0 {
+        let checks = counted(others.offline_checks, "health check");
+        let go = verb("go", others.offline_checks, done);
+        end += &format!("{checks} of other zones on its backends {go} offline. ");
     }
     let short = name(&zone.name);
     end += &match zone.connection {
@@ -48,6 +63,15 @@ pub fn zone_removal(view: &View, zone: &str, done: bool) -> String {
     out + &paragraph(&end)
 }
 
+/// Returns the form of a verb for `count` things, and for what is `done` or would be.
+fn verb(verb: &str, count: usize, done: bool) -> String {
+    match (done, count) {
+        (false, _) => format!("would {verb}"),
+        (true, 1) => format!("{}es", verb.trim_end_matches('e')),
+        (true, _) => verb.to_owned(),
+    }
+}
+
 /// Returns why a zone is not removed: it is connected, or that is not known.
 pub fn zone_removal_refusal(view: &View, zone: &str) -> String {
     let found = view.zones.iter().find(|other| other.name == zone);
@@ -55,9 +79,20 @@ pub fn zone_removal_refusal(view: &View, zone: &str) -> String {
         Some(zone) => state(zone, view.time),
         None => format!("There is no zone {}", name(zone)),
     };
+    let how = match found.map(|zone| zone.platform).unwrap_or_default() {
+        Platform::KubeOvn => " (enable-ic: \"false\" in its ConfigMap ovn-ic-config)",
+        Platform::Unknown => {
+            " (with Kube-OVN: enable-ic: \"false\" in its ConfigMap ovn-ic-config)"
+        }
+        Platform::Incus | Platform::Ovn => "",
+    };
+    // With twins, that setting would delete the rows of both clusters.
+    let how = match found.is_some_and(|zone| zone.writers.len() > 1) {
+        true => " (several clusters have this name: see ovn-ic-db doctor)",
+        false => how,
+    };
     paragraph(&format!(
-        "{state}: stop its ovn-ic first (enable-ic: \"false\" in its ConfigMap ovn-ic-config), or add --force. \
-         Nothing has been changed."
+        "{state}: stop its ovn-ic first{how}, or add --force. Nothing has been changed."
     ))
 }
 
@@ -73,7 +108,7 @@ fn state(zone: &Zone, now: Timestamp) -> String {
 }
 
 /// Returns the lines about what belongs to a zone: a number with its noun, and a name.
-fn rows(zone: &Zone) -> Vec<[String; 2]> {
+fn rows(zone: &Zone, others: &OtherRows) -> Vec<[String; 2]> {
     let line = |text: &str| ovsdb_util::text::line(text).into_owned();
     let gateways = zone.gateways.iter();
     let gateways = gateways.map(|gateway| {
@@ -105,8 +140,12 @@ fn rows(zone: &Zone) -> Vec<[String; 2]> {
             subnets.take(MAX_ITEMS).collect(),
         ),
     ];
+    let others = others.removed.iter().map(|(noun, items)| {
+        let shown = items.iter().take(MAX_ITEMS).map(|item| line(item));
+        (noun.as_str(), items.len(), shown.collect())
+    });
     let mut rows = Vec::new();
-    for (noun, count, mut items) in kinds {
+    for (noun, count, mut items) in kinds.into_iter().chain(others) {
         if count > items.len() {
             items.push(format!("and {} more", count - items.len()));
         }
@@ -121,8 +160,8 @@ fn rows(zone: &Zone) -> Vec<[String; 2]> {
     rows
 }
 
-/// Returns the zones that learn from a zone, as the beginning of a sentence. `None` if there are none.
-fn learners(view: &View, zone: &Zone) -> Option<String> {
+/// Returns the zones that learn from a zone, as the beginning of a sentence, and their number. `None` if there are none.
+fn learners(view: &View, zone: &Zone) -> Option<(String, usize)> {
     let others = view.zones.iter().filter(|other| other.name != zone.name);
     let is_learner = |other: &Zone| {
         let mut subnets = zone.subnets.iter().flat_map(|subnet| &subnet.switches);
@@ -137,5 +176,5 @@ fn learners(view: &View, zone: &Zone) -> Option<String> {
     if count > names.len() {
         names.push(counted(count - names.len(), "other zone"));
     }
-    (count > 0).then(|| sentence_list(&names))
+    (count > 0).then(|| (sentence_list(&names), count))
 }

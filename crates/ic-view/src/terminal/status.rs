@@ -2,9 +2,10 @@
 
 use unicode_width::UnicodeWidthStr;
 
+use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::names::{name, sentence};
-use super::style::{BOLD, PLAIN};
+use super::style::{BOLD, DIM, PLAIN};
 use super::wrap::{write_item, write_paragraph};
 use super::zones::{finding_numbers, with_findings_first, write_zones};
 use crate::format::{counted, quantity};
@@ -14,6 +15,8 @@ use crate::view::{Connection, Database, Finding, View};
 const MAX_ZONES: usize = 8;
 /// Maximum number of listed findings, and of listed zones with findings.
 const MAX_FINDINGS: usize = 20;
+/// Maximum number of listed findings that are accepted.
+const MAX_ACCEPTED: usize = 5;
 /// What to do with a server that works and has no zones.
 const FIRST_STEP: &str = "Next, give each zone the address of this server, or those of all nodes of its cluster. \
     With Kube-OVN, set ic-db-host in the ConfigMap ovn-ic-config. With OVN alone, start ovn-ic with \
@@ -31,6 +34,11 @@ pub fn status(view: &View) -> String {
         if hidden > 0 {
             write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
         }
+    }
+    let accepted = view.accepted.iter().filter(|it| it.finding.is_some());
+    write_acceptances(&mut out, view, accepted.clone().take(MAX_ACCEPTED));
+    if let hidden @ 1.. = accepted.count().saturating_sub(MAX_ACCEPTED) {
+        write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
     }
     if !view.zones.is_empty() {
         out.push('\n');
@@ -117,6 +125,7 @@ fn state(database: &Database) -> String {
         Database {
             clustered: false, ..
         } => "standalone, not served".to_owned(),
+        Database { removed: true, .. } => "not served here: not a member".to_owned(),
         Database { voters: 0, .. } => "joining its cluster".to_owned(),
         database if !has_quorum(database) => format!("quorum lost, {members}, {leader}"),
         Database { leader: None, .. } => format!("quorum {members}, no leader"),

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::fmt::Write;
 
+use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::status::write_verdict;
 use super::style::{BOLD, YELLOW, paint};
@@ -38,6 +39,7 @@ pub fn status_all(listing: &Listing, view: Option<&View>) -> String {
         out.push('\n');
         write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, false);
     }
+    write_acceptances(&mut out, view, view.accepted.iter());
     if !view.zones.is_empty() {
         out.push('\n');
         out.push_str(&zone_list(view));

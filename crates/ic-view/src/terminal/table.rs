@@ -1,14 +1,15 @@
 //! Tables with columns that are as wide as their content.
 
 use std::fmt::Write;
+use std::ops::Range;
 
 use anstyle::Style;
 use unicode_width::UnicodeWidthStr;
 
-use super::WIDTH;
 use super::names::isolate_lines;
 use super::style::{DIM, PLAIN, paint};
 use super::wrap::wrap;
+use super::{WIDTH, width as screen_width};
 use crate::format::{cut, more};
 
 /// Spaces between columns.
@@ -17,6 +18,8 @@ const GAP: usize = 2;
 const SEPARATOR: &str = ", ";
 /// The last column is wrapped if it does not fit, but not below this width.
 const LEAST_LAST: usize = 15;
+/// Indentation of the columns that continue a row on another line.
+const FOLD_INDENT: usize = 2;
 
 /// A cell: a text, or a list that can be shortened.
 #[derive(Debug, Clone)]
@@ -130,11 +133,56 @@ impl Table {
         total(&self.full_widths())
     }
 
-    /// Appends the table to a text.
+    /// Appends the table to a text. In a narrow terminal, the columns that do not fit continue each row below it.
     pub fn write(&self, out: &mut String) {
+        out.extend(self.folded_rows(0));
+    }
+
+    /// Returns the lines of the headings, and those of each row.
+    fn folded_rows(&self, indent: usize) -> Vec<String> {
+        let room = screen_width() - indent;
+        let columns = self.headings.len();
+        let fits = total(&self.cut_widths(room)) <= room;
+        // Without headings, nothing would say what the second line of a row is.
+        if screen_width() == WIDTH || !self.has_headings() || columns < 2 || fits {
+            let mut widths = self.cut_widths(room);
+            // What is too wide in the first column gets a line of its own.
+            let excess = total(&widths).saturating_sub(room);
+            if let Some(first) = widths.first_mut() {
+                *first = first.saturating_sub(excess);
+            }
+            return self.row_texts(&widths, indent);
+        }
+        let mut splits = (2..columns).rev();
+        let split = splits.find(|split| self.columns(0..*split).width() <= room);
+        let split = split.unwrap_or(1);
+        let first = self.columns(0..split).folded_rows(indent);
+        let rest = self.columns(split..columns).folded_rows(FOLD_INDENT);
+        let rows = first.into_iter().zip(rest);
+        rows.map(|(first, rest)| first + &rest).collect()
+    }
+
+    /// Returns a table with some of the columns.
+    fn columns(&self, range: Range<usize>) -> Table {
+        fn part<T: Clone>(all: &[T], range: &Range<usize>) -> Vec<T> {
+            let first = all.iter().take(range.end);
+            first.skip(range.start).cloned().collect()
+        }
+        let flexible = self.flexible.iter().filter(|(it, _)| range.contains(it));
+        Table {
+            headings: part(&self.headings, &range),
+            rows: self.rows.iter().map(|row| part(row, &range)).collect(),
+            flexible: flexible
+                .map(|(column, least)| (column - range.start, *least))
+                .collect(),
+        }
+    }
+
+    /// Returns the widths of the columns after the flexible ones and the last one have given way for `room`.
+    fn cut_widths(&self, room: usize) -> Vec<usize> {
         let mut widths = self.full_widths();
         for (column, least) in &self.flexible {
-            let excess = total(&widths).saturating_sub(WIDTH);
+            let excess = total(&widths).saturating_sub(room);
             if excess > 0
                 && let Some(width) = widths.get(*column).copied()
             {
@@ -142,16 +190,11 @@ impl Table {
                 widths[*column] = self.column_width(*column, most);
             }
         }
-        let excess = total(&widths).saturating_sub(WIDTH);
+        let excess = total(&widths).saturating_sub(room);
         if let Some(last) = widths.last_mut() {
             *last = last.saturating_sub(excess).max(LEAST_LAST.min(*last));
         }
-        // What is too wide in the first column gets a line of its own.
-        let excess = total(&widths).saturating_sub(WIDTH);
-        if let Some(first) = widths.first_mut() {
-            *first = first.saturating_sub(excess);
-        }
-        self.write_rows(out, &widths, 0);
+        widths
     }
 
     /// Appends the table with one line a row, however wide that is, so that `grep` finds whole rows. Blank cells become
@@ -165,18 +208,21 @@ impl Table {
         for cell in cells.filter(|cell| cell.is_blank()) {
             *cell = Cell::new("-");
         }
-        self.write_rows(out, &widths, indent);
+        out.extend(self.row_texts(&widths, indent));
     }
 
-    fn write_rows(&self, out: &mut String, widths: &[usize], indent: usize) {
-        if self.headings.iter().any(|heading| !heading.is_empty()) {
-            let headings = self.headings.iter().map(|text| Cell::styled(text, DIM));
-            write_row(out, &headings.collect::<Vec<_>>(), widths, indent, true);
-        }
+    fn has_headings(&self) -> bool {
+        self.headings.iter().any(|heading| !heading.is_empty())
+    }
+
+    /// Returns the lines of the headings, and those of each row. A row without any text has none.
+    fn row_texts(&self, widths: &[usize], indent: usize) -> Vec<String> {
+        let headings = self.headings.iter().map(|text| Cell::styled(text, DIM));
+        let mut texts = vec![row_text(&Vec::from_iter(headings), widths, indent, true)];
         let can_cut_first = self.flexible.iter().any(|(column, _)| *column == 0);
-        for row in &self.rows {
-            write_row(out, row, widths, indent, can_cut_first);
-        }
+        let rows = self.rows.iter();
+        texts.extend(rows.map(|row| row_text(row, widths, indent, can_cut_first)));
+        texts
     }
 
     /// Returns the width of each column, or 0 for those that are left out.
@@ -207,15 +253,13 @@ fn total(widths: &[usize]) -> usize {
         .saturating_sub(GAP)
 }
 
-fn write_row(
-    out: &mut String,
-    cells: &[Cell],
-    widths: &[usize],
-    indent: usize,
-    can_cut_first: bool,
-) {
+fn row_text(cells: &[Cell], widths: &[usize], indent: usize, can_cut_first: bool) -> String {
+    let mut out = String::new();
     let last = widths.iter().rposition(|width| *width > 0);
-    let mut line = Line { out, used: 0 };
+    let mut line = Line {
+        out: &mut out,
+        used: 0,
+    };
     let mut start = indent;
     for (column, (cell, width)) in cells.iter().zip(widths).enumerate() {
         if *width == 0 {
@@ -223,7 +267,7 @@ fn write_row(
         }
         let whole = cell.text(usize::MAX);
         let room = match column {
-            0 if !can_cut_first => Some(WIDTH),
+            0 if !can_cut_first => Some(screen_width() - indent),
             column if last == Some(column) => Some(*width),
             _ => None,
         };
@@ -235,7 +279,10 @@ fn write_row(
         }
         start += width + GAP;
     }
-    out.push('\n');
+    if !out.is_empty() {
+        out.push('\n');
+    }
+    out
 }
 
 /// The last line of a text.

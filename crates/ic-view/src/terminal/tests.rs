@@ -1,4 +1,4 @@
-//! Compares whole screens with files.
+//! Compares whole screens with files. With `UPDATE_TESTDATA=1`, the files are written instead.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +10,7 @@ use unicode_width::UnicodeWidthStr;
 use super::*;
 use crate::examples;
 use crate::text::Text;
-use crate::view::{Database, Finding, Member, Role, Subject, Subnet, View};
+use crate::view::{Acceptance, Database, Finding, Member, Role, Subject, Subnet, View};
 
 fn plain(screen: &str) -> String {
     anstream::adapter::strip_str(screen).to_string()
@@ -69,6 +69,30 @@ fn large() -> View {
     view
 }
 
+/// With an accepted finding, an acceptance whose finding has changed, and one without any.
+fn accepted() -> View {
+    let mut view = examples::findings();
+    view.findings.truncate(4);
+    let finding = view.findings.pop();
+    let acceptance = |key: &str, reason: &str, finding| Acceptance {
+        key: key.to_owned(),
+        reason: reason.to_owned(),
+        user: "ann".to_owned(),
+        time: Some(view.time - 180_000),
+        finding,
+    };
+    view.accepted = vec![
+        acceptance(
+            "gone-az3",
+            "moves to another room until Monday\u{1b}[0m",
+            finding,
+        ),
+        acceptance(&view.findings[0].key, "", None),
+        acceptance("no-port-az9", "a lab", None),
+    ];
+    view
+}
+
 fn screens() -> Vec<(&'static str, String)> {
     let [healthy, findings] = [examples::healthy(), examples::findings()];
     let [many, no_quorum] = [examples::many(), examples::no_quorum()];
@@ -86,8 +110,14 @@ fn screens() -> Vec<(&'static str, String)> {
         ("zone-list-names", zone_list(&names)),
         ("zone-show", zone_show(&healthy, "az1")),
         ("zone-show-two-clusters", zone_show(&findings, "az2")),
-        ("zone-remove-dry-run", zone_removal(&findings, "az3", false)),
-        ("zone-remove", zone_removal(&many, "az17", true)),
+        (
+            "zone-remove-dry-run",
+            zone_removal(&findings, "az3", &OtherRows::default(), false),
+        ),
+        (
+            "zone-remove",
+            zone_removal(&many, "az17", &OtherRows::default(), true),
+        ),
         (
             "zone-remove-refused",
             zone_removal_refusal(&findings, "az5"),
@@ -104,19 +134,67 @@ fn screens() -> Vec<(&'static str, String)> {
         ("status-large", status(&large)),
         ("zone-show-large", zone_show(&large, "az1")),
         ("zone-show-three-clusters", zone_show(&large, "az2")),
-        ("zone-remove-large", zone_removal(&large, "az5", false)),
+        (
+            "zone-remove-large",
+            zone_removal(&large, "az5", &OtherRows::default(), false),
+        ),
         ("members-large", members(&large)),
+        ("status-accepted", status(&accepted())),
+        ("doctor-accepted", doctor(&accepted())),
     ]
+}
+
+/// Returns all screens for a terminal with fewer columns.
+fn narrow_screens(columns: usize) -> Vec<(&'static str, String)> {
+    set_width(columns);
+    let screens = screens();
+    set_width(WIDTH);
+    screens
+}
+
+#[test]
+fn screens_fit_narrow_terminals() {
+    for columns in [40, 50, 64, 79] {
+        for (name, screen) in narrow_screens(columns) {
+            // Commands are not wrapped, so that they can be copied.
+            for line in plain(&screen).lines().filter(|line| !line.contains("$ ")) {
+                assert!(line.width() <= columns, "{name} at {columns}: {line}");
+                assert_eq!(line, line.trim_end());
+            }
+        }
+    }
+}
+
+#[test]
+fn accepted_findings_are_dimmed() {
+    let screen = status(&accepted());
+    assert!(screen.contains("\n\u{1b}[2m-    az3 has"), "{screen:?}");
 }
 
 #[test]
 fn screens_are_as_expected() {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/terminal");
     let mut wrong = String::new();
-    for (name, screen) in screens() {
-        let expected = fs::read_to_string(files.join(format!("{name}.txt"))).unwrap_or_default();
+    let narrow = [
+        "status-accepted",
+        "status-many",
+        "events",
+        "members-disk-full",
+    ];
+    let narrow = narrow_screens(50)
+        .into_iter()
+        .filter(|(name, _)| narrow.contains(name));
+    let narrow = narrow.map(|(name, screen)| (format!("{name}-narrow"), screen));
+    let wide = screens()
+        .into_iter()
+        .map(|(name, screen)| (name.to_owned(), screen));
+    for (name, screen) in wide.chain(narrow) {
+        let file = files.join(format!("{name}.txt"));
+        let expected = fs::read_to_string(&file).unwrap_or_default();
         let screen = plain(&screen);
-        if screen != expected {
+        if std::env::var_os("UPDATE_TESTDATA").is_some() {
+            fs::write(&file, &screen).expect("a screen is written");
+        } else if screen != expected {
             wrong += &format!("--- {name}: expected\n{expected}--- {name}: shown\n{screen}");
         }
     }
@@ -154,7 +232,7 @@ fn no_line_is_too_wide() {
     let shown = zones.flat_map(|(view, zone)| {
         [
             zone_show(view, &zone.name),
-            zone_removal(view, &zone.name, false),
+            zone_removal(view, &zone.name, &OtherRows::default(), false),
             zone_removal_refusal(view, &zone.name),
         ]
     });
@@ -279,7 +357,7 @@ proptest! {
             status(&view),
             zone_list(&view),
             zone_show(&view, &name),
-            zone_removal(&view, &name, true),
+            zone_removal(&view, &name, &OtherRows::default(), true),
             members(&view),
             events(&view.events),
             doctor(&view),

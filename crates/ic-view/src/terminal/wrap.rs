@@ -5,21 +5,21 @@ use std::fmt::Write;
 use anstyle::Style;
 use unicode_width::UnicodeWidthStr;
 
-use super::WIDTH;
 use super::names::isolate_lines;
 use super::style::{PLAIN, paint};
+use super::width;
 use crate::format::split_at_columns;
 
-/// Returns a text as lines of at most [`WIDTH`] columns, each with a line feed.
+/// Returns a text as lines of at most [`width()`] columns, each with a line feed.
 pub fn paragraph(text: &str) -> String {
     let mut out = String::new();
     write_paragraph(&mut out, text, PLAIN);
     out
 }
 
-/// Appends a text as lines of at most [`WIDTH`] columns.
+/// Appends a text as lines of at most [`width()`] columns.
 pub fn write_paragraph(out: &mut String, text: &str, style: Style) {
-    for line in wrap(text, WIDTH) {
+    for line in wrap(text, width()) {
         let _ = writeln!(out, "{}", paint(&line, style));
     }
 }
@@ -27,7 +27,10 @@ pub fn write_paragraph(out: &mut String, text: &str, style: Style) {
 /// Appends a text after `label`, which begins the first line. The others are indented by as much.
 pub fn write_item(out: &mut String, label: &str, text: &str) {
     let indent = label.width();
-    for (index, line) in wrap(text, WIDTH.saturating_sub(indent)).iter().enumerate() {
+    for (index, line) in wrap(text, width().saturating_sub(indent))
+        .iter()
+        .enumerate()
+    {
         let _ = match index {
             0 => writeln!(out, "{label}{line}"),
             _ => writeln!(out, "{:indent$}{line}", ""),

@@ -1,10 +1,11 @@
 //! The screen of `zone show`.
 
-use super::WIDTH;
+use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::names::{name, whole_name};
 use super::style::{BOLD, DIM};
 use super::table::{Cell, Table};
+use super::width;
 use super::wrap::{paragraph, write_paragraph};
 use super::zones::{finding_cell, finding_numbers};
 use crate::format::{age, counted};
@@ -32,6 +33,7 @@ pub fn zone_show(view: &View, name: &str) -> String {
         out.push('\n');
         write_findings(&mut out, &findings, view.time, true);
     }
+    write_acceptances(&mut out, view, view.acceptances_about(name));
     out.push('\n');
     write_clusters(&mut out, zone, view.time);
     write_learned(&mut out, view, zone);
@@ -83,7 +85,7 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
     let facts: Vec<Facts> = facts.collect();
     if let [one, other] = facts.as_slice() {
         let both = [("ONE CLUSTER", one.clone()), ("THE OTHER", other.clone())];
-        if table(&both).width() <= WIDTH {
+        if table(&both).width() <= width() {
             return write_facts(out, &both);
         }
     }
@@ -123,10 +125,14 @@ fn facts(
     subnet_count: usize,
 ) -> Facts {
     let gateway = |gateway: &Gateway| {
+        let is_bound = |port: &Port| port.gateway.as_ref() == Some(&gateway.host);
+        // With one gateway there is no choice to show.
+        let is_active = gateways.len() > 1 && ports.iter().any(is_bound);
         format!(
-            "{} {}",
+            "{} {}{}",
             line(&gateway.host),
-            line(&gateway.addresses.join(", "))
+            line(&gateway.addresses.join(", ")),
+            if is_active { " (active)" } else { "" }
         )
     };
     let mut facts = vec![
@@ -136,6 +142,10 @@ fn facts(
     for port in ports {
         let label = format!("Port on {}", name(&port.switch));
         let addresses = line(&port.addresses.join(", "));
+        let addresses = match &port.gateway {
+            Some(gateway) => format!("{addresses} via {}", line(gateway)),
+            None => addresses,
+        };
         match facts.last_mut() {
             Some((last, lines)) if *last == label => lines.push(addresses),
             _ => facts.push((label, vec![addresses])),

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::later_versions::{KindName, known_subjects};
 use super::{Severity, Timestamp};
 use crate::text::Text;
 
@@ -10,7 +11,7 @@ use crate::text::Text;
 pub struct Finding {
     /// What it is about, such as `gone-az3`. It stays the same while the finding lasts.
     pub key: String,
-    /// Its place in the list, from 1.
+    /// Its place in the list, from 1. 0 if it is accepted.
     pub number: usize,
     /// The kind, such as `zone_gone`: see [`FindingKind`].
     pub kind: FindingKind,
@@ -31,8 +32,27 @@ pub struct Finding {
     #[serde(default)]
     pub commands: Vec<Command>,
     /// What it is about. The first one is the main one.
-    #[serde(default)]
+    #[serde(default, deserialize_with = "known_subjects")]
     pub subjects: Vec<Subject>,
+    /// Hashes of what makes it this trouble and no other with its key. Empty if the server knows no acceptances.
+    #[serde(default)]
+    pub fingerprint: Vec<String>,
+}
+
+/// An operator's decision that a finding does not count.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Acceptance {
+    /// The key of the finding.
+    pub key: String,
+    /// Why it was accepted. Empty if no reason was given.
+    pub reason: String,
+    /// The operator's user name. Empty if it is unknown.
+    pub user: String,
+    /// When it was accepted. `None` if that is unknown.
+    pub time: Option<Timestamp>,
+    /// The finding. `None` if there is none now, or if the one with this key is another trouble.
+    pub finding: Option<Finding>,
 }
 
 /// What a finding is about, to be marked with its number.
@@ -115,6 +135,10 @@ pub enum FindingKind {
     NoQuorum,
     /// A member does not answer.
     MemberGone,
+    /// A node of `NODE_IPS` is not a member.
+    MemberMissing,
+    /// This node was removed from its cluster.
+    MemberRemoved,
     /// A member is behind the leader.
     MemberBehind,
     /// A member's disk is full, or its file cannot be written.
@@ -129,10 +153,22 @@ pub enum FindingKind {
     SchemaSettingsDiffer,
     /// The clocks of members differ.
     ClocksDiffer,
+    /// A kind that only a later version knows. It must be the last variant.
+    #[serde(untagged)]
+    Other(KindName),
 }
 
 impl FindingKind {
-    pub const ALL: [FindingKind; 24] = [
+    /// Returns the name that JSON and metrics have.
+    pub fn name(self) -> String {
+        match serde_json::to_value(self) {
+            Ok(serde_json::Value::String(name)) => name,
+            _ => String::new(),
+        }
+    }
+
+    /// The kinds that this version knows.
+    pub const ALL: [FindingKind; 26] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -150,6 +186,8 @@ impl FindingKind {
         FindingKind::DecisionNeeded,
         FindingKind::NoQuorum,
         FindingKind::MemberGone,
+        FindingKind::MemberMissing,
+        FindingKind::MemberRemoved,
         FindingKind::MemberBehind,
         FindingKind::DiskFull,
         FindingKind::MixedVersions,

@@ -4,6 +4,7 @@
 //! some, so every member has a default.
 
 mod findings;
+mod later_versions;
 mod platform;
 mod role;
 
@@ -12,7 +13,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
-pub use findings::{Command, Finding, FindingKind, Subject};
+pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
+pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
 
@@ -39,6 +41,8 @@ pub struct View {
     pub zones: Vec<Arc<Zone>>,
     /// What is wrong. Critical findings come first, then the oldest.
     pub findings: Vec<Finding>,
+    /// The acceptances, first those with a finding. These findings are not among `findings`.
+    pub accepted: Vec<Acceptance>,
     /// What `doctor` has tried and found in order.
     pub checks: Vec<Text>,
     /// What `doctor` adds that is neither a check nor a finding.
@@ -50,6 +54,30 @@ pub struct View {
 }
 
 impl View {
+    /// Returns why an acceptance has no finding, as a sentence without a full stop.
+    pub fn why_unused(&self, acceptance: &Acceptance) -> String {
+        match self.findings.iter().find(|it| it.key == acceptance.key) {
+            Some(other) => format!("Finding {} is not what was accepted", other.number),
+            None => "No such finding at present".to_owned(),
+        }
+    }
+
+    /// Returns the findings that are accepted.
+    pub fn accepted_findings(&self) -> impl Iterator<Item = &Finding> + Clone {
+        self.accepted.iter().filter_map(|it| it.finding.as_ref())
+    }
+
+    /// Returns the acceptances that have a finding about a zone.
+    pub fn acceptances_about(&self, zone: &str) -> impl Iterator<Item = &Acceptance> {
+        let acceptances = self.accepted.iter();
+        acceptances.filter(move |it| it.finding.as_ref().is_some_and(|it| it.is_about(zone)))
+    }
+
+    /// Returns whether the server was removed from the cluster of a database.
+    pub fn is_removed(&self) -> bool {
+        self.databases.iter().any(|database| database.removed)
+    }
+
     /// Returns whether both databases are served with a known leader.
     pub fn is_served(&self) -> bool {
         let served = self.databases.iter().filter(|database| database.served);
@@ -73,8 +101,19 @@ pub struct Verdict {
 pub enum Severity {
     /// Something does not work now.
     Critical,
-    /// Everything works, but with less margin.
+    /// Everything works, but with less margin. A severity that only a later version knows is read as this one.
+    #[serde(other)]
     Warning,
+}
+
+impl Severity {
+    /// Returns the word for it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Severity::Critical => "critical",
+            Severity::Warning => "warning",
+        }
+    }
 }
 
 /// A database on all its servers.
@@ -86,6 +125,8 @@ pub struct Database {
     /// Whether clients can read and write: it is standalone, or has a quorum and a leader.
     pub served: bool,
     pub clustered: bool,
+    /// Whether this server was removed from the cluster, and so does not serve the database.
+    pub removed: bool,
     /// Members with a vote, and how many of them are connected to the leader.
     pub voters: u32,
     /// Voters that are connected.
@@ -277,11 +318,13 @@ mod tests {
 
     #[test]
     fn list_of_kinds_is_complete() {
-        let error = serde_json::from_str::<FindingKind>("\"?\"").expect_err("no kind");
-        // `unknown variant `?`, expected one of `subnet_overlap`, ...`
-        let error = error.to_string();
-        let expected: Vec<&str> = error.split('`').skip(3).step_by(2).collect();
-        let names = FindingKind::ALL.map(|kind| serde_json::to_value(kind).expect("a name"));
-        assert_eq!(names.to_vec(), expected);
+        let source = include_str!("findings.rs");
+        let (_, rest) = source.split_once("pub enum FindingKind {").expect("kinds");
+        let (variants, _) = rest.split_once("#[serde(untagged)]").expect("their end");
+        let lines = variants.lines().map(str::trim);
+        let lines = lines.filter(|line| !line.starts_with("///"));
+        let expected: Vec<&str> = lines.filter_map(|it| it.strip_suffix(',')).collect();
+        let listed = FindingKind::ALL.map(|kind| format!("{kind:?}"));
+        assert_eq!(listed.to_vec(), expected);
     }
 }

@@ -5,6 +5,7 @@ mod leader;
 mod nodes;
 mod remotes;
 pub mod server_status;
+mod transact;
 mod transaction_outcome;
 pub mod view_query;
 

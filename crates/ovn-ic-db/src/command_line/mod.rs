@@ -15,7 +15,7 @@ pub use cluster::{
     ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
     TransferLeaderFlags,
 };
-pub use doctor::DoctorFlags;
+pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
 pub use view::{EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, ZoneCommand};
 
 /// An example in the help text of `run`.
@@ -61,7 +61,8 @@ pub enum Command {
     Events(EventsFlags),
     /// Show all findings with the commands that help, and what was checked
     ///
-    /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only.
+    /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only. Accepted
+    /// findings do not count.
     Doctor(DoctorFlags),
     /// Back up the databases of running servers to files
     Backup(BackupFlags),

@@ -19,9 +19,11 @@ mod zone;
 use std::process::ExitCode;
 
 use crate::command_line::{Command, CommandLine};
+use crate::screen_output;
 
 /// Runs the command, and returns its exit status.
 pub fn dispatch(line: CommandLine) -> ExitCode {
+    screen_output::fit_screens();
     match line.command {
         None => run::main(&line.run),
         Some(Command::Run(flags)) => run::main(&flags),

@@ -19,6 +19,7 @@ mod interconnection;
 mod log;
 mod logging;
 mod no_room;
+mod operator;
 mod orphans;
 mod pod_labels;
 mod program;

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use crate::program::{DEADLINE, OLD_SCHEMAS, Program};
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
-const SOUTHBOUND: &str = "OVN_IC_Southbound";
+pub const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 /// Returns a command for the server with these sockets. It has no other variables that could name servers.
-fn command(run_directory: &str, line: &str) -> Command {
+pub fn command(run_directory: &str, line: &str) -> Command {
     let mut command = Command::new(OURS);
     command
         .args(line.split(' '))
@@ -27,11 +27,11 @@ fn command(run_directory: &str, line: &str) -> Command {
 }
 
 /// Runs a command for a server. Returns its exit status and everything that it prints.
-fn run(program: &Program, line: &str) -> Result<(i32, String)> {
+pub fn run(program: &Program, line: &str) -> Result<(i32, String)> {
     said(command(&program.path("run").display().to_string(), line).output()?)
 }
 
-fn said(output: Output) -> Result<(i32, String)> {
+pub fn said(output: Output) -> Result<(i32, String)> {
     let said = [output.stdout, output.stderr].concat();
     let status = output.status.code().context("a signal")?;
     Ok((status, String::from_utf8(said)?))
@@ -84,7 +84,7 @@ fn insert_zone(client: &mut Client, name: &str, number: u8) -> Result<()> {
 }
 
 /// Starts a server with the zones az1 and az2 on the transit switch ts.
-fn with_two_zones() -> Result<Program> {
+pub fn with_two_zones() -> Result<Program> {
     let mut program = Program::new()?.set("TS_NAME", "ts");
     program.start()?;
     let mut southbound = program.client("sb")?;

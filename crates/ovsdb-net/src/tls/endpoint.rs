@@ -175,6 +175,11 @@ impl Tls {
         }))
     }
 
+    /// Returns the file of the own certificate.
+    pub fn certificate_file(&self) -> &std::path::Path {
+        &self.files.certificate
+    }
+
     pub fn current(&self) -> Arc<KeySet> {
         self.current.load_full()
     }

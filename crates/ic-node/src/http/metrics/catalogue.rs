@@ -70,7 +70,11 @@ catalogue! {
     ZONE_LAST_CHANGE: Gauge "ovn_ic_db_zone_last_change_timestamp_seconds" ["zone"]
         "When the zone's rows last changed, in seconds since 1970; not there while that is unknown.";
     FINDINGS: Gauge "ovn_ic_db_findings" ["kind", "severity"]
-        "Findings of `ovn-ic-db status`.";
+        "Findings of `ovn-ic-db status` that are not accepted.";
+    ACCEPTED_FINDINGS: Gauge "ovn_ic_db_accepted_findings" ["kind"]
+        "Findings that are accepted.";
+    ZONE_GONE_ACCEPTED: Gauge "ovn_ic_db_zone_gone_accepted" ["zone"]
+        "1 if the finding that the zone is gone is accepted, otherwise 0; not there while its connection is unknown.";
 
     TRANSACTIONS: Counter "ovn_ic_db_transactions_total" ["database", "executed", "outcome"]
         "Transactions of this server's clients, executed here or by the leader.";

@@ -1,9 +1,13 @@
 //! Metrics of the interconnection, from the view that all its readers get.
 
-use ic_view::view::{Connection, FindingKind, Severity, Timestamp, View, Zone};
-use serde::Serialize;
+use std::collections::HashSet;
 
-use super::catalogue::{DISK_FREE, FINDINGS, GATEWAYS, ZONE_CONNECTED, ZONE_LAST_CHANGE, ZONES};
+use ic_view::view::{Connection, FindingKind, Severity, Timestamp, View, Zone};
+
+use super::catalogue::{
+    ACCEPTED_FINDINGS, DISK_FREE, FINDINGS, GATEWAYS, ZONE_CONNECTED, ZONE_GONE_ACCEPTED,
+    ZONE_LAST_CHANGE, ZONES,
+};
 use super::exposition::{Exposition, float};
 
 /// Maximum number of zones with samples of their own, as Prometheus keeps a time series for each.
@@ -19,16 +23,14 @@ const OTHER_ZONES: &str = "(others)";
 pub fn add(exposition: &mut Exposition, view: &View) {
     add_zones(exposition, view);
     for kind in FindingKind::ALL {
+        let name = kind.name();
         for severity in [Severity::Critical, Severity::Warning] {
             let findings = view.findings.iter();
             let findings = findings.filter(|f| f.kind == kind && f.severity == severity);
-            let labels = [name(kind), name(severity)];
-            exposition.number(
-                &FINDINGS,
-                &labels.each_ref().map(String::as_str),
-                count(findings),
-            );
+            exposition.number(&FINDINGS, &[&name, severity.name()], count(findings));
         }
+        let accepted = view.accepted_findings().filter(|f| f.kind == kind);
+        exposition.number(&ACCEPTED_FINDINGS, &[&name], count(accepted));
     }
     let own = view
         .members
@@ -52,16 +54,22 @@ fn add_zones(exposition: &mut Exposition, view: &View) {
     exposition.number(&ZONES, &["gone"], count(gone.iter()));
     exposition.number(&ZONES, &["unknown"], unknown);
 
+    let accepted = view.accepted_findings();
+    let accepted = accepted.filter(|finding| finding.kind == FindingKind::ZoneGone);
+    let subjects = accepted.flat_map(|finding| &finding.subjects);
+    let accepted: HashSet<&str> = subjects.filter_map(|subject| subject.zone()).collect();
+
     // Zones that are gone come first, so that an alert names them.
     let mut named = 0;
     let mut others = ZoneSample::default();
     for zone in gone.into_iter().chain(rest) {
+        let sample = ZoneSample::of(zone, accepted.contains(zone.name.as_str()));
         let is_label = (1..=MAX_NAME).contains(&zone.name.len()) && zone.name != OTHER_ZONES;
         if is_label && named < MAX_ZONES {
             named += 1;
-            ZoneSample::of(zone).add_to(exposition, &zone.name);
+            sample.add_to(exposition, &zone.name);
         } else {
-            others.include(&ZoneSample::of(zone));
+            others.include(&sample);
         }
     }
     others.add_to(exposition, OTHER_ZONES);
@@ -72,13 +80,16 @@ fn add_zones(exposition: &mut Exposition, view: &View) {
 struct ZoneSample {
     /// The number of connected zones. `None` if all are unknown.
     connected: Option<u64>,
+    /// Whether all those with a known connection are accepted as gone. `None` if all are unknown.
+    is_accepted: Option<bool>,
     /// The last change of their rows.
     changed: Option<Timestamp>,
 }
 
 impl ZoneSample {
-    fn of(zone: &Zone) -> ZoneSample {
+    fn of(zone: &Zone, is_accepted: bool) -> ZoneSample {
         ZoneSample {
+            is_accepted: (zone.connection != Connection::Unknown).then_some(is_accepted),
             connected: match zone.connection {
                 Connection::Connected { .. } => Some(1),
                 Connection::Gone { .. } => Some(0),
@@ -91,12 +102,17 @@ impl ZoneSample {
     fn include(&mut self, other: &ZoneSample) {
         let connected = [self.connected, other.connected].into_iter().flatten();
         self.connected = connected.reduce(|a, b| a + b);
+        let accepted = [self.is_accepted, other.is_accepted].into_iter().flatten();
+        self.is_accepted = accepted.reduce(|a, b| a && b);
         self.changed = self.changed.max(other.changed);
     }
 
     fn add_to(&self, exposition: &mut Exposition, label: &str) {
         if let Some(connected) = self.connected {
             exposition.number(&ZONE_CONNECTED, &[label], connected);
+        }
+        if let Some(is_accepted) = self.is_accepted {
+            exposition.number(&ZONE_GONE_ACCEPTED, &[label], u64::from(is_accepted));
         }
         if let Some(changed) = self.changed {
             exposition.add(&ZONE_LAST_CHANGE, &[label], float(changed) / 1000.0);
@@ -108,19 +124,11 @@ fn count(items: impl Iterator) -> u64 {
     u64::try_from(items.count()).unwrap_or(u64::MAX)
 }
 
-/// Returns the name that JSON has for a kind or a severity.
-fn name(value: impl Serialize) -> String {
-    match serde_json::to_value(value) {
-        Ok(serde_json::Value::String(name)) => name,
-        _ => String::new(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use ic_view::view::{Finding, Gateway, Member};
+    use ic_view::view::{Acceptance, Finding, Gateway, Member, Subject};
 
     use super::*;
 
@@ -146,7 +154,9 @@ mod tests {
         let samples = text
             .lines()
             .filter_map(|line| line.strip_prefix("ovn_ic_db_"));
-        let samples = samples.filter(|line| !line.starts_with("findings") || !line.ends_with(" 0"));
+        let samples = samples.filter(|line| {
+            !(line.starts_with("findings") || line.contains("accepted")) || !line.ends_with(" 0")
+        });
         samples.map(|line| format!("{line}\n")).collect()
     }
 
@@ -163,7 +173,8 @@ mod tests {
             effect: "".into(),
             evidence: "".into(),
             commands: Vec::new(),
-            subjects: Vec::new(),
+            subjects: vec![Subject::Zone("az3".to_owned())],
+            fingerprint: Vec::new(),
         };
         let member = |host: &str, disk_free| Member {
             host: host.to_owned(),
@@ -183,15 +194,21 @@ mod tests {
                 finding(FindingKind::DiskFull, Severity::Warning),
                 finding(FindingKind::ZoneGone, Severity::Critical),
             ],
+            accepted: vec![Acceptance {
+                finding: Some(finding(FindingKind::ZoneGone, Severity::Critical)),
+                ..Acceptance::default()
+            }],
             ..View::default()
         };
         let expected = "\
+accepted_findings{kind=\"zone_gone\"} 1
 disk_free_bytes 7
 findings{kind=\"zone_gone\",severity=\"critical\"} 2
 findings{kind=\"disk_full\",severity=\"warning\"} 1
 gateways 6
 zone_connected{zone=\"az3\"} 0
 zone_connected{zone=\"az\\\"1\"} 1
+zone_gone_accepted{zone=\"az3\"} 1
 zone_last_change_timestamp_seconds{zone=\"az\\\"1\"} 1.5
 zones{connection=\"connected\"} 1
 zones{connection=\"gone\"} 1
@@ -204,7 +221,7 @@ zones{connection=\"unknown\"} 1
     fn documentation_explains_all_findings() {
         let document = include_str!("../../../../../docs/user/status.md");
         for kind in FindingKind::ALL {
-            let name = format!("`{}`", name(kind));
+            let name = format!("`{}`", kind.name());
             assert!(document.contains(&name), "{name}");
         }
     }

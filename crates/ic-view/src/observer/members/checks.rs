@@ -3,75 +3,87 @@
 use std::collections::BTreeSet;
 
 use super::Members;
-use super::issues::CERTIFICATE_WARNING;
+use super::differences::MAX_CLOCK_DIFFERENCE;
+use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
 use crate::format;
+use crate::input::MemberReport;
 use crate::text::Text;
-use crate::view::{Finding, FindingKind, Timestamp};
+use crate::view::Timestamp;
 
-/// Returns what has been looked at and is in order. What is not is a finding.
-pub fn checks(members: &Members, now: Timestamp, findings: &[Finding]) -> Vec<Text> {
-    let has = |kind| findings.iter().any(|finding| finding.kind == kind);
-    let reports: Vec<_> = members.fresh_reports(now).collect();
+/// A disk whose syncs take longer is not called in order, in milliseconds. The alert about slow disks has the same limit.
+const MAX_SYNC: f64 = 500.0;
+
+/// Returns what has been measured and is within its limit. What nobody has measured, or cannot be wrong, has no line.
+pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
+    // A report without ports stands for a server that only answers, such as an `ovsdb-server`.
+    let reports = members.fresh_reports(now);
+    let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();
     let hosts = members.members(now).len();
-    let is_cluster = hosts > 1;
-    let mut checks = Vec::new();
-    let mut add = |text: String| checks.push(Text::new().plain(text));
+    let scope = match reports.len() < hosts {
+        true => format!(", at {} of {hosts} members", reports.len()),
+        false => String::new(),
+    };
+    let is_whole_cluster = hosts > 1 && reports.len() == hosts;
+    let checks = [
+        ports(members, &reports).filter(|_| is_whole_cluster),
+        clocks(members, now).filter(|_| is_whole_cluster),
+        syncs(&reports),
+        free_disk(&reports),
+        open_files(&reports),
+        versions(members, now, &reports).filter(|_| is_whole_cluster),
+        certificates(now, &reports),
+    ];
+    let checks = checks.into_iter().flatten();
+    checks
+        .map(|check| Text::new().plain(format!("{check}{scope}.")))
+        .collect()
+}
 
-    let all_report = reports.len() == hosts;
-    // A server that names no ports has tried none.
-    if is_cluster
-        && all_report
-        && reports
-            .iter()
-            .all(|report| !report.ports.is_empty() && report.unreachable.is_empty())
-    {
-        add(format!(
-            "Ports {} answer between all members.",
-            members.ports()
-        ));
-    }
-    if let Some(difference) = members.clock_difference(now)
-        && !has(FindingKind::ClocksDiffer)
-    {
-        add(format!("Clocks differ by {difference} ms at most."));
-    }
-    let sync = reports.iter().filter_map(|report| report.sync);
-    if let Some(sync) = sync.reduce(f64::max) {
-        add(format!("Disks sync in {sync:.1} ms (p99) at most."));
-    }
-    let free = reports.iter().filter_map(|report| report.disk_free).min();
-    if let Some(free) = free.filter(|_| !has(FindingKind::DiskFull)) {
-        add(format!("Free disk: {} at least.", format::size(free)));
-    }
+fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
+    let all_answer = reports.iter().all(|report| report.unreachable.is_empty());
+    all_answer.then(|| format!("Ports {} answer between all members", members.ports()))
+}
+
+fn clocks(members: &Members, now: Timestamp) -> Option<String> {
+    let difference = members.clock_difference(now)?;
+    (difference < MAX_CLOCK_DIFFERENCE).then(|| format!("Clocks differ by {difference} ms at most"))
+}
+
+fn syncs(reports: &[&MemberReport]) -> Option<String> {
+    let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
+    (sync <= MAX_SYNC).then(|| format!("Disks sync in {sync:.1} ms (p99) at most"))
+}
+
+fn free_disk(reports: &[&MemberReport]) -> Option<String> {
+    let free = reports.iter().filter_map(|report| report.disk_free).min()?;
+    let all_write = reports.iter().all(|report| report.disk_failure.is_none());
+    (free >= MIN_DISK_FREE && all_write)
+        .then(|| format!("Free disk: {} at least", format::size(free)))
+}
+
+fn open_files(reports: &[&MemberReport]) -> Option<String> {
     let files = reports.iter().filter_map(|report| report.open_files);
     // The server that is nearest to its limit.
-    let nearest =
-        files.max_by_key(|&(open, limit)| u128::from(open) * 1_000_000 / u128::from(limit.max(1)));
-    if let Some((open, limit)) = nearest.filter(|&(open, limit)| open < limit / 10 * 9) {
+    let (open, limit) = files
+        .max_by_key(|&(open, limit)| u128::from(open) * 1_000_000 / u128::from(limit.max(1)))?;
+    (open < limit / 10 * 9).then(|| {
         let (open, limit) = (format::count(open), format::count(limit));
-        add(format!("Open files: {open} of {limit} at most."));
-    }
-    let programs: BTreeSet<&str> = reports.iter().map(|r| r.program.as_str()).collect();
-    let schemas: Vec<String> = members
-        .databases(now)
-        .into_iter()
-        .map(|database| database.schema_version)
-        .filter(|version| !version.is_empty())
-        .collect();
-    if let (Some(program), 1, false) = (programs.first(), programs.len(), schemas.is_empty()) {
-        let start = if is_cluster && all_report {
-            format!("All members run {program}")
-        } else {
-            format!("This server runs {program}")
-        };
-        add(format!("{start}, with schemas {}.", schemas.join(" and ")));
-    }
-    let mut ends = reports.iter().filter_map(|report| report.certificate_end);
-    if ends.all(|end| end > now.saturating_add(CERTIFICATE_WARNING)) {
-        add("No certificate expires within 30 days.".to_owned());
-    }
-    if !has(FindingKind::TunnelKeyTwice) && !has(FindingKind::TunnelAddressTwice) {
-        add("No tunnel key and no tunnel address is used twice.".to_owned());
-    }
-    checks
+        format!("Open files: {open} of {limit} at most")
+    })
+}
+
+fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
+    let programs: BTreeSet<&str> = reports.iter().map(|it| it.program.as_str()).collect();
+    let program = programs.first().filter(|_| programs.len() == 1)?;
+    let databases = members.databases(now).into_iter();
+    let schemas: Vec<String> = databases.map(|it| it.schema_version).collect();
+    let has_schemas = schemas.iter().all(|version| !version.is_empty());
+    let schemas = schemas.join(" and ");
+    has_schemas.then(|| format!("All members run {program}, with schemas {schemas}"))
+}
+
+fn certificates(now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
+    let end = reports.iter().filter_map(|it| it.certificate_end).min()?;
+    let text = "No certificate expires within 30 days";
+    (end > now.saturating_add(CERTIFICATE_WARNING)).then(|| text.to_owned())
 }

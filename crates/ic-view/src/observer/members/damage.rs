@@ -1,11 +1,11 @@
 //! Members that wait for their cluster with a damaged file.
 
-use super::issues::{command, issue};
+use super::issues::issue;
 use super::{Members, RESTART_TIME};
 use crate::finding::Issue;
 use crate::input::DatabaseReport;
 use crate::text::Text;
-use crate::view::{FindingKind, Member, Severity, Timestamp};
+use crate::view::{Command, FindingKind, Member, Severity, Timestamp};
 
 /// Returns an issue for each damaged file of a member. `has_quorum` says whether both databases are served.
 pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bool) -> Vec<Issue> {
@@ -40,7 +40,7 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
         issue.commands = database
             .repair
             .iter()
-            .map(|repair| command(host, repair))
+            .map(|repair| Command::new(host, repair))
             .collect();
         // With a quorum, the member replaces the file by itself.
         issue.grace = if has_quorum { RESTART_TIME } else { 0 };

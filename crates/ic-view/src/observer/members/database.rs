@@ -11,6 +11,7 @@ impl Members {
             name: own.name.clone(),
             served: true,
             clustered: false,
+            removed: false,
             voters: 1,
             connected: 1,
             leader: None,
@@ -22,6 +23,16 @@ impl Members {
             return database;
         };
         database.clustered = true;
+        // The others still report a leader, but it does not lead this server.
+        if raft.has_left {
+            return Database {
+                served: false,
+                removed: true,
+                voters: 0,
+                connected: 0,
+                ..database
+            };
+        }
         // A leader that does not report, such as an ovsdb-server, is known from this member alone.
         let (leader, seen) = match self.leader_report(now, &own.name) {
             Some((leader, raft)) => (Some(leader), raft),

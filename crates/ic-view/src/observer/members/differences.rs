@@ -11,7 +11,7 @@ use crate::text::Text;
 use crate::view::{FindingKind, Severity, Subject, Timestamp};
 
 /// Clocks that differ by less are no finding, in milliseconds: a report takes some time to arrive.
-const MAX_CLOCK_DIFFERENCE: u64 = 2_000;
+pub const MAX_CLOCK_DIFFERENCE: u64 = 2_000;
 
 /// How long members may have different versions during an upgrade, in milliseconds.
 const UPGRADE_TIME: u64 = 600_000;
@@ -46,6 +46,7 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
         issue.subjects.push(Subject::Member(host));
     }
     issue.evidence = issue.evidence.plain(".");
+    issue.details = programs.into_iter().map(str::to_owned).collect();
     issue.grace = UPGRADE_TIME;
     Some(issue)
 }

@@ -1,8 +1,9 @@
 //! What is wrong with the members of the cluster.
 
 use super::RESTART_TIME;
+use super::commands::with_path;
 use super::differences::{clocks, versions};
-use super::{MAX_LAGS, MAX_SILENCE, Members, is_disk_full};
+use super::{MAX_LAGS, MAX_SILENCE, Members, is_disk_full, membership};
 use crate::finding::{Issue, key, key_name};
 use crate::format;
 use crate::input::MemberReport;
@@ -11,7 +12,7 @@ use crate::text::Text;
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
 
 /// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
-const MIN_DISK_FREE: u64 = 100 << 20;
+pub const MIN_DISK_FREE: u64 = 100 << 20;
 
 /// A member with a smaller lag is not behind, in log entries: they are in flight.
 const MIN_LAG: u64 = 1_000;
@@ -28,11 +29,16 @@ const ELECTION_TIME: u64 = 10_000;
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let databases = members.databases(now);
+    if let Some(removed) = membership::removed(members, &databases) {
+        return vec![removed];
+    }
     let list = members.members(now);
     let unserved = databases.iter().find(|database| !database.served);
     let mut issues = Vec::new();
     if let Some(database) = unserved {
         issues.push(no_quorum(members, now, database, &list));
+    } else {
+        issues.extend(membership::missing(members, now, &databases));
     }
     for member in &list {
         let is_gone = members.is_gone(now, member);
@@ -84,20 +90,13 @@ pub(super) fn issue(
     issue
 }
 
-pub(super) fn command(host: &str, line: &str) -> Command {
-    Command {
-        at: host.to_owned(),
-        line: line.to_owned(),
-    }
-}
-
 fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     let hosts = hosts.iter().map(|host| Text::new().address(*host));
     wording::list(text, hosts, conjunction)
 }
 
 /// Returns how many members still write, and what follows from it. Empty for a standalone server.
-fn what_is_left(databases: &[Database]) -> Text {
+pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
     let Some(database) = clustered.min_by_key(|database| database.connected) else {
         return Text::new();
@@ -164,7 +163,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     issue.evidence = first.code("ovn-ic-db cluster recover").plain(".");
     issue.commands = gone
         .iter()
-        .map(|host| command(host, "docker start ovn-ic-db"))
+        .flat_map(|host| members.service_commands(host, "start"))
         .collect();
     issue.subjects = gone
         .iter()
@@ -190,10 +189,9 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
             .plain(failure)
             .plain(".");
     }
-    issue.commands = vec![
-        command(host, "docker start ovn-ic-db"),
-        command("", &format!("ovn-ic-db cluster remove {host}")),
-    ];
+    issue.commands = members.service_commands(host, "start");
+    let remove = format!("ovn-ic-db cluster remove {host}");
+    issue.commands.push(Command::new("", remove));
     issue.grace = RESTART_TIME;
     issue
 }
@@ -237,6 +235,7 @@ fn disk(
     let remedy = Text::from(remedy);
     let mut issue = issue(FindingKind::DiskFull, severity, "disk", host, what, remedy);
     if has_failed {
+        issue.details = vec!["writes fail".to_owned()];
         issue.effect = match is_clustered {
             true => what_is_left(databases),
             false => {
@@ -252,7 +251,7 @@ fn disk(
         evidence = evidence.plain(format!(" It is {} entries behind.", format::count(lag)));
     }
     issue.evidence = evidence;
-    issue.commands = vec![command(host, "df -h /etc/ovn")];
+    issue.commands = vec![with_path(host, "df -h", &report.directory, "/etc/ovn")];
     Some(issue)
 }
 
@@ -280,14 +279,15 @@ fn behind(members: &Members, member: &Member) -> Option<Issue> {
         let text = format!("Half a minute before, it was {first} entries behind.");
         issue.evidence = Text::new().plain(text);
     }
-    issue.commands = vec![command(host, "ovn-ic-db status --all")];
+    issue.commands = vec![Command::new(host, "ovn-ic-db status --all")];
     issue.grace = RESTART_TIME;
     Some(issue)
 }
 
 fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
     let host = &member.host;
-    let end = members.fresh(now, host)?.certificate_end?;
+    let report = members.fresh(now, host)?;
+    let end = report.certificate_end?;
     if end > now.saturating_add(CERTIFICATE_WARNING) {
         return None;
     }
@@ -308,10 +308,9 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let mut issue = issue(kind, severity, "certificate", host, what, remedy);
     let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");
     issue.effect = Text::new().plain(format!("After {time}, clients and members refuse it."));
-    issue.commands = vec![command(
-        host,
-        "openssl x509 -noout -enddate -in /var/run/tls/cert",
-    )];
+    let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
+    issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
+    issue.details = vec![end.to_string()];
     issue.since = Some(end.saturating_sub(CERTIFICATE_WARNING).min(now));
     Some(issue)
 }
@@ -333,8 +332,8 @@ fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
         issue.effect = Text::from("It serves nothing until then.");
         issue.evidence = Text::new().plain(decision);
         issue.commands = vec![
-            command(host, "ovn-ic-db cluster keep-this   # its own data"),
-            command(
+            Command::new(host, "ovn-ic-db cluster keep-this   # its own data"),
+            Command::new(
                 host,
                 "ovn-ic-db cluster join-other  # the other cluster's data",
             ),

@@ -1,10 +1,12 @@
 //! The members of the cluster, from their reports and from what they know of each other.
 
 mod checks;
+mod commands;
 mod damage;
 mod database;
 mod differences;
 mod issues;
+mod membership;
 pub mod schemas;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,6 +1,7 @@
 //! Runs the scripts of `testdata/observer/`. Their lines without indentation are what happens; the others are what
 //! servers report then. With `UPDATE_TESTDATA=1`, the files are written instead of compared.
 
+mod operator;
 mod script;
 mod world;
 

@@ -52,7 +52,10 @@ fn read_time(text: &str) -> Timestamp {
 fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
     while world.now < time {
         world.now += 1000;
-        for event in world.tick() {
+        // Scripts show findings and gateways themselves. Other tests have these events.
+        let is_shown = |what: &str| !what.starts_with("finding ") && !what.ends_with(" added");
+        let events = world.tick().into_iter();
+        for event in events.filter(|event| is_shown(&event.what.to_string())) {
             let clock = utc(event.time).strftime("%H:%M:%S");
             let (subject, what) = (event.subject, event.what);
             write!(out, "  {clock} {subject}: {what}").expect("a line");

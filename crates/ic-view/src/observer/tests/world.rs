@@ -6,7 +6,7 @@ use crate::input::{
     Commit, DatabaseReport, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange, RowId,
     Session,
 };
-use crate::observer::Observer;
+use crate::observer::{History, Observer};
 use crate::view::{Role, Timestamp};
 
 /// Time between the reports of members, in milliseconds.
@@ -25,6 +25,8 @@ pub struct World {
 pub struct Server {
     pub host: String,
     pub observer: Observer,
+    /// What its file of events has.
+    history: History,
     pub is_up: bool,
     pub disk_failure: Option<String>,
     pub lag: u64,
@@ -47,6 +49,7 @@ impl World {
         let servers = hosts.iter().map(|host| Server {
             host: (*host).to_owned(),
             observer: Observer::new((*host).to_owned()),
+            history: History::default(),
             is_up: true,
             disk_failure: None,
             lag: 0,
@@ -186,9 +189,13 @@ impl World {
     pub fn restart(&mut self, server: usize) {
         self.disconnect_all(server);
         let host = self.servers[server].host.clone();
-        let old = std::mem::replace(&mut self.servers[server].observer, Observer::new(host));
+        let mut old = std::mem::replace(&mut self.servers[server].observer, Observer::new(host));
         let json = serde_json::to_string(&old.remembered()).expect("JSON");
-        let observer = &mut self.servers[server].observer;
+        let Server {
+            observer, history, ..
+        } = &mut self.servers[server];
+        history.apply(old.take_history_change());
+        observer.restore_history(history);
         observer.remember(serde_json::from_str(&json).expect("what was remembered"));
         let rows = self.rows.iter();
         observer.commit(Commit {
@@ -266,6 +273,7 @@ impl World {
                 Some(_) => Role::Follower,
                 None => Role::Candidate,
             },
+            has_left: false,
             term: 1,
             leader,
             last_index: 1_000_000 - server.lag,

@@ -12,7 +12,7 @@ pub fn best<S>(views: Vec<(S, View)>) -> Option<(S, View)> {
 }
 
 /// The databases with a leader, the number of log entries that the server lacks, and the number of its events: a
-/// server that has restarted has lost the earlier ones.
+/// server that has joined later lacks the earlier ones.
 fn rank(view: &View) -> (usize, Reverse<u64>, usize) {
     let served = view.databases.iter().filter(|database| database.served);
     let member = view

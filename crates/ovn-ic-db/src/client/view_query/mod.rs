@@ -79,6 +79,15 @@ impl ViewQuery {
         })
     }
 
+    /// Returns the query of a command that changes something: the output's format does not select where it writes.
+    /// Errors are handled as in `from_flags`.
+    pub fn for_change(flags: &QueryFlags) -> Result<ViewQuery, ExitCode> {
+        Ok(ViewQuery {
+            servers: ServerAddresses::of_cluster(&flags.servers)?,
+            limit: Duration::from_secs(flags.timeout),
+        })
+    }
+
     /// Queries all servers, and returns the best view. It contains all subnets of `zone`, and the first ones of other
     /// zones.
     ///
@@ -173,6 +182,13 @@ impl ViewQuery {
         }
         // Of equal views, the one of the first server counts.
         views.sort_by_key(|(position, ..)| *position);
+        // The good view of the others must not hide from an operator that this machine's server was removed.
+        let is_removed_here = |(_, server, view): &(usize, Address, View)| {
+            matches!(server, Address::Unix(_)) && view.is_removed()
+        };
+        if views.iter().any(is_removed_here) {
+            views.retain(is_removed_here);
+        }
         let views = views
             .into_iter()
             .map(|(_, server, view)| (server, view))
@@ -234,12 +250,8 @@ impl ViewQuery {
 
 /// Adds an event to those of all servers that have events: a change that an operator has made with a command.
 pub async fn record(servers: &ServerAddresses, event: &str) {
-    let environment = Environment::of_process();
-    let event = match environment
-        .get("SUDO_USER")
-        .or_else(|| environment.get("USER"))
-    {
-        Some(user) => format!("{event} (user {})", user.display()),
+    let event = match user_name() {
+        Some(user) => format!("{event} (user {user})"),
         None => event.to_owned(),
     };
     let event: String = event.chars().take(MAX_TEXT).collect();
@@ -247,6 +259,14 @@ pub async fn record(servers: &ServerAddresses, event: &str) {
     for (_, call) in call_all(servers, RECORD, &json!([event]), RECORD_TIMEOUT) {
         let _ = call.await;
     }
+}
+
+/// Returns the name of the operator, or `None` if the environment has none.
+pub fn user_name() -> Option<String> {
+    let environment = Environment::of_process();
+    let user = environment.get("SUDO_USER");
+    let user = user.or_else(|| environment.get("USER"))?;
+    Some(user.display().to_string())
 }
 
 /// A reply: JSON text, `None` if the server does not have the method, or why there is no reply.

@@ -84,6 +84,7 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
     });
     let raft = RaftReport {
         role: line.role.unwrap_or_default(),
+        has_left: false,
         term: line.member().map_or(0, |member| member.term),
         leader: summary.leader.as_deref().map(host_of),
         last_index: line.log().map_or(0, |(_, last)| last),

@@ -117,7 +117,11 @@ pub fn make_view(
     let whole = zone.and_then(|zone| observer.zone(now, zone));
     let mut view = whole.unwrap_or_else(|| observer.view(now));
     // It is not known how long a finding has lasted, nor what has happened.
-    for finding in &mut view.findings {
+    let accepted = view
+        .accepted
+        .iter_mut()
+        .filter_map(|it| it.finding.as_mut());
+    for finding in view.findings.iter_mut().chain(accepted) {
         finding.since = now;
     }
     view.events.clear();

@@ -1,5 +1,9 @@
 //! `ovn-ic-db doctor`: shows all findings with the commands that help, and what was checked.
 
+mod acceptance;
+mod keys;
+mod store;
+
 use std::process::ExitCode;
 
 use ic_view::terminal;
@@ -7,7 +11,7 @@ use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
 use crate::client::view_query::ViewQuery;
-use crate::command_line::{DoctorFlags, OutputFormat, QueryFlags};
+use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
 
 /// Exit status if there are warnings, but no critical findings. 2 stands for invalid flags.
@@ -15,7 +19,12 @@ const WARNINGS_ONLY: u8 = 3;
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &DoctorFlags) -> ExitCode {
-    show(&flags.query)
+    let outcome = match &flags.command {
+        None => Ok(show(&flags.query)),
+        Some(DoctorCommand::Accept(flags)) => acceptance::accept(flags),
+        Some(DoctorCommand::Revoke(flags)) => acceptance::revoke(flags),
+    };
+    outcome.unwrap_or_else(|status| status)
 }
 
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
@@ -26,9 +35,10 @@ fn show(flags: &QueryFlags) -> ExitCode {
     };
     match flags.format {
         OutputFormat::Text => print_screen(&terminal::doctor(&view)),
-        OutputFormat::Json => print_json(
-            &json!({"findings": view.findings, "checks": view.checks, "notes": view.notes}),
-        ),
+        OutputFormat::Json => print_json(&json!({
+            "findings": view.findings, "accepted": view.accepted, "checks": view.checks,
+            "notes": view.notes
+        })),
     };
     exit_status(&view.findings)
 }

@@ -7,11 +7,12 @@ use std::time::Duration;
 use console::Term;
 use ic_view::terminal;
 use ovsdb_daemon::program;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use crate::client::view_query::ViewQuery;
 use crate::command_line::{OutputFormat, QueryFlags};
-use crate::screen_output::{has_colours, plain, print_screen};
+use crate::screen_output::{fit_screens, has_colours, plain, print_screen};
 use crate::stop_signals::StopSignals;
 
 /// Pause between two queries.
@@ -91,27 +92,38 @@ async fn watch(query: &ViewQuery) -> io::Result<String> {
     let terminal = Term::stdout();
     let has_colours = has_colours();
     let _screen = OtherScreen::enter()?;
-    let (mut status, mut frame) = (String::new(), String::new());
+    let mut resized = signal(SignalKind::window_change())?;
+    let next_reply = async |pause| {
+        sleep(pause).await;
+        query.view(None).await
+    };
+    // A change of the size is shown at once, and does not interrupt the query.
+    let mut next = Box::pin(next_reply(Duration::ZERO));
+    let (mut reply, mut status, mut frame) = (None, String::new(), String::new());
     loop {
-        status = tokio::select! {
+        tokio::select! {
             () = signals.received() => return Ok(status),
-            reply = query.view(None) => match reply {
-                Ok(reply) => terminal::status(&reply.view),
-                Err(failure) => failure.screen(),
-            },
+            // The terminal may have cut or moved what it shows.
+            _ = resized.recv() => frame.clear(),
+            new = &mut next => {
+                reply = Some(new);
+                next.set(next_reply(INTERVAL));
+            }
+        }
+        fit_screens();
+        status = match &reply {
+            Some(Ok(reply)) => terminal::status(&reply.view),
+            Some(Err(failure)) => failure.screen(),
+            None => String::new(),
         };
         let shown = match has_colours {
             true => status.clone(),
             false => plain(&status),
         };
-        let next = fill(&shown, usize::from(terminal.size().0));
-        if next != frame {
-            write_now(&next)?;
-            frame = next;
-        }
-        tokio::select! {
-            () = signals.received() => return Ok(status),
-            () = sleep(INTERVAL) => {}
+        let filled = fill(&shown, usize::from(terminal.size().0));
+        if filled != frame {
+            write_now(&filled)?;
+            frame = filled;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `ovn-ic-db zone`: lists, shows and removes zones.
 
+mod inventory;
 mod lookup;
 mod remove;
 mod transaction;
@@ -44,7 +45,9 @@ fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
                 .findings
                 .iter()
                 .filter(|finding| finding.is_about(name));
-            print_json(&json!({"zone": zone, "findings": findings.collect::<Vec<_>>()}))
+            let findings = Vec::from_iter(findings);
+            let accepted = Vec::from_iter(view.acceptances_about(name));
+            print_json(&json!({"zone": zone, "findings": findings, "accepted": accepted}))
         }
     })
 }

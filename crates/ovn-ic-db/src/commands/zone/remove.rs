@@ -9,16 +9,15 @@ use ic_view::format::short_name;
 use ic_view::terminal;
 use ic_view::view::{Connection, View};
 use ovsdb_daemon::program;
-use ovsdb_net::client::CallError;
-use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use serde_json::json;
+use tokio::time::sleep;
 
 use super::find_zone;
-use super::transaction;
+use super::inventory::{self, Inventory};
+use super::transaction::{self, RowSelection};
 use crate::client::view_query::{ViewQuery, record};
 use crate::client::{
-    LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome, forwarding_operation,
-    read_results,
+    LeaderRequirement, ServerConnection, TransactionOutcome, forwarding_operation, read_results,
 };
 use crate::command_line::{OutputFormat, RemoveZoneFlags};
 use crate::screen_output::{plain, print_json, print_screen};
@@ -30,39 +29,51 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What the command has done.
 enum Removal {
-    Removed,
+    /// These rows were removed, or would be without `--dry-run`.
+    Removed(Inventory),
     /// The zone is connected, or that is not known.
     Refused,
 }
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
-    // The output's format does not select where to write.
-    let query = ViewQuery {
-        servers: ServerAddresses::of_cluster(&flags.query.servers)?,
-        limit: Duration::from_secs(flags.query.timeout),
-    };
+    let query = ViewQuery::for_change(&flags.query)?;
     let fail = |error: &str| program::fail(error, ExitCode::FAILURE);
     let mut view = query.run(Some(&flags.name))?.view;
     find_zone(&view, &flags.name).map_err(|error| fail(&error))?;
-    if !flags.dry_run {
-        let removal = program::block_on(remove(&query, flags, &mut view));
-        let removal = removal.map_err(anyhow::Error::from).flatten();
-        match removal.map_err(|error| fail(&format!("{}: {error:#}", flags.name)))? {
-            Removal::Removed => {}
-            Removal::Refused => return Ok(refuse(flags, &view)),
+    let removal = program::block_on(async {
+        match flags.dry_run {
+            true => preview(&query, &flags.name).await,
+            false => remove(&query, flags, &mut view).await,
         }
-    }
+    });
+    let removal = removal.map_err(anyhow::Error::from).flatten();
+    let inventory = match removal.map_err(|error| fail(&format!("{}: {error:#}", flags.name)))? {
+        Removal::Removed(inventory) => inventory,
+        Removal::Refused => return Ok(refuse(flags, &view)),
+    };
+    let is_done = !flags.dry_run;
     Ok(match flags.query.format {
         OutputFormat::Text => {
-            let screen = terminal::zone_removal(&view, &flags.name, !flags.dry_run);
+            let screen = terminal::zone_removal(&view, &flags.name, &inventory.others, is_done);
             print_screen(&screen)
         }
         OutputFormat::Json => {
             let zone = view.zones.iter().find(|zone| zone.name == flags.name);
-            print_json(&json!({"removed": !flags.dry_run, "zone": zone}))
+            print_json(&json!({
+                "removed": is_done, "zone": zone, "rows": inventory.rows,
+                "offline_health_checks": inventory.others.offline_checks
+            }))
         }
     })
+}
+
+/// Returns what a removal would take. It needs no quorum.
+async fn preview(query: &ViewQuery, name: &str) -> anyhow::Result<Removal> {
+    let (mut server, rows) = find_rows(query, name, LeaderRequirement::Any).await?;
+    let selects = inventory::selects(&server.schema, name, &rows);
+    let results = server.transact(selects, query.limit).await?;
+    Ok(Removal::Removed(Inventory::read(&rows, &results)))
 }
 
 /// Prints why the zone is not removed. Returns the exit status.
@@ -93,53 +104,57 @@ async fn remove(
             return Ok(Removal::Refused);
         }
         let id = zone.id.clone();
-        if delete_rows(query, name).await? {
+        if let Some(inventory) = delete_rows(query, name).await? {
             let event = format!("removed zone {}", short_name(name));
             record(&query.servers, &event).await;
             // A zone whose ovn-ic still runs has a new UUID soon.
             query
                 .wait(|view| view.zones.iter().all(|zone| zone.id != id))
                 .await;
-            return Ok(Removal::Removed);
+            return Ok(Removal::Removed(inventory));
         }
     }
     bail!("not removed: concurrent writes on every attempt")
 }
 
-/// Deletes the rows of a zone in one transaction. Returns whether that was done: if another client has written such rows
-/// in the meantime, nothing is changed.
-async fn delete_rows(query: &ViewQuery, name: &str) -> anyhow::Result<bool> {
+/// Connects to a server, and returns the selections of a zone's rows.
+async fn find_rows(
+    query: &ViewQuery,
+    name: &str,
+    requirement: LeaderRequirement,
+) -> anyhow::Result<(ServerConnection, Vec<RowSelection>)> {
     let database = IcDatabase::Southbound;
     let servers = query.servers.of(database);
-    let requirement = LeaderRequirement::Leader;
-    let leader =
-        ServerConnection::find(servers, database.database(), requirement, query.limit).await;
-    let mut leader = leader.context("not removed")?;
-    let transact = async |leader: &mut ServerConnection, operations: Vec<Value>| {
-        let database = std::iter::once(json!(database.database()));
-        let params = Value::Array(database.chain(operations).collect()).to_string();
-        let call = leader.client.call("transact", &params);
-        let late = || CallError::Rejected(format!("no answer within {} s", query.limit.as_secs()));
-        let reply = timeout(query.limit, call).await.map_err(|_| late())??;
-        serde_json::from_slice::<Vec<Value>>(&reply)
-            .map_err(|error| CallError::Protocol(error.to_string()))
-    };
-    let found = transact(&mut leader, vec![transaction::find_zone(name)]).await;
-    let found = found.context("not removed")?;
+    let mut server =
+        ServerConnection::find(servers, database.database(), requirement, query.limit).await?;
+    let find = vec![transaction::find_zone(name)];
+    let found = server.transact(find, query.limit).await?;
     let zone = found.first().map(|result| &result["rows"][0]["_uuid"]);
     let zone = zone.filter(|zone| !zone.is_null());
-    let zone = zone.context("was removed by another client")?;
-    let rows = transaction::rows_of_zone(&leader.schema, name, zone);
+    let zone = zone.context("another client has removed it")?;
+    let rows = transaction::rows_of_zone(&server.schema, name, zone);
+    Ok((server, rows))
+}
+
+/// Deletes the rows of a zone in one transaction, and returns them. `None` if another client has written such rows in
+/// the meantime: then nothing is changed.
+async fn delete_rows(query: &ViewQuery, name: &str) -> anyhow::Result<Option<Inventory>> {
+    let found = find_rows(query, name, LeaderRequirement::Leader).await;
+    let (mut leader, rows) = found.context("not removed")?;
     let mut selects = transaction::selects(&rows);
+    selects.extend(inventory::selects(&leader.schema, name, &rows));
     // The versions must be those of the server that executes the deletion.
     selects.push(forwarding_operation(&leader.schema));
-    let versions = transact(&mut leader, selects).await;
-    let deletes = transaction::deletes(&rows, &versions.context("not removed")?);
-    let results = transact(&mut leader, deletes).await;
+    let found = leader.transact(selects, query.limit).await;
+    let found = found.context("not removed")?;
+    let (versions, contents) = found.split_at(rows.len().min(found.len()));
+    let checks = transaction::checks_of_backends(&leader.schema, name);
+    let deletes = transaction::deletes(&rows, versions, checks);
+    let results = leader.transact(deletes, query.limit).await;
     let results = results.context("outcome unknown: run ovn-ic-db zone list to see it")?;
     match read_results(&results, rows.len()) {
-        TransactionOutcome::Done => Ok(true),
-        TransactionOutcome::Changed => Ok(false),
+        TransactionOutcome::Done => Ok(Some(Inventory::read(&rows, contents))),
+        TransactionOutcome::Changed => Ok(None),
         TransactionOutcome::Rejected(why) => bail!("not removed: {}: {why}", leader.remote),
     }
 }

@@ -7,15 +7,19 @@ use serde_json::{Value, json};
 const ZONE_REFERENCE: &str = "availability_zone";
 /// The table whose rows name their zone instead of referring to it, and the column. `ovn-ic` deletes those of its own
 /// zone only.
-const NAMED_ROWS: (&str, &str) = ("Service_Monitor", "source_availability_zone");
+const NAMED_ROWS: (&str, &str) = (HEALTH_CHECKS, "source_availability_zone");
+/// The table of the health checks that one zone asks another one for.
+pub const HEALTH_CHECKS: &str = "Service_Monitor";
+/// Its column with the zone that has the backend, and writes the status.
+const BACKEND_ZONE: &str = "target_availability_zone";
 /// The table of zones.
 const ZONES: &str = "Availability_Zone";
 
 /// Rows of a zone: a table and a condition.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RowSelection {
-    table: String,
-    condition: Value,
+    pub table: String,
+    pub condition: Value,
 }
 
 /// Returns the operation that finds a zone's row.
@@ -43,6 +47,17 @@ pub fn rows_of_zone(schema: &Schema, name: &str, zone: &Value) -> Vec<RowSelecti
     rows
 }
 
+/// Returns the health checks of other zones on a zone's backends. `None` if the schema has no health checks.
+pub fn checks_of_backends(schema: &Schema, name: &str) -> Option<RowSelection> {
+    schema
+        .table(schema.find(HEALTH_CHECKS)?)
+        .find(BACKEND_ZONE)?;
+    Some(RowSelection {
+        table: HEALTH_CHECKS.to_owned(),
+        condition: json!([[BACKEND_ZONE, "==", name], [NAMED_ROWS.1, "!=", name]]),
+    })
+}
+
 /// Returns the operations that fetch the rows' versions.
 pub fn selects(rows: &[RowSelection]) -> Vec<Value> {
     let select = |RowSelection { table, condition }: &RowSelection| {
@@ -55,7 +70,14 @@ pub fn selects(rows: &[RowSelection]) -> Vec<Value> {
 
 /// Returns the operations that delete the rows. They fail if a row was inserted, changed or deleted since the versions
 /// in `results` were fetched. There is a `wait` operation for each element of `rows` at the beginning.
-pub fn deletes(rows: &[RowSelection], results: &[Value]) -> Vec<Value> {
+///
+/// The `checks` are set to `offline`: nobody writes their status any more, and load balancers would keep using the
+/// backends. Deleting them would not do, as the `ovn-ic` that asks for them creates them again.
+pub fn deletes(
+    rows: &[RowSelection],
+    results: &[Value],
+    checks: Option<RowSelection>,
+) -> Vec<Value> {
     let waits = rows
         .iter()
         .zip(results)
@@ -68,11 +90,14 @@ pub fn deletes(rows: &[RowSelection], results: &[Value]) -> Vec<Value> {
     let deletes = rows.iter().map(
         |RowSelection { table, condition }| json!({"op": "delete", "table": table, "where": condition}),
     );
+    let offline = checks.map(|RowSelection { table, condition }| {
+        json!({"op": "update", "table": table, "where": condition, "row": {"status": "offline"}})
+    });
     let end = [
         json!({"op": "comment", "comment": "ovn-ic-db zone remove"}),
         json!({"op": "commit", "durable": true}),
     ];
-    waits.chain(deletes).chain(end).collect()
+    waits.chain(deletes).chain(offline).chain(end).collect()
 }
 
 #[cfg(test)]
@@ -106,7 +131,7 @@ mod tests {
             table: "T".to_owned(),
             condition: json!([["z", "==", 1]]),
         }];
-        let operations = deletes(&rows, &[json!({"rows": [{"_uuid": 7}]})]);
+        let operations = deletes(&rows, &[json!({"rows": [{"_uuid": 7}]})], None);
         assert_eq!(operations[0]["rows"], json!([{"_uuid": 7}]));
         assert_eq!(operations[0]["where"], operations[1]["where"]);
         let names = operations

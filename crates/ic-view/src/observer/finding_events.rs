@@ -1,0 +1,122 @@
+//! The beginning and the end of findings, as events.
+
+use std::collections::BTreeMap;
+
+use super::history::{MAX_OPEN_FINDINGS, OpenFinding};
+use super::tracker::Tracker;
+use crate::text::Text;
+use crate::view::{Finding, Subject, Timestamp};
+
+/// More findings that begin or end at the same time are one event, so that they do not displace all other events.
+const MAX_SINGLE_EVENTS: usize = 20;
+
+/// The findings whose beginning has been told, and whose end has not.
+#[derive(Debug, Default)]
+pub struct FindingEvents {
+    /// Each with when its issue was last seen: `None` if that was before the observer's start.
+    open: BTreeMap<String, (OpenFinding, Option<Timestamp>)>,
+    /// What has changed since the last call of [`FindingEvents::take_changes`].
+    changes: BTreeMap<String, Option<OpenFinding>>,
+}
+
+/// An event with its time and its subject.
+pub type FindingEvent = (Timestamp, String, Text);
+
+impl FindingEvents {
+    /// Creates it with the findings that were open before a restart.
+    pub fn with_open(findings: &BTreeMap<String, OpenFinding>) -> FindingEvents {
+        let findings = findings.iter();
+        FindingEvents {
+            open: findings
+                .map(|(key, finding)| (key.clone(), (finding.clone(), None)))
+                .collect(),
+            changes: BTreeMap::new(),
+        }
+    }
+
+    /// Forgets which findings were seen, for an observer that starts again and needs time to find them.
+    pub fn start_again(&mut self) {
+        self.open.values_mut().for_each(|(_, seen)| *seen = None);
+    }
+
+    /// Returns the findings that have begun since the last call. `own` is the subject of those that have none.
+    pub fn began(&mut self, now: Timestamp, own: &str, tracker: &Tracker) -> Vec<FindingEvent> {
+        for (key, (_, seen)) in &mut self.open {
+            *seen = tracker.last_seen(key).or(*seen);
+        }
+        let mut events = Vec::new();
+        for finding in tracker.all() {
+            if let Some((open, _)) = self.open.get_mut(&finding.key) {
+                open.what.clone_from(&finding.what);
+            } else if self.open.len() < MAX_OPEN_FINDINGS {
+                let open = OpenFinding {
+                    subject: subject(finding).unwrap_or(own).to_owned(),
+                    what: finding.what.clone(),
+                };
+                let verb = format!("began ({})", finding.severity.name());
+                events.push(event(now, &finding.key, &verb, open.clone()));
+                self.changes.insert(finding.key.clone(), Some(open.clone()));
+                self.open.insert(finding.key.clone(), (open, Some(now)));
+            }
+        }
+        summarize(now, own, "began", events)
+    }
+
+    /// Returns the findings that have ended since the last call. While `is_start`, those of before the start are kept:
+    /// it takes time to find some of them again.
+    pub fn ended(
+        &mut self,
+        now: Timestamp,
+        own: &str,
+        tracker: &Tracker,
+        is_start: bool,
+    ) -> Vec<FindingEvent> {
+        let mut events = Vec::new();
+        self.open.retain(|key, (open, seen)| {
+            let lasts = tracker.last_seen(key).is_some() || (is_start && seen.is_none());
+            if !lasts {
+                let open = std::mem::take(open);
+                events.push(event(seen.unwrap_or(now), key, "ended", open));
+                self.changes.insert(key.clone(), None);
+            }
+            lasts
+        });
+        summarize(now, own, "ended", events)
+    }
+
+    /// Returns the subject of an open finding.
+    pub fn subject_of(&self, key: &str) -> Option<&str> {
+        self.open.get(key).map(|(open, _)| open.subject.as_str())
+    }
+
+    /// Returns the findings that have begun or ended since the last call.
+    pub fn take_changes(&mut self) -> BTreeMap<String, Option<OpenFinding>> {
+        std::mem::take(&mut self.changes)
+    }
+}
+
+fn subject(finding: &Finding) -> Option<&str> {
+    match finding.subjects.first()? {
+        Subject::Member(name) | Subject::Switch(name) => Some(name),
+        other => other.zone(),
+    }
+}
+
+fn event(time: Timestamp, key: &str, verb: &str, open: OpenFinding) -> FindingEvent {
+    let what = Text::from("finding ").code(key).plain(format!(" {verb}: "));
+    (time, open.subject, what.append(open.what))
+}
+
+/// Returns the events, or one with their number if there are too many.
+pub fn summarize(
+    now: Timestamp,
+    own: &str,
+    verb: &str,
+    events: Vec<FindingEvent>,
+) -> Vec<FindingEvent> {
+    if events.len() <= MAX_SINGLE_EVENTS {
+        return events;
+    }
+    let what = Text::new().plain(format!("{} findings {verb}", events.len()));
+    vec![(now, own.to_owned(), what)]
+}

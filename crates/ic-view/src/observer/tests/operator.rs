@@ -1,0 +1,185 @@
+//! Tests of acceptances, of the events of findings, and of nodes that are not members.
+
+use super::world::World;
+use crate::acceptance::StoredAcceptance;
+use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport, Row};
+use crate::observer::Observer;
+use crate::view::{Role, View};
+
+const HOSTS: [&str; 3] = ["a", "b", "c"];
+const DAY: u64 = 86_400_000;
+
+/// Lets seconds pass. Returns the first server's events about findings.
+fn pass(world: &mut World, seconds: u64) -> Vec<String> {
+    let mut texts = Vec::new();
+    for _ in 0..seconds {
+        world.now += 1000;
+        let events = world.tick().into_iter();
+        texts.extend(events.map(|event| format!("{}: {}", event.subject, event.what)));
+    }
+    texts.retain(|text| text.contains(": finding "));
+    texts
+}
+
+fn view(world: &World, server: usize) -> View {
+    world.servers[server].observer.view(world.now)
+}
+
+/// Returns a cluster with one finding: the certificate of `b` expires.
+fn with_finding() -> World {
+    let mut world = World::new(100 * DAY, &HOSTS);
+    pass(&mut world, 4);
+    world.servers[1].certificate_end = Some(110 * DAY);
+    let began =
+        "b: finding certificate-b began (warning): The certificate of member b expires in 9 d";
+    assert_eq!(pass(&mut world, 4), [began]);
+    world
+}
+
+fn store(world: &mut World, pairs: Option<Vec<(String, String)>>) {
+    world.write(
+        "tool",
+        vec![("global".to_owned(), pairs.map(Row::Acceptances))],
+    );
+}
+
+#[test]
+fn acceptance_holds_at_all_members_for_the_same_finding() {
+    let mut world = with_finding();
+    let finding = view(&world, 0).findings.remove(0);
+    let stored = StoredAcceptance {
+        reason: "renewed on Monday".to_owned(),
+        user: "ann".to_owned(),
+        time: world.now,
+        fingerprint: finding.fingerprint,
+    };
+    store(&mut world, Some(vec![(finding.key, stored.to_value())]));
+    let accepted = "b: finding certificate-b accepted by ann: renewed on Monday";
+    assert_eq!(pass(&mut world, 1), [accepted]);
+    let counts = |world: &World, server| {
+        let view = view(world, server);
+        let accepted = view.accepted_findings().count();
+        (view.findings.len(), accepted, view.accepted.len())
+    };
+    for server in 0..3 {
+        assert_eq!(counts(&world, server), (0, 1, 1));
+    }
+    let verdict = view(&world, 2).verdict;
+    assert_eq!(verdict.severity, None);
+    let text = "No findings, apart from 1 that is accepted.";
+    assert_eq!(verdict.text.to_string(), text);
+
+    // It holds when the finding ends and comes back, and over a restart.
+    world.servers[1].certificate_end = None;
+    assert_eq!(pass(&mut world, 20).len(), 1);
+    assert_eq!(counts(&world, 0), (0, 0, 1));
+    world.restart(0);
+    world.servers[1].certificate_end = Some(110 * DAY);
+    assert_eq!(pass(&mut world, 4).len(), 1);
+    assert_eq!(counts(&world, 0), (0, 1, 1));
+
+    // Another certificate has the same key.
+    world.servers[1].certificate_end = Some(111 * DAY);
+    pass(&mut world, 4);
+    assert_eq!(counts(&world, 0), (1, 0, 1));
+
+    store(&mut world, None);
+    let revoked = "b: finding certificate-b is not accepted any more";
+    assert_eq!(pass(&mut world, 1), [revoked]);
+    assert_eq!(counts(&world, 0), (1, 0, 0));
+}
+
+#[test]
+fn finding_begins_once_and_ends_once_over_restarts() {
+    let mut world = with_finding();
+    let before = view(&world, 0).events;
+    world.restart(0);
+    assert_eq!(pass(&mut world, 70), [""; 0]);
+    let texts = |events: &[crate::view::Event]| {
+        Vec::from_iter(events.iter().map(|it| (it.number, it.what.to_string())))
+    };
+    assert_eq!(texts(&view(&world, 0).events), texts(&before));
+
+    // A short gap is no end.
+    world.servers[1].certificate_end = None;
+    assert_eq!(pass(&mut world, 6), [""; 0]);
+    world.servers[1].certificate_end = Some(110 * DAY);
+    assert_eq!(pass(&mut world, 20), [""; 0]);
+
+    // It ends while the server does not run.
+    world.servers[1].certificate_end = None;
+    world.restart(0);
+    assert_eq!(pass(&mut world, 59), [""; 0]);
+    let ended = "b: finding certificate-b ended: The certificate of member b expires in 9 d";
+    assert_eq!(pass(&mut world, 5), [ended]);
+    world.restart(0);
+    assert_eq!(pass(&mut world, 70), [""; 0]);
+}
+
+#[test]
+fn observer_that_starts_again_keeps_the_events() {
+    let mut world = with_finding();
+    let server = &mut world.servers[0];
+    server.observer.record(world.now, "x", "not logged".into());
+    let mut observer = Observer::new("a".to_owned());
+    observer.take_history_of(&mut server.observer);
+    server.observer = observer;
+    assert_eq!(world.tick().len(), 1, "the recorded one is new");
+    assert_eq!(pass(&mut world, 70), [""; 0]);
+    let change = world.servers[0].observer.take_history_change();
+    assert_eq!((change.events.len(), change.findings.len()), (2, 1));
+}
+
+/// Returns the view of `own` after a minute in which `a` leads these members.
+fn view_of_cluster(own: &str, members: &[&str], nodes: &[&str]) -> View {
+    let report = |host: &str| {
+        let member = |host: &&str| RaftMember {
+            host: (*host).to_owned(),
+            votes: true,
+            last_message: Some(0),
+            ..RaftMember::default()
+        };
+        let raft = RaftReport {
+            role: [Role::Follower, Role::Leader][usize::from(host == "a")],
+            has_left: !members.contains(&host),
+            members: members.iter().map(member).collect(),
+            ..RaftReport::default()
+        };
+        let databases = ["OVN_IC_Northbound", "OVN_IC_Southbound"].map(|name| DatabaseReport {
+            name: name.to_owned(),
+            raft: Some(raft.clone()),
+            ..DatabaseReport::default()
+        });
+        MemberReport {
+            host: host.to_owned(),
+            databases: databases.into(),
+            nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
+            ..MemberReport::default()
+        }
+    };
+    let mut observer = Observer::new(own.to_owned());
+    for now in [1, 60_000] {
+        for host in members.iter().chain([&own]) {
+            observer.report(now, report(host));
+        }
+        observer.tick(now);
+    }
+    observer.view(60_000)
+}
+
+#[test]
+fn node_that_is_not_a_member_is_a_finding() {
+    let findings = |view: &View| Vec::from_iter(view.findings.iter().map(|it| it.what.to_string()));
+    let view = view_of_cluster("b", &["a", "b"], &HOSTS);
+    let missing = "Node c is not a member: the cluster has 2 of 3 nodes";
+    assert_eq!(findings(&view), [missing]);
+    assert!(view.is_served());
+
+    let view = view_of_cluster("c", &["a", "b"], &HOSTS);
+    assert_eq!(findings(&view), ["Node c was removed from its cluster"]);
+    assert!(!view.is_served() && view.verdict.text.to_string().contains("removed"));
+
+    // Another node has replaced it, or the list is as short as the cluster.
+    assert_eq!(view_of_cluster("b", &["a", "b", "d"], &HOSTS).findings, []);
+    assert_eq!(view_of_cluster("b", &["a", "b"], &["a", "b"]).findings, []);
+}

@@ -1,0 +1,117 @@
+//! `ovn-ic-db doctor accept` and `doctor revoke`: a finding does not count any more, or counts again.
+
+use std::process::ExitCode;
+
+use anyhow::{anyhow, ensure};
+use ic_view::acceptance::{MAX_ACCEPTANCES, StoredAcceptance};
+use ic_view::format::short_name;
+use ic_view::terminal::paragraph;
+use ic_view::view::{Finding, View};
+use ovsdb_daemon::program;
+use ovsdb_util::text::{line, shell_word};
+use serde_json::json;
+
+use super::{keys, store};
+use crate::client::view_query::{ViewQuery, user_name};
+use crate::command_line::{AcceptFlags, OutputFormat, RevokeFlags};
+use crate::screen_output::{print_json, print_screen};
+
+/// Accepts a finding. Returns the exit status.
+pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::for_change(&flags.query)?;
+    let view = query.run(None)?.view;
+    let finding = find_finding(&view, &flags.key).map_err(|error| fail(&error))?;
+    let key = finding.key.as_str();
+    let former = view.accepted.iter().find(|it| it.key == key);
+    // A reason belongs to the trouble that it was given for.
+    let former = former.filter(|former| former.finding.is_some());
+    let reason = flags.reason.as_ref().or(former.map(|it| &it.reason));
+    let stored = StoredAcceptance {
+        reason: reason.cloned().unwrap_or_default(),
+        user: short_name(&user_name().unwrap_or_default()),
+        time: view.time,
+        fingerprint: finding.fingerprint.clone(),
+    };
+    run(async {
+        let decide = |keys: &[&str]| {
+            ensure!(
+                keys.len() < MAX_ACCEPTANCES || keys.contains(&key),
+                "limit of {MAX_ACCEPTANCES} acceptances reached: take one back with ovn-ic-db doctor revoke"
+            );
+            Ok((key.to_owned(), Some(stored.to_value())))
+        };
+        store::change(&query, decide).await?;
+        let is_shown = |view: &View| {
+            let mut accepted = view.accepted.iter();
+            accepted.any(|it| it.key == key && it.time == Some(stored.time))
+        };
+        query.wait(is_shown).await;
+        Ok(())
+    })?;
+    Ok(match flags.query.format {
+        OutputFormat::Text => {
+            let what = paragraph(&format!("Accepted: {}.", line(&finding.what.to_string())));
+            let effect = "It counts in no verdict, exit status or alert, until you type:";
+            let command = format!("ovn-ic-db doctor revoke {}", shell_word(key));
+            print_screen(&format!("{what}{}  {command}\n", paragraph(effect)))
+        }
+        OutputFormat::Json => {
+            print_json(&json!({"accepted": key, "reason": stored.reason, "finding": finding}))
+        }
+    })
+}
+
+/// Takes an acceptance back. Returns the exit status.
+pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::for_change(&flags.query)?;
+    let typed = &flags.key;
+    let decide = |keys: &[&str]| {
+        let key = keys::find(keys, typed).ok_or_else(|| {
+            let hint = keys::hint(keys, typed, "acceptance");
+            anyhow!("{}: is not accepted; {hint}", line(keys::clean(typed)))
+        })?;
+        Ok((key.to_owned(), None))
+    };
+    let key = run(async {
+        let key = store::change(&query, decide).await?;
+        let is_shown = |view: &View| view.accepted.iter().all(|it| it.key != key);
+        query.wait(is_shown).await;
+        Ok(key)
+    })?;
+    Ok(match flags.query.format {
+        OutputFormat::Text => print_screen(&paragraph(&format!(
+            "{} is not accepted any more.",
+            line(&key)
+        ))),
+        OutputFormat::Json => print_json(&json!({"revoked": key})),
+    })
+}
+
+/// Returns the finding with a key, which may be accepted already.
+fn find_finding<'a>(view: &'a View, typed: &str) -> Result<&'a Finding, String> {
+    if view.is_removed() {
+        return Err("this node was removed from its cluster: type it on a member".to_owned());
+    }
+    let mut findings = view.findings.iter().chain(view.accepted_findings());
+    let all: Vec<&str> = findings.clone().map(|it| it.key.as_str()).collect();
+    let key = keys::find(&all, typed);
+    match findings.find(|finding| Some(finding.key.as_str()) == key) {
+        None => Err(keys::no_finding(view, &all, typed)),
+        Some(finding) if finding.fingerprint.is_empty() => Err(format!(
+            "{} runs an earlier version, which knows no acceptances: upgrade it first",
+            line(&view.server)
+        )),
+        Some(finding) => Ok(finding),
+    }
+}
+
+fn run<T>(work: impl Future<Output = anyhow::Result<T>>) -> Result<T, ExitCode> {
+    let outcome = program::block_on(work).map_err(anyhow::Error::from);
+    outcome
+        .flatten()
+        .map_err(|error| fail(&format!("{error:#}")))
+}
+
+fn fail(error: &str) -> ExitCode {
+    program::fail(error, ExitCode::FAILURE)
+}

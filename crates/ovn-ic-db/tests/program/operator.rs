@@ -1,0 +1,178 @@
+//! Tests of what operators decide and look up: acceptances, the events of findings, what `zone remove` takes, and
+//! narrow terminals.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::program::Program;
+use crate::view_commands::{SOUTHBOUND, command, run, said, with_two_zones};
+
+/// Runs a command with further arguments, which may contain spaces. Returns its exit status and what it prints.
+fn run_with(program: &Program, line: &str, arguments: &[&str]) -> Result<(i32, String)> {
+    let mut command = command(&program.path("run").display().to_string(), line);
+    said(command.args(arguments).env("USER", "ann").output()?)
+}
+
+fn json_of(program: &Program, line: &str) -> Result<Value> {
+    let (_, shown) = run(program, &format!("{line} --format=json"))?;
+    serde_json::from_str(&shown).context(shown)
+}
+
+fn transact(program: &Program, operations: &[Value]) -> Result<()> {
+    let results = program.client("sb")?.transact(SOUTHBOUND, operations)?;
+    let has_failed = results.iter().any(|result| !result["error"].is_null());
+    ensure!(!has_failed, "{results:?}");
+    Ok(())
+}
+
+/// Lets both zones advertise one subnet.
+fn advertise(program: &Program, prefix: &str) -> Result<()> {
+    let row = json!({"ip_prefix": prefix});
+    let update = json!({"op": "update", "table": "Route", "where": [], "row": row});
+    transact(program, &[update])
+}
+
+/// Returns the overlap among the findings that count. Zones without an `ovn-ic` get other ones after a while.
+fn overlap(program: &Program) -> Result<Option<Value>> {
+    let doctor = json_of(program, "doctor")?;
+    let mut findings = doctor["findings"].as_array().context("findings")?.iter();
+    Ok(findings.find(|it| it["kind"] == "subnet_overlap").cloned())
+}
+
+/// Returns the texts of the events that contain some words.
+fn events_with(program: &Program, words: &str) -> Result<Vec<String>> {
+    let events = json_of(program, "events")?;
+    let events = events.as_array().context("events")?.iter();
+    let texts = events.filter_map(|event| Some(event["what"].as_str()?.to_owned()));
+    Ok(texts.filter(|text| text.contains(words)).collect())
+}
+
+fn wait_for_event(program: &mut Program, words: &str) -> Result<()> {
+    program.wait(words, |program| {
+        Ok((!events_with(program, words)?.is_empty()).then_some(()))
+    })
+}
+
+#[test]
+fn acceptance_and_events_outlive_a_restart() -> Result<()> {
+    let mut program = with_two_zones()?;
+    advertise(&program, "10.9.0.1/16")?;
+    let finding = program.wait("the finding", overlap)?;
+    let key = finding["key"].as_str().context("a key")?;
+    let (_, shown) = run(&program, "doctor")?;
+    ensure!(shown.contains(&format!("key: {key}\n")), "{shown}");
+
+    let long = "x".repeat(301);
+    for (line, arguments, status, words) in [
+        ("doctor accept", &["overlap"][..], 1, key),
+        ("doctor accept", &["1"], 1, "type the key"),
+        ("doctor accept", &[key, "--reason", &long], 2, "300"),
+        ("doctor revoke", &[key], 1, "there are no acceptances"),
+    ] {
+        let (found, shown) = run_with(&program, line, arguments)?;
+        ensure!(found == status && shown.contains(words), "{line}: {shown}");
+    }
+
+    let typed = format!(" '{}'\r", key.to_uppercase());
+    let reason = ["--reason", "a \"lab\"\r\n\u{1b}[2J<b> 可"];
+    let (status, shown) = run_with(&program, "doctor accept", &[&typed, reason[0], reason[1]])?;
+    ensure!(status == 0, "{shown}");
+    let is_accepted = |program: &Program| {
+        let doctor = json_of(program, "doctor")?;
+        Ok((doctor["accepted"][0]["finding"]["key"] == key).then_some(()))
+    };
+    program.wait("the acceptance", is_accepted)?;
+    ensure!(overlap(&program)?.is_none());
+    let (_, shown) = run(&program, "status")?;
+    let flat = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    let note = r#"by ann: a "lab" \u{1b}[2J<b> 可"#;
+    ensure!(shown.contains("\n-    ") && flat.contains(note), "{shown}");
+    wait_for_event(&mut program, "accepted by ann")?;
+
+    let backup = program.path("backup").display().to_string();
+    let (status, shown) = run_with(&program, "backup", &[&backup])?;
+    ensure!(status == 0, "{shown}");
+    let (status, shown) = run_with(&program, "doctor revoke", &[key])?;
+    ensure!(status == 0, "{shown}");
+    program.wait("the finding again", overlap)?;
+    let (status, shown) = run_with(&program, "restore", &[&backup])?;
+    ensure!(status == 0, "{shown}");
+    program.wait("the restored acceptance", is_accepted)?;
+
+    program.stop()?;
+    program.start()?;
+    program.wait("the acceptance after the restart", is_accepted)?;
+    let began = events_with(&program, &format!("finding {key} began"))?;
+    ensure!(began.len() == 1, "{began:?}");
+
+    // The same zones share another subnet: that is not what was accepted.
+    advertise(&program, "10.8.0.1/16")?;
+    program.wait("the new finding", overlap)?;
+    let (status, shown) = run(&program, "doctor")?;
+    ensure!(status == 1 && shown.contains("unused"), "{shown}");
+    program.stop()
+}
+
+#[test]
+fn removal_lists_all_rows_and_leaves_no_check_online() -> Result<()> {
+    let program = with_two_zones()?;
+    let zone = json_of(&program, "zone show az2")?["zone"]["id"].clone();
+    let check = |source: &str, target: &str, ip: &str| {
+        json!({"op": "insert", "table": "Service_Monitor", "row": {
+            "source_availability_zone": source, "target_availability_zone": target,
+            "ip": ip, "protocol": "tcp", "port": 80, "status": "online"
+        }})
+    };
+    let set = json!({"name": "set2", "availability_zone": ["uuid", zone]});
+    transact(
+        &program,
+        &[
+            check("az1", "az2", "10.2.0.9"),
+            check("az2", "az1", "10.1.0.9"),
+            check("az1", "az3", "10.3.0.9"),
+            json!({"op": "insert", "table": "Address_Set", "row": set}),
+        ],
+    )?;
+    let rows = json_of(&program, "zone remove az2 --dry-run")?["rows"].clone();
+    let expected = json!({
+        "Address_Set": 1, "Availability_Zone": 1, "Encap": 1, "Gateway": 1, "Port_Binding": 1, "Route": 1,
+        "Service_Monitor": 1
+    });
+    ensure!(rows == expected, "{rows}");
+    for (flag, end) in [("--dry-run", "would go"), ("--force", "goes")] {
+        let (status, shown) = run(&program, &format!("zone remove az2 {flag}"))?;
+        let flat = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+        for words in [
+            "1 tunnel geneve 10.0.0.2",
+            "1 address set set2",
+            "1 health check 10.1.0.9 tcp 80",
+            " its routes to it.",
+            &format!("1 health check of other zones on its backends {end} offline."),
+        ] {
+            ensure!(status == 0 && flat.contains(words), "{words}: {shown}");
+        }
+    }
+    let select = json!({"op": "select", "table": "Service_Monitor", "where": [], "columns": ["ip", "status"]});
+    let found = program.client("sb")?.transact(SOUTHBOUND, &[select])?;
+    let mut left = found[0]["rows"].as_array().context("rows")?.clone();
+    left.sort_by_key(|row| row["ip"].to_string());
+    let expected = json!([
+        {"ip": "10.2.0.9", "status": "offline"}, {"ip": "10.3.0.9", "status": "online"}
+    ]);
+    ensure!(json!(left) == expected, "{left:?}");
+    Ok(())
+}
+
+#[test]
+fn screens_fit_a_narrow_terminal() -> Result<()> {
+    let program = with_two_zones()?;
+    let directory = program.path("run").display().to_string();
+    for line in ["status", "zone list", "zone show az1", "cluster members"] {
+        let (_, shown) = said(command(&directory, line).env("COLUMNS", "45").output()?)?;
+        // Commands are not wrapped, so that they can be copied.
+        let mut lines = shown.lines().filter(|line| !line.contains("$ "));
+        ensure!(lines.all(|line| line.chars().count() <= 45), "{shown}");
+        ensure!(line.starts_with("cluster") || shown.contains("10.1.0.0/16"));
+    }
+    Ok(())
+}
