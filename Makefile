@@ -10,6 +10,7 @@
 # make upgrade-test  a cluster of an earlier version is upgraded under writers
 # make kubernetes-test  the Helm chart on a real control plane, whose programs must be in PATH
 # make from-nothing-test  `docker build` and `cargo install` of a new clone: all PARTS, or some of docker, path, git
+# make package-test  the Debian package: lintian, the upgrade from an earlier one and the way back
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
 CARGO ?= cargo
@@ -19,7 +20,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions build test upgrade-test image dist demo world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions build test upgrade-test package-test image dist demo world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -173,18 +174,21 @@ EARLIER_RELEASE ?= 06d7285
 EARLIER_OVN_IC_DB ?=
 STORIES ?=
 
-.PHONY: kubernetes-test from-nothing-test
-
-# Installs and upgrades the chart, also a release of EARLIER_RELEASE. Each story starts a control plane of its own.
-kubernetes-test: build
-	@set -e; tree=$$(mktemp -d); trap 'rm -rf $$tree' EXIT; \
+# Commands that set `tree` to the source of EARLIER_RELEASE, and `program` to its program.
+WITH_EARLIER_RELEASE = set -e; tree=$$(mktemp -d); trap 'rm -rf $$tree' EXIT; \
 	git archive $(EARLIER_RELEASE) | tar --extract --directory $$tree; \
 	program=$(abspath $(EARLIER_OVN_IC_DB)); \
 	if [ -z "$$program" ]; then \
 		target=$$(realpath -m $${CARGO_TARGET_DIR:-target})/earlier-$(EARLIER_RELEASE); \
 		program=$$target/debug/ovn-ic-db; \
 		[ -x $$program ] || CARGO_TARGET_DIR=$$target $(CARGO) build --locked --manifest-path $$tree/Cargo.toml; \
-	fi; \
+	fi
+
+.PHONY: kubernetes-test from-nothing-test
+
+# Installs and upgrades the chart, also a release of EARLIER_RELEASE. Each story starts a control plane of its own.
+kubernetes-test: build
+	@$(WITH_EARLIER_RELEASE); \
 	EARLIER_OVN_IC_DB=$$program EARLIER_CHART=$$tree/packaging/chart \
 		$(CARGO) test -p ovn-ic-db-tests --test helm_chart -- --ignored --test-threads 1 $(STORIES)
 
@@ -192,6 +196,12 @@ PARTS ?= docker path git
 
 from-nothing-test:
 	tests/from-nothing.sh $(PARTS)
+
+# The tests of the Debian package that `make test` leaves out, with a package of EARLIER_RELEASE. Needs lintian.
+package-test: packages build
+	@$(WITH_EARLIER_RELEASE); \
+	package=$$(VERSION=0.0.1 DPKG_DEB_COMPRESSOR_TYPE=none $$tree/packaging/make-deb.sh $$program $$tree); \
+	EARLIER_PACKAGE=$$package $(CARGO) test -p ovn-ic-db-tests --test package -- --ignored
 
 # Two availability zones with real daemons on the reference and on ours, with times side by side.
 world: packages build

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Makes the Debian package, and prints its name: packaging/make-deb.sh PROGRAM DIRECTORY
 #
-#   VERSION  [the program's]
+#   VERSION     [the program's]
+#   MAINTAINER  NAME <ADDRESS> [an address that receives no mail]
 set -eu
 # The modes in the package must not depend on the user who builds it.
 umask 022
@@ -13,6 +14,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 program=$(realpath "$1")
 target=$2
 version=${VERSION:-$("$program" --version | cut -d ' ' -f 2)}
+maintainer=${MAINTAINER:-The developers of ovn-ic-db <ovn-ic-db@example.org>}
 architecture=$(dpkg --print-architecture)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -23,13 +25,27 @@ root=$work/root
 install -d "$root/usr/bin"
 objcopy --strip-debug "$program" "$root/usr/bin/ovn-ic-db"
 chmod 755 "$root/usr/bin/ovn-ic-db"
-install -D -m 644 "$here/ovn-ic-db.service" "$root/usr/lib/systemd/system/ovn-ic-db.service"
+install -D -m 644 -t "$root/usr/lib/systemd/system" "$here"/*.service "$here"/*.timer
 install -D -m 644 "$here/sysusers.conf" "$root/usr/lib/sysusers.d/ovn-ic-db.conf"
-# The service applies these rules when it starts. At each boot they would also change the files of other servers.
-install -D -m 644 "$here/tmpfiles.conf" "$root/usr/lib/ovn-ic-db/tmpfiles.conf"
 install -D -m 644 "$here/default" "$root/etc/default/ovn-ic-db"
-install -D -m 644 "$here/logrotate" "$root/usr/lib/ovn-ic-db/logrotate"
-install -D -m 644 "$here/../LICENSE" "$root/usr/share/doc/ovn-ic-db-server/copyright"
+install -D -m 644 "$here/logrotate" "$root/usr/share/ovn-ic-db/logrotate"
+install -D -m 644 "$here/deb/lintian-overrides" "$root/usr/share/lintian/overrides/ovn-ic-db-server"
+documents=$root/usr/share/doc/ovn-ic-db-server
+install -D -m 644 "$here/deb/copyright" "$documents/copyright"
+"$here/make-notices.sh" >"$documents/NOTICES"
+# Debian's name for the changelog depends on whether the version has a revision.
+case $version in
+*-*) changelog=changelog.Debian ;;
+*) changelog=changelog ;;
+esac
+cat >"$documents/$changelog" <<END
+ovn-ic-db-server ($version) unstable; urgency=medium
+
+  * Package of $("$program" --version).
+
+ -- $maintainer  $(date --rfc-email --utc --date="@${SOURCE_DATE_EPOCH:-$(date +%s)}")
+END
+gzip -9n "$documents/NOTICES" "$documents/$changelog"
 if "$program" --help | grep -q completions; then
     mkdir -p "$root/usr/share/man/man1"
     "$program" man "$root/usr/share/man/man1"
@@ -52,6 +68,7 @@ libc=$(objdump -T "$program" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
 size=$(du -sk --exclude=DEBIAN "$root" | cut -f 1)
 sed "s/@VERSION@/$version/; s/@ARCHITECTURE@/$architecture/; s/@SIZE@/$size/; s/@LIBC@/${libc#GLIBC_}/" \
     "$here/deb/control" >"$control/control"
+printf 'Maintainer: %s\n' "$maintainer" >>"$control/control"
 (cd "$root" && find usr -type f -exec md5sum {} +) >"$control/md5sums"
 mkdir -p "$target"
 package=$target/ovn-ic-db-server_${version}_$architecture.deb

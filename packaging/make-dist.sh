@@ -62,6 +62,7 @@ tar --create --gzip --file "$name.tgz" --sort=name --owner=0 --group=0 --numeric
     --transform 's,^chart,ovn-ic-db,' --directory packaging chart
 
 packaging/make-sbom.sh >"$name.cdx.json"
+packaging/make-notices.sh >"$name-NOTICES.txt"
 
 (cd dist && sha256sum -- * >SHA256SUMS)
 ls -sh dist

@@ -14,8 +14,8 @@ if [ "$(id -u)" = 0 ]; then mode=root; else mode=unshare; fi
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 # shellcheck disable=SC2016
-mmdebstrap --quiet --mode=$mode --variant=essential --include=apt,systemd-sysv --skip=cleanup/apt \
-    --customize-hook='chroot "$1" apt-get install --yes --quiet=2 --download-only logrotate ovn-ic-db ovn-common' \
+mmdebstrap --quiet --mode=$mode --variant=essential --include=apt,iproute2,systemd-sysv --skip=cleanup/apt \
+    --customize-hook='chroot "$1" apt-get install --yes --quiet=2 --download-only logrotate ovn-ic-db ovn-common ovn-central' \
     --customize-hook='rm -f "$1/etc/apt/apt.conf.d/docker-clean"' \
     "$release" "$work/base.tar" >&2
 docker import "$work/base.tar" "$name" >/dev/null

@@ -190,12 +190,16 @@ fn lock_for_writing(file: &File) -> io::Result<()> {
 }
 
 /// Copies mode and owner of the old file, so that an operator's changes to them survive a
-/// compaction. A failure, such as a missing permission to change the owner, is only logged.
+/// compaction. A failure is only logged.
 fn copy_ownership(file: &File, path: &Path, like: &Path) {
     let copy = || -> io::Result<()> {
         let (old, new) = (std::fs::metadata(like)?, file.metadata()?);
         if (old.uid(), old.gid()) != (new.uid(), new.gid()) {
-            std::os::unix::fs::fchown(file, Some(old.uid()), Some(old.gid()))?;
+            match std::os::unix::fs::fchown(file, Some(old.uid()), Some(old.gid())) {
+                // Only root gives files away. `ovn-ctl` takes those of other users with `chown -R`, so this is usual.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                changed => changed?,
+            }
         }
         file.set_permissions(old.permissions())
     };

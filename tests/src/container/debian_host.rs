@@ -1,6 +1,5 @@
 //! A small Debian with systemd in a container, to install packages on.
 
-use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::process::Command;
@@ -106,25 +105,18 @@ impl DebianHost {
     /// If the program or a tool is missing.
     pub fn copy_package(&self, version: &str) -> Result<()> {
         let dir = tempfile::tempdir()?;
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/make-deb.sh");
-        let mut command = Command::new(script);
-        command.arg(executable(Program::OvnIcDb)?).arg(dir.path());
         // Packages for tests need not be small.
-        command.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
-        let package = output_of(command.env("VERSION", version))?;
-        let target = format!("{}:/opt/{version}.deb", self.container.name);
-        docker(&["cp", &package, &target]).map(drop)
+        let package = make_package(version, "none", dir.path())?;
+        self.copy_file(Path::new(&package), &format!("/opt/{version}.deb"))
     }
 
-    /// Writes a file.
+    /// Copies a file of this machine to the host.
     ///
     /// # Errors
-    /// If the directory does not exist.
-    pub fn write(&self, path: &str, text: &str) -> Result<()> {
-        let file = tempfile::NamedTempFile::new()?;
-        fs::write(file.path(), text)?;
-        let from = file.path().to_str().context("UTF-8")?;
-        docker(&["cp", from, &format!("{}:{path}", self.container.name)]).map(drop)
+    /// If the file or the target's directory does not exist.
+    pub fn copy_file(&self, file: &Path, target: &str) -> Result<()> {
+        let file = file.to_str().context("UTF-8")?;
+        docker(&["cp", file, &format!("{}:{target}", self.container.name)]).map(drop)
     }
 
     /// Connects to a database over TCP.
@@ -160,6 +152,18 @@ impl Drop for DebianHost {
         // A drop cannot return an error.
         let _ = self.container.remove();
     }
+}
+
+/// Builds the package of ovn-ic-db in a directory, with one of the compressors of `dpkg-deb`. Returns its path.
+///
+/// # Errors
+/// If the program or a tool is missing.
+pub fn make_package(version: &str, compressor: &str, directory: &Path) -> Result<String> {
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../packaging/make-deb.sh");
+    let mut command = Command::new(script);
+    command.arg(executable(Program::OvnIcDb)?).arg(directory);
+    command.env("DPKG_DEB_COMPRESSOR_TYPE", compressor);
+    output_of(command.env("VERSION", version))
 }
 
 fn output_of(command: &mut Command) -> Result<String> {

@@ -11,7 +11,7 @@ use anyhow::{Context, bail};
 pub enum Content {
     /// A private key, only readable by its owner.
     Key(String),
-    /// The server's private key. Its group can read it, too, so that `chgrp` gives it to the user of the service.
+    /// The server's private key. Its group can read it, too, so that `chgrp` can give it to a server of another user.
     ServerKey(String),
     /// A certificate, readable by everyone.
     Certificate(String),

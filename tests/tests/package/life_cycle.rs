@@ -1,0 +1,98 @@
+//! Installation, upgrade and removal.
+
+use anyhow::{Result, ensure};
+use ovn_ic_db_tests::container::debian_host::DebianHost;
+
+use crate::{TIMER, check_served, create_switch};
+
+fn life_of_the_package(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.copy_package("0.0.2")?;
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(
+        output.contains("systemctl enable --now ovn-ic-db"),
+        "{output}"
+    );
+    host.run(
+        "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz bash-completion/completions/ovn-ic-db \
+         zsh/vendor-completions/_ovn-ic-db fish/vendor_completions.d/ovn-ic-db.fish",
+    )?;
+    for work in [
+        "jemalloc/COPYING",
+        "aws-lc/LICENSE",
+        "schemas of OVN",
+        "^tokio ",
+    ] {
+        host.run(&format!(
+            "zgrep '{work}' /usr/share/doc/ovn-ic-db-server/NOTICES.gz"
+        ))?;
+    }
+    host.run("systemctl enable --now ovn-ic-db")?;
+    host.run(&format!("! systemctl is-enabled {TIMER}"))?;
+    host.run(&format!("systemctl enable --now {TIMER}"))?;
+    let status = host.run("ovn-ic-db status")?;
+    for part in ["No zone is registered yet", "ic-db-host", "--ic-nb-db"] {
+        ensure!(status.contains(part), "{part} is missing in:\n{status}");
+    }
+    create_switch(host)?;
+    check_served(host)?;
+    let user =
+        host.run("stat --format=%U /proc/$(systemctl show --property=MainPID --value ovn-ic-db)")?;
+    ensure!(user.trim() == "ovn-ic-db", "{user}");
+    let exposure = host.run("systemd-analyze security ovn-ic-db --threshold=25 --no-pager")?;
+    ensure!(exposure.contains("OK"), "{exposure}");
+
+    // A server that crashes is started again.
+    host.run("systemctl kill --signal=KILL ovn-ic-db")?;
+    host.wait_for("ovn-ic-db health")?;
+    check_served(host)?;
+
+    // The service starts with the machine, and creates the directories that are gone.
+    host.run("rm -r /var/log/ovn")?;
+    host.reboot()?;
+    check_served(host)?;
+
+    host.run("echo OVN_IC_DB_LOG_LEVEL=debug >> /etc/default/ovn-ic-db")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    check_served(host)?;
+    host.run("grep debug /etc/default/ovn-ic-db")?;
+    host.run(&format!("systemctl is-active {TIMER}"))?;
+
+    host.run("logrotate --force /etc/logrotate.conf")?;
+    host.run("test -e /var/log/ovn/ovsdb-server-ic-nb.log.1")?;
+    host.wait_for("grep 'opened log file' /var/log/ovn/ovsdb-server-ic-nb.log")?;
+
+    host.run("sed -i 's/rotate 8/rotate 52/' /etc/logrotate.d/ic-db")?;
+    host.apt("remove ovn-ic-db-server")?;
+    host.run(&format!("! systemctl is-active ovn-ic-db {TIMER}"))?;
+    host.run("! logrotate --debug /etc/logrotate.conf 2>&1 | grep ovsdb-server-ic")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    check_served(host)?;
+    host.run("grep 'rotate 52' /etc/logrotate.d/ic-db")?;
+    host.run(&format!("systemctl is-active {TIMER}"))?;
+
+    let output = host.apt("purge ovn-ic-db-server")?;
+    ensure!(output.contains("The databases stay"), "{output}");
+    host.run("test ! -e /etc/default/ovn-ic-db")?;
+    host.run("! find /etc/logrotate.d /etc/systemd -name '*ic-db*' | grep .")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    host.run("systemctl start ovn-ic-db")?;
+    check_served(host)?;
+
+    host.run(
+        "echo ovn-ic-db-server ovn-ic-db-server/remove-databases boolean true | debconf-set-selections",
+    )?;
+    host.apt("purge ovn-ic-db-server")?;
+    host.run("test ! -e /etc/ovn -a ! -e /var/log/ovn")?;
+    Ok(())
+}
+
+#[test]
+fn debian_12_installs_upgrades_and_removes() -> Result<()> {
+    DebianHost::test("bookworm", life_of_the_package)
+}
+
+#[test]
+fn debian_13_installs_upgrades_and_removes() -> Result<()> {
+    DebianHost::test("trixie", life_of_the_package)
+}

@@ -1,0 +1,51 @@
+//! The change from Debian's package `ovn-ic-db`, and back.
+
+use anyhow::{Result, ensure};
+use ovn_ic_db_tests::container::debian_host::DebianHost;
+
+use crate::{SWITCH, check_served};
+
+fn takeover_from_debian(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
+    host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
+    let before = host.run("sha256sum /var/lib/ovn/*.db")?;
+
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(output.contains("copied to /etc/ovn"), "{output}");
+    check_served(host)?;
+    ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
+    // Both packages rotate logs in the same directory.
+    host.run("logrotate --force /etc/logrotate.conf")?;
+    // Removing the last settings of the old package does not disable the service.
+    host.apt("purge ovn-ic-db")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
+    check_served(host)?;
+
+    host.apt("install ovn-ic-db")?;
+    host.run("! test -e /usr/bin/ovn-ic-db")?;
+    let switches = host.wait_for("ovn-ic-nbctl ts-list")?;
+    ensure!(switches.contains(SWITCH), "{switches}");
+    host.run("test ! -e /etc/logrotate.d/ic-db")?;
+
+    // There and back once more: this package does not choose between the two databases.
+    host.run("ovn-ic-nbctl ts-add later")?;
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(output.contains("are newer than those"), "{output}");
+    host.run("! systemctl is-active ovn-ic-db")?;
+    host.apt("install ovn-ic-db")?;
+    host.apt("purge ovn-ic-db-server")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
+    host.wait_for("ovn-ic-nbctl ts-list | grep later")?;
+    Ok(())
+}
+
+#[test]
+fn debian_12_replaces_ovn_ic_db() -> Result<()> {
+    DebianHost::test("bookworm", takeover_from_debian)
+}
+
+#[test]
+fn debian_13_replaces_ovn_ic_db() -> Result<()> {
+    DebianHost::test("trixie", takeover_from_debian)
+}
