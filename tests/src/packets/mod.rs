@@ -71,14 +71,17 @@ pub fn pod_address(number: u8) -> String {
 /// Repeats `attempt` until it succeeds.
 ///
 /// # Errors
-/// The last error, after [`DEADLINE`].
+/// The last error, after [`DEADLINE`] or the seconds in `PACKETS_DEADLINE`.
 pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    let seconds = std::env::var("PACKETS_DEADLINE").ok();
+    let seconds = seconds.and_then(|seconds| seconds.parse().ok());
+    let deadline = seconds.map_or(DEADLINE, Duration::from_secs);
     let start = Instant::now();
     loop {
         match attempt() {
             Ok(value) => return Ok(value),
-            Err(error) if start.elapsed() > DEADLINE => {
-                return Err(error.context(format!("timeout after {DEADLINE:?}")));
+            Err(error) if start.elapsed() > deadline => {
+                return Err(error.context(format!("timeout after {deadline:?}")));
             }
             Err(_) => std::thread::sleep(Duration::from_millis(200)),
         }
@@ -86,7 +89,10 @@ pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
 }
 
 /// Calls `work` for all items at once, and returns the results in their order.
-fn in_parallel<I: Sync, T: Send>(
+///
+/// # Errors
+/// The first error.
+pub fn in_parallel<I: Sync, T: Send>(
     items: &[I],
     work: impl Fn(&I) -> Result<T> + Sync,
 ) -> Result<Vec<T>> {
@@ -159,7 +165,7 @@ impl World {
         for number in 1..=addresses.len() {
             self.run(&format!("db{number}"), "await ovn-ic-db health")?;
         }
-        let switch = r#"[ "${TS_NUM-}" ] || ovn-ic-nbctl --no-leader-only --may-exist ts-add ts"#;
+        let switch = r#"[ "${TS_NUM-}" ] || add_switch ts"#;
         self.run("db1", switch).map(drop)
     }
 
@@ -285,7 +291,9 @@ impl World {
                     .iter()
                     .any(|level| line.contains(level))
             };
-            let warnings: Vec<&str> = contents.lines().filter(is_warning).collect();
+            // Each ovn-controller warns of a plug-in that it does not need.
+            let lines = contents.lines().filter(|line| !line.contains("vif_plug"));
+            let warnings: Vec<&str> = lines.filter(is_warning).collect();
             let name = log.strip_prefix(self.sandbox.path("hosts")).unwrap_or(&log);
             for line in &warnings[warnings.len().saturating_sub(3)..] {
                 text += &format!("{}: {line:.300}\n", name.display());

@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 
 use super::{DEADLINE, World, eventually};
 
@@ -26,14 +26,27 @@ impl World {
         Ok(output.is_success())
     }
 
+    /// Makes the gateways compute their flows anew, which loses no packet.
+    ///
+    /// A new port gets its tunnel key from the zone first, and then another one from `ovn-ic`. If `ovn-controller` 23.03
+    /// has seen the first key, it keeps that in a flow, and packets are lost until something else makes it recompute.
+    ///
+    /// # Errors
+    /// If no process can be started.
+    pub fn recompute_flows(&self) -> Result<()> {
+        self.run("internet", "recompute").map(drop)
+    }
+
     /// Waits until a pod's pings are answered.
     ///
     /// # Errors
     /// After [`DEADLINE`].
     pub fn wait_reaches(&self, pod: &str, address: &str) -> Result<()> {
         eventually(|| {
-            let is_reached = self.reaches(pod, address)?;
-            ensure!(is_reached, "{pod} does not reach {address}");
+            if !self.reaches(pod, address)? {
+                self.recompute_flows()?;
+                bail!("{pod} does not reach {address}");
+            }
             Ok(())
         })
     }
@@ -54,6 +67,7 @@ impl World {
     /// # Errors
     /// If there is no reply within [`DEADLINE`].
     pub fn start_pings(&self, pod: &str, address: &str) -> Result<Pings> {
+        self.wait_reaches(pod, address)?;
         let line = format!("ping -nD -i0.2 {address} & read -r _ || kill $!");
         let mut command = self.sandbox.command(pod, &line);
         let mut child = (command.stdin(Stdio::piped()).stdout(Stdio::piped())).spawn()?;

@@ -1,5 +1,6 @@
 //! The programs of the machine that a world needs.
 
+use std::fmt;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -30,6 +31,15 @@ pub enum Ovn {
     Installed,
     /// OVN 25.03, which `tests/unpack-newer-ovsdb.sh` unpacks.
     Newer,
+}
+
+impl fmt::Display for Ovn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Installed => "23.03",
+            Self::Newer => "25.03",
+        })
+    }
 }
 
 impl Ovn {

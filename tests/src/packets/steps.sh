@@ -94,24 +94,51 @@ start_controller() {
     daemon ovn-controller ovn-controller
 }
 
+# The controller removes its chassis, as when the service is stopped.
+stop_controller() {
+    local pid
+    pid=$(<"$HOME/ovn-controller.pid")
+    ovn-appctl -t ovn-controller exit
+    await not kill -0 "$pid"
+}
+
+# Makes each ovn-controller of the world compute its flows anew.
+recompute() {
+    local socket
+    for socket in $(realpath /run/hosts/*/ovn-controller.*.ctl | sort -u); do
+        ovn-appctl -t "$socket" inc-engine/recompute 2>/dev/null || true # It may have been killed.
+    done
+}
+
+### The interconnection databases
+
+# icsb ARGUMENTS...: ovn-ic-sbctl, also at a node that does not lead.
+icsb() {
+    ovn-ic-sbctl --no-leader-only "$@"
+}
+
+# add_switch NAME
+add_switch() {
+    ovn-ic-nbctl --no-leader-only --may-exist ts-add "$1"
+}
+
 ### Zones
 
 # add_zone NUMBER NAME: the host azNUMBER with a zone, the pod podNUMBER, and a port on `ts`. The port is made in the
 # background, as a zone that the database refuses does not see the switch.
 add_zone() {
     add_host "az$1" "$1"
-    on "az$1" bash -ec "start_zone $2; add_subnet pod$1 10.$((15 + $1)).0.1/16 10.$((15 + $1)).0.2
+    on "az$1" bash -ec "start_zone $2; start_ic; add_subnet pod$1 10.$((15 + $1)).0.1/16 10.$((15 + $1)).0.2
         join_switch ts 169.254.100.$1/24 >join.log 2>&1 &"
 }
 
-# start_zone NAME: the central part of a zone with the router `router`, and a gateway, on this host.
+# start_zone NAME: the central part of a zone with the router `router`, and a gateway. Its ovn-ic is not started.
 start_zone() {
     serve ovnnb_db "$SCHEMAS/ovn/ovn-nb.ovsschema"
     serve ovnsb_db "$SCHEMAS/ovn/ovn-sb.ovsschema"
     ovn-nbctl init -- set NB_Global . name="$1" options:ic-route-adv=true options:ic-route-learn=true -- lr-add router
     daemon ovn-northd ovn-northd
     start_gateway "$HOST"
-    start_ic
 }
 
 # start_gateway ZONE_HOST: makes this host a gateway of a zone, with the chassis gw-HOST and the host name HOST-gw.
@@ -165,6 +192,16 @@ leave_switch() {
     ovn-nbctl lsp-del "$1-$HOST" -- lrp-del "$HOST-$1"
 }
 
+# move_to_switch SWITCH ADDRESS/LENGTH: leaves `ts`. OVN 23.03 would leave the zone's routes behind there.
+move_to_switch() {
+    ovn-nbctl set NB_Global . options:ic-route-adv=false
+    await not eval "icsb find Route nexthop=169.254.100.$NUMBER | grep ."
+    leave_switch ts
+    await not eval "icsb find Port_Binding logical_port=ts-$HOST | grep ."
+    join_switch "$@"
+    ovn-nbctl set NB_Global . options:ic-route-adv=true
+}
+
 # add_subnet POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: a switch net-POD at the router's port to-POD, with one pod. The pod
 # is a host of the world. IPv4 or IPv6.
 add_subnet() {
@@ -173,6 +210,7 @@ add_subnet() {
     ovn-nbctl ls-add "net-$pod" -- lsp-add "net-$pod" "$pod" -- lsp-set-addresses "$pod" "$mac $address"
     attach "net-$pod" "from-$pod" "to-$pod" "$2"
     new_namespace "$pod"
+    echo "ADDRESS=$address" >"/run/hosts/$pod/variables"
     ip link add "$pod" up type veth peer name eth0 address "$mac" mtu 1400 netns "$pod"
     on "$pod" ip -batch - <<END
 link set eth0 up
@@ -180,4 +218,19 @@ address add $address/$length dev eth0
 route add default via $router
 END
     ovs-vsctl add-port br-int "$pod" -- set Interface "$pod" external_ids:iface-id="$pod"
+}
+
+# filter_routes PREFIXES: the zone neither advertises nor learns these. The option has its second name since OVN 24.09.
+filter_routes() {
+    ovn-nbctl set NB_Global . options:ic-route-{black,deny}list="\"$1\""
+}
+
+# route_by_hand NUMBER...: replaces automatic routes by static ones to the subnets of these zones.
+route_by_hand() {
+    local number
+    ovn-nbctl set NB_Global . options:ic-route-{adv,learn}=false
+    await not eval 'ovn-nbctl lr-route-list router | grep learned'
+    for number; do
+        ovn-nbctl lr-route-add router "10.$((15 + number)).0.0/16" "169.254.100.$number"
+    done
 }

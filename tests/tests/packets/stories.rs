@@ -64,9 +64,7 @@ fn changes_of_leader_lose_no_ping(world: &World) -> Result<()> {
 fn withdrawn_subnet_is_cut_off(world: &World) -> Result<()> {
     let mut withdrawn = world.start_pings("pod1", "10.30.0.2")?;
     let mut other = world.start_pings("pod1", "10.17.0.2")?;
-    // The option has its second name since OVN 24.09.
-    let filter = "ovn-nbctl set NB_Global . options:ic-route-{black,deny}list";
-    world.run("az2", &format!("{filter}=10.30.0.0/16"))?;
+    world.run("az2", "filter_routes 10.30.0.0/16")?;
     world.run(
         "az1",
         "await not eval 'ovn-nbctl lr-route-list router | grep -F 10.30.'",
@@ -75,26 +73,16 @@ fn withdrawn_subnet_is_cut_off(world: &World) -> Result<()> {
     // The datapath's cached flows follow a moment later.
     world.wait_cut_off("pod1", "10.30.0.2")?;
     world.wait_cut_off("pod3", "10.30.0.2")?;
-    world.run("az2", &format!("{filter}=10.99.0.0/16"))?;
+    world.run("az2", "filter_routes 10.99.0.0/16")?;
     ensure!(!withdrawn.lost()?.is_empty(), "no loss was counted");
     other.check_none_lost()
 }
 
 fn manual_routes_work(world: &World) -> Result<()> {
-    for zone in ["az1", "az3"] {
-        let manual = "ovn-nbctl set NB_Global . options:ic-route-{adv,learn}=false
-            await not eval 'ovn-nbctl lr-route-list router | grep learned'";
-        world.run(zone, manual)?;
-    }
+    world.run("az1", "route_by_hand")?;
+    world.run("az3", "route_by_hand 1")?;
     world.wait_cut_off("pod1", "10.18.0.2")?;
-    world.run(
-        "az1",
-        "ovn-nbctl lr-route-add router 10.18.0.0/16 169.254.100.3",
-    )?;
-    world.run(
-        "az3",
-        "ovn-nbctl lr-route-add router 10.16.0.0/16 169.254.100.1",
-    )?;
+    world.run("az1", "route_by_hand 3")?;
     world.wait_reaches("pod1", "10.18.0.2")?;
     world.wait_cut_off("pod1", "10.17.0.2")
 }
