@@ -18,4 +18,5 @@ pub mod observer;
 pub mod page;
 pub mod terminal;
 pub mod text;
+pub mod unseen;
 pub mod view;

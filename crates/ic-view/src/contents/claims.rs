@@ -1,5 +1,6 @@
 //! What only one owner should have, such as an address, and who has it.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::input::RowId;
@@ -24,15 +25,7 @@ impl<K> Default for Claims<K> {
 impl<K: Ord + Clone> Claims<K> {
     /// Adds a claim, or removes it.
     pub fn set(&mut self, key: K, owner: RowId, is_present: bool) {
-        let claim = (key.clone(), owner);
-        let is_unused = {
-            let times = self.claims.entry(claim.clone()).or_default();
-            count(times, is_present);
-            *times == 0
-        };
-        if is_unused {
-            self.claims.remove(&claim);
-        }
+        count_key(&mut self.claims, (key.clone(), owner), is_present);
         if self.owners(&key).nth(1).is_some() {
             self.shared.insert(key);
         } else {
@@ -59,6 +52,16 @@ pub fn count(count: &mut usize, is_present: bool) {
     } else {
         count.saturating_sub(1)
     };
+}
+
+/// Counts something that was added or removed under a key. A key whose count is 0 is removed.
+pub fn count_key<K: Ord>(counts: &mut BTreeMap<K, usize>, key: K, is_present: bool) {
+    match counts.entry(key) {
+        entry if is_present => *entry.or_default() += 1,
+        Entry::Occupied(entry) if *entry.get() == 1 => drop(entry.remove()),
+        Entry::Occupied(mut entry) => *entry.get_mut() -= 1,
+        Entry::Vacant(_) => debug_assert!(false, "only what was added is removed"),
+    }
 }
 
 #[cfg(test)]

@@ -1,15 +1,16 @@
 //! The rows of both databases, with indexes that follow each change.
 //!
 //! A change costs the logarithm of the number of rows. Summaries and issues are made when they are asked for, from what
-//! has changed since, and kept until the next change.
+//! has changed since, and kept until the next change. So a changed route costs no look at the routes of other zones.
 
 mod claims;
 mod issues;
 mod name_order;
 mod network;
-mod next_hops;
 mod overlaps;
+mod paths;
 mod platforms;
+mod routes;
 mod switches;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -22,14 +23,16 @@ use std::sync::Arc;
 use claims::Claims;
 use name_order::OrderedName;
 pub use name_order::compare_names;
-use network::{Address, link_local_address, port_addresses};
+use network::Address;
 pub use network::{Network, parse_subnet};
-use next_hops::{NextHops, SwitchAddress};
-use overlaps::{AdvertisedNetworks, RouteScope};
+use overlaps::Overlaps;
+pub use paths::Reach;
+use paths::{HopFault, Survey, Topology};
+use routes::{Entrance, Origin, Route, Routes};
 use switches::Switches;
 use tunnels::Tunnels;
 pub use zone_rows::uuid;
-use zone_rows::{ZoneRows, summarize};
+use zone_rows::{Offer, ZoneRows, summarize};
 
 use crate::finding::Issue;
 use crate::input::{Row, RowChange, RowId};
@@ -43,33 +46,32 @@ pub const SUMMARY_SUBNETS: usize = 20;
 pub struct Contents {
     /// All rows but routes.
     rows: HashMap<RowId, Row>,
-    routes: HashMap<RowId, Route>,
+    routes: Routes,
     /// The zones by the UUID of their row, and those that are not registered but have rows. Rows without a zone belong
     /// to the zone 0.
     zones: BTreeMap<RowId, ZoneRows>,
     /// The registered zones by name.
     zone_names: BTreeSet<(OrderedName, RowId)>,
     switches: Switches,
-    networks: AdvertisedNetworks,
-    next_hops: NextHops,
+    /// The northbound rows of ports by name.
+    port_requests: BTreeSet<(String, RowId)>,
+    overlaps: Overlaps,
     tunnels: Tunnels,
-    /// The zones by the addresses of their ports.
-    port_addresses: Claims<SwitchAddress>,
     /// The datapaths by their tunnel keys.
     tunnel_keys: Claims<i64>,
     is_northbound_unknown: bool,
+    /// The link-local next hops of deleted routes, with their zones. `ovn-ic` deletes and inserts such a route without
+    /// end, so half of all looks would miss it.
+    fleeting: BTreeSet<(RowId, Arc<Entrance>)>,
+    topology: Topology,
+    survey: Survey,
+    /// The issues of ports and gateways. They, `topology` and `survey` hold until a row changes that is no route, or a
+    /// zone's entrances do. `None` after that.
+    link_issues: Option<Vec<Issue>>,
     /// The issues, until a row changes.
     issues: Option<Arc<[Issue]>>,
-}
-
-/// A route, in less memory than its row: there are more routes than other rows.
-#[derive(Debug)]
-struct Route {
-    zone: RowId,
-    scope: Arc<RouteScope>,
-    network: Network,
-    next_hop: Address,
-    names_router: Option<bool>,
+    /// What held for all paths when the issues were last found.
+    reach: Reach,
 }
 
 impl Contents {
@@ -81,14 +83,18 @@ impl Contents {
     /// Records that the northbound database could not be read, so that its switches are not taken to be missing.
     pub fn set_northbound_unknown(&mut self) {
         self.is_northbound_unknown = true;
-        self.issues = None;
+        (self.link_issues, self.issues) = (None, None);
     }
 
     /// Adds, replaces and removes rows. A row may precede those that it refers to.
     pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>) {
         for (id, row) in changes {
+            // Columns that do not matter here change too, such as the counters of zones.
+            if row.is_some() && self.rows.get(&id) == row.as_ref() {
+                continue;
+            }
             self.issues = None;
-            if let Some(route) = self.routes.remove(&id) {
+            if let Some(route) = self.routes.remove(id) {
                 self.index_route(id, &route, false);
             } else if let Some(former) = self.rows.remove(&id) {
                 self.index(id, &former, false);
@@ -100,14 +106,23 @@ impl Contents {
                     table,
                     prefix,
                     next_hop,
+                    origin,
                     names_router,
-                    ..
                 }) => {
+                    let zone = zone.unwrap_or_default();
+                    let next_hop = Address::new(&next_hop);
                     let route = Route {
-                        zone: zone.unwrap_or_default(),
-                        scope: self.networks.share(RouteScope { switch, table }),
+                        zone,
+                        entrance: self.share(
+                            zone,
+                            Entrance {
+                                switch,
+                                table,
+                                next_hop,
+                            },
+                        ),
                         network: Network::new(&prefix),
-                        next_hop: Address::new(&next_hop),
+                        origin: Origin::new(&origin),
                         names_router,
                     };
                     self.index_route(id, &route, true);
@@ -122,29 +137,44 @@ impl Contents {
         }
     }
 
+    /// Returns the entrance that all routes of a zone with the same one share.
+    fn share(&self, zone: RowId, entrance: Entrance) -> Arc<Entrance> {
+        let zone = self.zones.get(&zone);
+        match zone.and_then(|zone| zone.entrances.get_key_value(&entrance)) {
+            Some((known, _)) => Arc::clone(known),
+            None => Arc::new(entrance),
+        }
+    }
+
     fn index_route(&mut self, id: RowId, route: &Route, is_present: bool) {
-        let Route {
-            zone,
-            scope,
-            network,
-            next_hop,
-            names_router,
-        } = route;
-        self.networks.set(scope, network, *zone, is_present);
-        self.next_hops
-            .set_route(&scope.switch, next_hop, *zone, is_present);
-        self.change_zone(*zone, |zone| {
+        self.overlaps.note_change(route);
+        if !is_present && route.entrance.learnable_hop() == Err(HopFault::LinkLocal) {
+            self.fleeting
+                .insert((route.zone, Arc::clone(&route.entrance)));
+        }
+        let mut has_other_entrances = false;
+        self.change_zone(route.zone, |zone| {
             set(&mut zone.routes, id, is_present);
-            match names_router {
+            if matches!(route.network, Network::Text(_)) {
+                set(&mut zone.invalid_routes, id, is_present);
+            }
+            let entrances = zone.entrances.len();
+            claims::count_key(&mut zone.entrances, Arc::clone(&route.entrance), is_present);
+            has_other_entrances = zone.entrances.len() != entrances;
+            match route.names_router {
                 Some(true) => claims::count(&mut zone.routes_with_router, is_present),
                 Some(false) => claims::count(&mut zone.routes_without_router, is_present),
                 None => {}
             }
         });
+        if has_other_entrances {
+            self.link_issues = None;
+        }
     }
 
     /// Adds a row to the indexes, or removes it from them.
     fn index(&mut self, id: RowId, row: &Row, is_present: bool) {
+        self.link_issues = None;
         match row {
             Row::Switch {
                 name,
@@ -157,12 +187,11 @@ impl Contents {
                 switches.set_switch(id, name, *is_router, subnets, is_present);
             }
             Row::Zone { name } => {
-                let key = (OrderedName(name.clone()), id);
-                if is_present {
-                    self.zone_names.insert(key);
-                } else {
-                    self.zone_names.remove(&key);
-                }
+                set(
+                    &mut self.zone_names,
+                    (OrderedName(name.clone()), id),
+                    is_present,
+                );
                 let name = is_present.then(|| name.clone());
                 self.change_zone(id, |zone| zone.name = name);
             }
@@ -185,41 +214,39 @@ impl Contents {
                 switch,
                 key,
                 is_router,
-                ..
+                owner,
             } => {
-                self.switches.set_datapath(switch, *is_router, is_present);
+                match is_router {
+                    true => self.switches.set_router_datapath(*owner, is_present),
+                    false => self.switches.set_datapath(id, switch, is_present),
+                }
                 self.tunnel_keys.set(*key, id, is_present);
             }
             Row::Port {
-                zone,
-                name,
-                switch,
-                address,
-                ..
+                zone, name, switch, ..
             } => {
                 let zone = zone.unwrap_or_default();
                 self.switches.set_port(switch, name, is_present);
-                for address in port_addresses(address) {
-                    let key = (switch.clone(), Address::Ip(address));
-                    self.port_addresses.set(key, zone, is_present);
-                    self.next_hops.set_port(switch, address, is_present);
-                }
-                if let Some(address) = link_local_address(address) {
-                    self.next_hops.set_port(switch, address, is_present);
-                }
                 self.change_zone(zone, |zone| set(&mut zone.ports, id, is_present));
             }
             // Routes have indexes of their own.
             Row::Route { .. } => {}
             Row::Acceptances(_) => {}
-            Row::PortRequest { .. } => {}
+            Row::PortRequest { name, .. } => {
+                set(&mut self.port_requests, (name.clone(), id), is_present);
+                // The summary of the zone with that port has the addresses of this row.
+                for zone in self.zones.values_mut() {
+                    zone.summary
+                        .take_if(|it| it.ports.iter().any(|port| port.name == *name));
+                }
+            }
         }
     }
 
     fn change_zone(&mut self, id: RowId, change: impl FnOnce(&mut ZoneRows)) {
         let zone = self.zones.entry(id).or_default();
         change(zone);
-        zone.summary = None;
+        (zone.summary, zone.offer) = (None, None);
         if zone.is_empty() {
             self.zones.remove(&id);
         }
@@ -281,14 +308,45 @@ impl Contents {
         if let Some(issues) = &self.issues {
             return Arc::clone(issues);
         }
-        self.networks.update();
+        self.update_paths();
         let issues: Arc<[Issue]> = issues::find_issues(self).into();
+        self.reach = self.find_reach(&issues);
         self.issues = Some(Arc::clone(&issues));
         issues
     }
+
+    /// Forgets the deleted routes that [`Contents::issues`] still counts, as they are expected back at once.
+    pub fn forget_fleeting_routes(&mut self) {
+        if !std::mem::take(&mut self.fleeting).is_empty() {
+            (self.link_issues, self.issues) = (None, None);
+        }
+    }
+
+    /// Returns what held for the paths between all zones at the last call of [`Contents::issues`].
+    pub fn reach(&self) -> Reach {
+        self.reach
+    }
+
+    /// Makes again what the changes since the last call have outdated.
+    fn update_paths(&mut self) {
+        for zone in self.zones.values_mut().filter(|zone| zone.offer.is_none()) {
+            let routes = zone.routes.iter().filter_map(|id| self.routes.get(id));
+            zone.offer = Some(Offer::new(routes));
+        }
+        let mut is_joined_anew = false;
+        if self.link_issues.is_none() {
+            let topology = Topology::new(self);
+            is_joined_anew = topology.joined != self.topology.joined;
+            self.topology = topology;
+            self.survey = Survey::new(self);
+            self.link_issues = Some(issues::find_link_issues(self));
+        }
+        self.overlaps
+            .update(&self.routes, &self.topology.joined, is_joined_anew);
+    }
 }
 
-fn set(ids: &mut BTreeSet<RowId>, id: RowId, is_present: bool) {
+fn set<T: Ord>(ids: &mut BTreeSet<T>, id: T, is_present: bool) {
     if is_present {
         ids.insert(id);
     } else {

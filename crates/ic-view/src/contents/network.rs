@@ -55,41 +55,6 @@ impl Network {
         }
     }
 
-    /// Returns whether the other network lies within this one or is the same.
-    pub fn contains(&self, other: &Network) -> bool {
-        match (self, other) {
-            (Network::Prefix(outer), Network::Prefix(inner)) => outer.contains(inner),
-            _ => self == other,
-        }
-    }
-
-    /// Returns the smallest network that contains both.
-    pub fn common(&self, other: &Network) -> Option<Network> {
-        std::iter::successors(Some(self.clone()), Network::parent)
-            .find(|outer| outer.contains(other))
-    }
-
-    /// Returns the network that is one bit shorter. `None` if there is none.
-    pub fn parent(&self) -> Option<Network> {
-        match self {
-            Network::Prefix(prefix) => prefix.supernet().map(Network::Prefix),
-            Network::Text(_) => None,
-        }
-    }
-
-    /// Returns the last network in the order that lies within this one.
-    pub fn end(&self) -> Network {
-        match self {
-            Network::Prefix(prefix) => Network::Prefix(prefix.broadcast().into()),
-            Network::Text(_) => self.clone(),
-        }
-    }
-
-    /// Returns whether this is the network of default routes, which contains all others.
-    pub fn is_default(&self) -> bool {
-        matches!(self, Network::Prefix(prefix) if prefix.prefix_len() == 0)
-    }
-
     /// Returns whether this is a part of 169.254.0.0/16 or fe80::/10. No `ovn-ic` learns such routes.
     pub fn is_link_local(&self) -> bool {
         matches!(self, Network::Prefix(prefix) if LINK_LOCAL.iter().any(|all| all.contains(prefix)))
@@ -118,6 +83,14 @@ impl Address {
     pub fn new(text: &str) -> Address {
         ip(text).map_or_else(|| Address::Text(text.into()), Address::Ip)
     }
+
+    /// Returns the address, or `None` if it cannot be read.
+    pub fn ip(&self) -> Option<IpAddr> {
+        match self {
+            Address::Ip(address) => Some(*address),
+            Address::Text(_) => None,
+        }
+    }
 }
 
 impl fmt::Display for Address {
@@ -139,21 +112,45 @@ pub fn port_addresses(text: &str) -> impl Iterator<Item = IpAddr> + '_ {
     text.split([' ', ',']).filter_map(ip)
 }
 
-/// Returns the link-local IPv6 address that belongs to a port's MAC address. Routes to IPv6 networks have it as their
-/// next hop if the port has no other IPv6 address.
-pub fn link_local_address(port_addresses: &str) -> Option<IpAddr> {
-    let mac = port_addresses.split(' ').next()?;
-    let mut bytes = [0; 6];
-    let mut parts = mac.split(':');
-    for byte in &mut bytes {
-        *byte = u8::from_str_radix(parts.next()?, 16).ok()?;
+/// The parts of a port's address, such as `02:00:00:00:00:01 169.254.100.41/24`.
+#[derive(Debug, Default)]
+pub struct PortAddresses {
+    pub mac: Option<[u8; 6]>,
+    /// The addresses with their prefix lengths.
+    pub networks: Vec<IpNet>,
+    /// The addresses without one.
+    pub bare: Vec<IpAddr>,
+    /// The first word that cannot be read.
+    pub invalid: Option<String>,
+}
+
+impl PortAddresses {
+    pub fn new(text: &str) -> PortAddresses {
+        let mut parts = PortAddresses::default();
+        for word in text.split([' ', ',']).filter(|word| !word.is_empty()) {
+            if let Ok(network) = parse_subnet(word) {
+                parts.networks.push(network);
+            } else if let Ok(address) = word.parse() {
+                parts.bare.push(address);
+            } else if let Some(mac) = parse_mac(word) {
+                parts.mac.get_or_insert(mac);
+            } else if !["router", "unknown", "dynamic"].contains(&word) {
+                parts.invalid.get_or_insert_with(|| word.to_owned());
+            }
+        }
+        parts
     }
-    let [a, b, c, d, e, f] = bytes.map(u16::from);
-    let is_whole = parts.next().is_none();
-    is_whole.then(|| {
-        let (first, last) = ((a ^ 2) << 8 | b, e << 8 | f);
-        IpAddr::from([0xfe80, 0, 0, 0, first, c << 8 | 0xff, 0xfe00 | d, last])
-    })
+
+    /// Returns the IP addresses.
+    pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        let with_length = self.networks.iter().map(IpNet::addr);
+        with_length.chain(self.bare.iter().copied())
+    }
+}
+
+fn parse_mac(text: &str) -> Option<[u8; 6]> {
+    let bytes = text.split(':').map(|it| u8::from_str_radix(it, 16).ok());
+    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
 #[cfg(test)]
@@ -184,20 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn networks_contain_longer_prefixes_of_their_own_family() {
-        let contains = |a: &str, b: &str| Network::new(a).contains(&Network::new(b));
-        assert!(contains("10.16.0.0/16", "10.16.128.0/17"));
-        assert!(contains("10.16.0.0/16", "10.16.0.1/16"));
-        assert!(!contains("10.16.128.0/17", "10.16.0.0/16"));
-        assert!(!contains("10.16.0.0/16", "10.17.0.0/24"));
-        assert!(contains("fd00::/8", "fd12::/128"));
-        assert!(!contains("::/0", "10.0.0.0/8"));
-        assert!(contains("x", "x"));
-        assert!(!contains("x", "10.0.0.0/8"));
-    }
-
-    #[test]
-    fn networks_within_another_are_ordered_up_to_its_end() {
+    fn networks_are_directly_followed_by_those_within_them() {
         let ordered = [
             "10.0.0.0/8",
             "10.0.0.0/9",
@@ -207,14 +191,7 @@ mod tests {
             "::/0",
             "x",
         ];
-        let networks = ordered.map(Network::new);
-        assert!(networks.is_sorted());
-        assert_eq!(networks[0].end(), networks[3]);
-        assert_eq!(
-            networks[1].common(&networks[3]).as_ref(),
-            Some(&networks[0])
-        );
-        assert_eq!(networks[0].common(&networks[5]), None);
+        assert!(ordered.map(Network::new).is_sorted());
     }
 
     #[test]
@@ -230,9 +207,11 @@ mod tests {
         let text = "02:00:00:ab:cd:01 169.254.100.41/24,fe80:A9FE:64::29/112";
         let addresses: Vec<String> = port_addresses(text).map(|a| a.to_string()).collect();
         assert_eq!(addresses, ["169.254.100.41", "fe80:a9fe:64::29"]);
-        let address = link_local_address(text).map(|address| address.to_string());
-        assert_eq!(address.as_deref(), Some("fe80::ff:feab:cd01"));
-        assert_eq!(link_local_address("router"), None);
-        assert_eq!(link_local_address("02:00:00:ab:cd:01:02"), None);
+        let parts = PortAddresses::new(text);
+        assert_eq!(parts.mac, Some([2, 0, 0, 0xab, 0xcd, 1]));
+        assert_eq!((parts.networks.len(), parts.invalid), (2, None));
+        let parts = PortAddresses::new("router 10.0.0.1 10.0.0.2/33 02:00");
+        assert_eq!((parts.mac, parts.bare.len()), (None, 1));
+        assert_eq!(parts.invalid.as_deref(), Some("10.0.0.2/33"));
     }
 }

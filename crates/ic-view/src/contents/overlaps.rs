@@ -1,34 +1,25 @@
-//! The subnets that zones advertise, and those of different zones that overlap.
+//! Routes of different zones that meet: by mistake (an overlap), or because a hub repeats the subnet of a spoke.
 //!
-//! Routers learn routes over one transit switch into one route table, so subnets are compared within these. In their
-//! order, each network is directly followed by those within it. So a changed network is compared with the outermost
-//! network that contains it and with all others in that one, and nothing else is looked at. There is one overlap for
-//! each outermost network, however many zones take part: never more overlaps than networks.
+//! Two routes meet if they are in one route table, one prefix contains the other, and some router learns both: they
+//! are on one switch, or on two that a router joins. What meets at a prefix only depends on the routes with that prefix
+//! and on the connected ones around it. So a changed route is compared with these, and nothing else is looked at, but
+//! for the prefixes within a connected one.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Bound;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::claims::count;
+use ipnet::IpNet;
+
+use super::claims::count_key;
 use super::network::Network;
+use super::paths::JoinedSwitches;
+use super::routes::{Origin, Route, Routes};
 use crate::input::RowId;
 
-/// Maximum number of changed networks that are remembered. Beyond it, all networks of the scope are compared again.
+/// Maximum number of changed prefixes that are remembered. Beyond it, all prefixes are compared again.
 const MAX_CHANGED: usize = 10_000;
-
-/// Maximum number of networks within another one that are looked at one by one. Beyond it, each zone is asked for its
-/// first ones: a zone can advertise a network that contains the subnets of all others.
-const MAX_WALK: usize = 2000;
 
 /// Maximum number of networks of a zone that an overlap names.
 const MAX_NETWORKS: usize = 20;
-
-/// Where routes are learned together: a transit switch and a route table.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct RouteScope {
-    pub switch: String,
-    pub table: String,
-}
 
 /// Subnets of several zones, of which one contains all others.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,119 +34,51 @@ pub struct Overlap {
     pub has_inner: bool,
 }
 
-impl Overlap {
-    /// Compares a network with those within it, itself included. They are given by zone. Returns `None` if they belong
-    /// to one zone.
-    fn new<'a>(
-        network: &Network,
-        zones: impl Iterator<Item = (RowId, impl Iterator<Item = &'a Network> + Clone)>,
-    ) -> Option<Overlap> {
-        let zones: Vec<_> = zones.collect();
-        let is_outer =
-            |networks: &mut dyn Iterator<Item = &Network>| networks.next() == Some(network);
-        let outer_zones = zones
-            .iter()
-            .filter(|(_, networks)| is_outer(&mut networks.clone()));
-        let outer_zones: Vec<RowId> = outer_zones.map(|(zone, _)| *zone).collect();
-        let zones = zones.into_iter().map(|(zone, networks)| {
-            // What a zone has within its own network concerns no other zone.
-            let is_own = outer_zones == [zone];
-            let networks = networks.filter(|inner| !is_own || *inner == network);
-            (zone, networks.take(MAX_NETWORKS).cloned().collect())
-        });
-        let zones: BTreeMap<RowId, Vec<Network>> = zones.collect();
-        (zones.len() > 1).then(|| Overlap {
-            network: network.clone(),
-            outer_zones,
-            has_inner: zones.values().flatten().any(|inner| inner != network),
-            zones,
-        })
-    }
+/// A route of `zone` that takes packets from the subnet `outer` of `owner`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Conflict {
+    pub zone: RowId,
+    pub outer: IpNet,
+    pub owner: RowId,
 }
 
-/// The subnets that zones advertise.
+/// A static route of `hub` on `switch` with the very prefix of a subnet of `spoke`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Repetition {
+    pub hub: RowId,
+    pub spoke: RowId,
+    pub switch: String,
+}
+
+/// What meets at a prefix.
 #[derive(Debug, Default)]
-pub struct AdvertisedNetworks {
-    scopes: BTreeMap<Arc<RouteScope>, ScopeNetworks>,
+struct Meeting {
+    conflicts: Vec<Conflict>,
+    repetitions: Vec<Repetition>,
 }
 
-impl AdvertisedNetworks {
-    /// Returns the scope that all routes with the same one share.
-    pub fn share(&self, scope: RouteScope) -> Arc<RouteScope> {
-        match self.scopes.get_key_value(&scope) {
-            Some((known, _)) => Arc::clone(known),
-            None => Arc::new(scope),
-        }
-    }
-
-    /// Adds a route, or removes it.
-    pub fn set(
-        &mut self,
-        scope: &Arc<RouteScope>,
-        network: &Network,
-        zone: RowId,
-        is_present: bool,
-    ) {
-        // Default routes are meant to contain all others, and link-local networks are not learned.
-        if network.is_default() || network.is_link_local() {
-            return;
-        }
-        let networks = self.scopes.entry(Arc::clone(scope)).or_default();
-        networks.set(network, zone, is_present);
-        if networks.networks.is_empty() {
-            self.scopes.remove(scope);
-        }
-    }
-
-    /// Finds the overlaps of the networks that have changed since the last call.
-    pub fn update(&mut self) {
-        for networks in self.scopes.values_mut() {
-            networks.update();
-        }
-    }
-
-    /// Returns the overlaps of the last [`AdvertisedNetworks::update`] in all scopes.
-    pub fn overlaps(&self) -> impl Iterator<Item = &Overlap> + '_ {
-        let scopes = self.scopes.values();
-        scopes.flat_map(|networks| networks.overlaps.values())
-    }
-}
-
-/// The subnets of a scope.
+/// What meets at all prefixes, as of the last [`Overlaps::update`].
 #[derive(Debug, Default)]
-struct ScopeNetworks {
-    /// The networks with their zones.
-    networks: BTreeSet<(Network, RowId)>,
-    /// The networks of each zone, with the number of their routes.
-    zones: BTreeMap<RowId, BTreeMap<Network, usize>>,
-    /// The networks that have changed since the last update.
-    changed: BTreeSet<Network>,
+pub struct Overlaps {
+    /// The changed prefixes, each with whether the change was to a connected route.
+    changed: BTreeSet<(IpNet, bool)>,
     /// Whether more have changed than are remembered.
     all_changed: bool,
-    /// The overlaps by their outermost network.
-    overlaps: BTreeMap<Network, Overlap>,
+    /// The prefixes at which routes of several zones would meet if all switches were joined.
+    meetings: BTreeMap<IpNet, Meeting>,
+    /// The conflicts by their outer subnet: how often each prefix of each zone takes part.
+    by_outer: BTreeMap<IpNet, BTreeMap<RowId, BTreeMap<IpNet, usize>>>,
+    repetitions: BTreeMap<Repetition, usize>,
 }
 
-impl ScopeNetworks {
-    fn set(&mut self, network: &Network, zone: RowId, is_present: bool) {
-        let networks = self.zones.entry(zone).or_default();
-        let routes = networks.entry(network.clone()).or_default();
-        count(routes, is_present);
-        let has_routes = *routes > 0;
-        if !has_routes {
-            networks.remove(network);
-            if networks.is_empty() {
-                self.zones.remove(&zone);
-            }
-        }
-        let key = (network.clone(), zone);
-        let has_changed = if has_routes {
-            self.networks.insert(key)
-        } else {
-            self.networks.remove(&key)
-        };
-        if has_changed && !self.all_changed {
-            self.changed.insert(network.clone());
+impl Overlaps {
+    /// Notes that a route was added or removed.
+    pub fn note_change(&mut self, route: &Route) {
+        // Default routes are meant to contain all others.
+        let prefix = route.offered_prefix().filter(|it| it.prefix_len() > 0);
+        if let Some(prefix) = prefix.filter(|_| !self.all_changed) {
+            let is_connected = route.origin == Origin::Connected;
+            self.changed.insert((prefix, is_connected));
             if self.changed.len() > MAX_CHANGED {
                 self.changed.clear();
                 self.all_changed = true;
@@ -163,116 +86,171 @@ impl ScopeNetworks {
         }
     }
 
-    /// Finds the overlaps of the networks that have changed.
-    fn update(&mut self) {
-        let changed = std::mem::take(&mut self.changed);
-        if std::mem::take(&mut self.all_changed) {
-            self.overlaps.clear();
-            if let Some((first, _)) = self.networks.first() {
-                self.find_overlaps(&first.clone(), None);
-            }
-            return;
+    /// Compares what has changed since the last call. `is_joined_anew` says that `joined` is not that of the last call.
+    pub fn update(&mut self, routes: &Routes, joined: &JoinedSwitches, is_joined_anew: bool) {
+        let all_changed = std::mem::take(&mut self.all_changed);
+        let mut prefixes: Vec<IpNet> = Vec::new();
+        if all_changed {
+            prefixes.extend(routes.prefixes().filter(|it| it.prefix_len() > 0));
         }
-        let mut done: Option<Network> = None;
-        for network in changed {
-            if done.as_ref().is_some_and(|done| done.contains(&network)) {
-                continue;
+        if all_changed || is_joined_anew {
+            prefixes.extend(self.meetings.keys());
+        }
+        let mut walked: Option<IpNet> = None;
+        for (prefix, is_connected) in std::mem::take(&mut self.changed) {
+            prefixes.push(prefix);
+            if is_connected && !walked.is_some_and(|outer| outer.contains(&prefix)) {
+                prefixes.extend(routes.within(prefix));
+                walked = Some(prefix);
             }
-            let outermost = self.outermost(&network);
-            let end = outermost.end();
-            let former = self.overlaps.range(&outermost..=&end);
-            let former: Vec<Network> = former.map(|(network, _)| network.clone()).collect();
-            for network in former {
-                self.overlaps.remove(&network);
+        }
+        prefixes.sort();
+        prefixes.dedup();
+        let mut comparison = Comparison {
+            routes,
+            joined,
+            owners: HashMap::new(),
+        };
+        for prefix in prefixes {
+            if let Some(former) = self.meetings.remove(&prefix) {
+                self.count(prefix, &former, false);
             }
-            self.find_overlaps(&outermost, Some(&end));
-            done = Some(outermost);
+            if let Some(meeting) = comparison.meeting(prefix) {
+                self.count(prefix, &meeting, true);
+                self.meetings.insert(prefix, meeting);
+            }
         }
     }
 
-    /// Returns the outermost network that contains the given one, or the given one if there is none.
-    fn outermost(&self, network: &Network) -> Network {
-        let mut outermost = network.clone();
-        let mut last = Some(network.clone());
-        // Networks that contain the given one precede it. The nearest one before it is such a network, or lies within
-        // all of them. So each step is to a shorter prefix, and mostly there are one or two.
-        while let Some(bound) = last {
-            let Some((nearest, _)) = self.networks.range(..=(bound, RowId::MAX)).next_back() else {
-                break;
-            };
-            last = if nearest.contains(network) {
-                outermost = nearest.clone();
-                nearest.parent()
-            } else {
-                nearest.common(network)
-            };
-        }
-        outermost
-    }
-
-    /// Finds the overlaps from one network to another.
-    fn find_overlaps(&mut self, first: &Network, end: Option<&Network>) {
-        let mut rest = self.networks.range((first.clone(), 0)..).peekable();
-        while let Some((outer, _)) = rest.next_if(|(next, _)| end.is_none_or(|end| next <= end)) {
-            let start = (outer.clone(), 0);
-            let mut length = 1;
-            while length <= MAX_WALK && rest.next_if(|(next, _)| outer.contains(next)).is_some() {
-                length += 1;
-            }
-            let overlap = match length {
-                1 => None,
-                2..=MAX_WALK => compare_all(outer, self.networks.range(start..).take(length)),
-                _ => {
-                    let end = Bound::Excluded((outer.end(), RowId::MAX));
-                    rest = self.networks.range((end, Bound::Unbounded)).peekable();
-                    compare_by_zone(outer, &self.zones)
+    fn count(&mut self, prefix: IpNet, meeting: &Meeting, is_present: bool) {
+        for &Conflict { zone, outer, owner } in &meeting.conflicts {
+            let zones = self.by_outer.entry(outer).or_default();
+            for (zone, prefix) in [(zone, prefix), (owner, outer)] {
+                let prefixes = zones.entry(zone).or_default();
+                count_key(prefixes, prefix, is_present);
+                if prefixes.is_empty() {
+                    zones.remove(&zone);
                 }
-            };
-            if let Some(overlap) = overlap {
-                self.overlaps.insert(outer.clone(), overlap);
+            }
+            if zones.is_empty() {
+                self.by_outer.remove(&outer);
             }
         }
+        for repetition in &meeting.repetitions {
+            count_key(&mut self.repetitions, repetition.clone(), is_present);
+        }
+    }
+
+    /// Returns one overlap for each outer subnet, however many zones take part.
+    pub fn overlaps(&self) -> impl Iterator<Item = Overlap> {
+        self.by_outer.iter().map(|(outer, zones)| {
+            let outer_zones = zones.iter().filter(|(_, all)| all.contains_key(outer));
+            let first = |all: &BTreeMap<IpNet, usize>| {
+                let first = all.keys().take(MAX_NETWORKS);
+                first.copied().map(Network::Prefix).collect()
+            };
+            let mut prefixes = zones.values().flat_map(BTreeMap::keys);
+            Overlap {
+                network: Network::Prefix(*outer),
+                outer_zones: outer_zones.map(|(zone, _)| *zone).collect(),
+                zones: zones.iter().map(|(id, all)| (*id, first(all))).collect(),
+                has_inner: prefixes.any(|prefix| prefix != outer),
+            }
+        })
+    }
+
+    /// Returns the conflicts of the routes with this prefix.
+    pub fn conflicts_at(&self, prefix: IpNet) -> &[Conflict] {
+        self.meetings.get(&prefix).map_or(&[], |it| &it.conflicts)
+    }
+
+    /// Returns the conflicts of the routes with longer prefixes within this one.
+    pub fn conflicts_within(&self, outer: IpNet) -> impl Iterator<Item = (IpNet, &Conflict)> {
+        let rest = self.meetings.range(outer..);
+        rest.take_while(move |(prefix, _)| outer.contains(*prefix))
+            .filter(move |(prefix, _)| **prefix != outer)
+            .flat_map(|(prefix, meeting)| meeting.conflicts.iter().map(|it| (*prefix, it)))
+    }
+
+    /// Returns whether one zone has a subnet that contains those of several others.
+    pub fn is_around_several(&self, outer: IpNet) -> bool {
+        self.by_outer
+            .get(&outer)
+            .is_some_and(|zones| zones.len() > 2)
+    }
+
+    pub fn repetitions(&self) -> &BTreeMap<Repetition, usize> {
+        &self.repetitions
     }
 }
 
-/// Compares a network with those within it, itself included.
-fn compare_all<'a>(
-    outer: &Network,
-    networks: impl Iterator<Item = &'a (Network, RowId)>,
-) -> Option<Overlap> {
-    let mut zones: BTreeMap<RowId, Vec<&Network>> = BTreeMap::new();
-    for (network, zone) in networks {
-        zones.entry(*zone).or_default().push(network);
+/// The zones that have a subnet, by route table and switch.
+type Owners<'a> = BTreeMap<(&'a str, &'a str), BTreeSet<RowId>>;
+
+struct Comparison<'a> {
+    routes: &'a Routes,
+    joined: &'a JoinedSwitches,
+    /// The owners of the subnets that were needed so far. One subnet can contain all other routes.
+    owners: HashMap<IpNet, Owners<'a>>,
+}
+
+impl<'a> Comparison<'a> {
+    /// Returns what meets at a prefix. `None` if its routes and the subnets around it belong to one zone.
+    fn meeting(&mut self, prefix: IpNet) -> Option<Meeting> {
+        let routes = self.routes;
+        let around = || routes.around(prefix).filter(|it| it.prefix_len() > 0);
+        let first = routes.at(prefix).next()?.zone;
+        let subnets = around().flat_map(|outer| routes.connected_at(outer));
+        if routes.at(prefix).chain(subnets).all(|it| it.zone == first) {
+            return None;
+        }
+        let announcers: BTreeSet<RowId> = routes.at(prefix).map(|route| route.zone).collect();
+        let spoke = routes.connected_at(prefix).map(|route| route.zone).min();
+        let mut meeting = Meeting::default();
+        for route in routes.at(prefix) {
+            let zone = route.zone;
+            let conflict = around().find_map(|outer| {
+                let owner = self.owner(route, outer, |owner| {
+                    route.origin.takes_packets(|| announcers.contains(&owner))
+                })?;
+                Some(Conflict { zone, outer, owner })
+            });
+            meeting.conflicts.extend(conflict);
+            if let Some(spoke) = spoke.filter(|it| route.origin == Origin::Static && *it != zone) {
+                meeting.repetitions.push(Repetition {
+                    hub: zone,
+                    spoke,
+                    switch: route.entrance.switch.clone(),
+                });
+            }
+        }
+        meeting.conflicts.sort();
+        meeting.conflicts.dedup();
+        Some(meeting)
     }
-    let zones = zones
-        .iter()
-        .map(|(zone, networks)| (*zone, networks.iter().copied()));
-    Overlap::new(outer, zones)
-}
 
-/// Does the same with the networks of each zone, of which only the first ones are looked at.
-fn compare_by_zone(
-    outer: &Network,
-    zones: &BTreeMap<RowId, BTreeMap<Network, usize>>,
-) -> Option<Overlap> {
-    let end = outer.end();
-    let zones = zones.iter().filter_map(|(zone, networks)| {
-        let inside = networks.range(outer..=&end).map(|(network, _)| network);
-        inside.clone().next()?;
-        Some((*zone, inside))
-    });
-    Overlap::new(outer, zones)
-}
-
-#[cfg(test)]
-impl AdvertisedNetworks {
-    /// Returns the overlaps as they are found by zone.
-    pub fn overlaps_by_zone(&self) -> Vec<Overlap> {
-        let scopes = self.scopes.values();
-        let overlaps = scopes.flat_map(|networks| {
-            let outer = networks.overlaps.keys();
-            outer.filter_map(|outer| compare_by_zone(outer, &networks.zones))
+    /// Returns another zone that has the subnet `outer` where it meets the route, and that `counts`.
+    fn owner(
+        &mut self,
+        route: &'a Route,
+        outer: IpNet,
+        counts: impl Fn(RowId) -> bool,
+    ) -> Option<RowId> {
+        let routes = self.routes;
+        let owners = self.owners.entry(outer).or_insert_with(|| {
+            let mut owners = Owners::new();
+            for subnet in routes.connected_at(outer) {
+                let key = (&*subnet.entrance.table, &*subnet.entrance.switch);
+                owners.entry(key).or_default().insert(subnet.zone);
+            }
+            owners
         });
-        overlaps.collect()
+        if owners.is_empty() {
+            return None;
+        }
+        let switches = self.joined.with(&route.entrance.switch);
+        let zones = switches.filter_map(|switch| owners.get(&(&*route.entrance.table, switch)));
+        let mut zones = zones.flatten().copied();
+        zones.find(|owner| *owner != route.zone && counts(*owner))
     }
 }

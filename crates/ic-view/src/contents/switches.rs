@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::claims::count;
+use ipnet::IpNet;
+
+use super::claims::{count, count_key};
 use super::name_order::compare_names;
-use super::network::Network;
+use super::network::{Network, parse_subnet};
 use super::platforms::after_switch;
 use crate::input::RowId;
 use crate::view::{Platform, Switch};
@@ -15,8 +17,8 @@ pub struct Switches {
     switches: BTreeMap<String, SwitchRows>,
     /// The routers of the northbound database.
     routers: BTreeSet<(String, RowId)>,
-    /// The number of the routers' datapaths, which have no names.
-    router_datapaths: usize,
+    /// The number of the routers' datapaths, which have no names, by the northbound row that they name.
+    router_datapaths: BTreeMap<Option<RowId>, usize>,
 }
 
 /// The rows that name a switch.
@@ -24,7 +26,7 @@ pub struct Switches {
 struct SwitchRows {
     /// The rows in the northbound database, with their subnets.
     northbound: BTreeMap<RowId, String>,
-    datapaths: usize,
+    datapaths: BTreeSet<RowId>,
     ports: usize,
     /// The number of ports whose names begin with that of the switch.
     named_ports: usize,
@@ -57,13 +59,51 @@ impl Switches {
         });
     }
 
-    /// Adds a datapath, or removes it.
-    pub fn set_datapath(&mut self, switch: &str, is_router: bool, is_present: bool) {
-        if is_router {
-            count(&mut self.router_datapaths, is_present);
-        } else {
-            self.change(switch, |switch| count(&mut switch.datapaths, is_present));
-        }
+    /// Adds the datapath of a switch, or removes it.
+    pub fn set_datapath(&mut self, id: RowId, switch: &str, is_present: bool) {
+        self.change(switch, |switch| {
+            super::set(&mut switch.datapaths, id, is_present)
+        });
+    }
+
+    /// Adds the datapath of a router, or removes it.
+    pub fn set_router_datapath(&mut self, owner: Option<RowId>, is_present: bool) {
+        count_key(&mut self.router_datapaths, owner, is_present);
+    }
+
+    pub fn datapaths(&self, name: &str) -> impl Iterator<Item = RowId> {
+        let datapaths = self.switches.get(name).map(|switch| &switch.datapaths);
+        datapaths.into_iter().flatten().copied()
+    }
+
+    /// Returns whether the northbound database has a switch or router.
+    pub fn is_wanted(&self, name: &str) -> bool {
+        self.switches
+            .get(name)
+            .is_some_and(|it| !it.northbound.is_empty())
+    }
+
+    /// Returns the switches of the northbound database, without its routers.
+    pub fn wanted(&self) -> impl Iterator<Item = &str> {
+        let switches = self.switches.iter().filter(|(name, switch)| {
+            let mut ids = switch.northbound.keys();
+            ids.any(|id| !self.routers.contains(&((*name).clone(), *id)))
+        });
+        switches.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the subnets that the northbound database gives a switch, as they stand there.
+    pub fn subnets(&self, name: &str) -> impl Iterator<Item = &str> {
+        let rows = self.switches.get(name).map(|it| it.northbound.values());
+        rows.into_iter()
+            .flatten()
+            .flat_map(|subnets| words(subnets))
+    }
+
+    /// Returns those of them that can be read.
+    pub fn networks(&self, name: &str) -> Vec<IpNet> {
+        let subnets = self.subnets(name).filter_map(|it| parse_subnet(it).ok());
+        subnets.map(|subnet| subnet.trunc()).collect()
     }
 
     /// Adds a port, or removes it.
@@ -108,7 +148,7 @@ impl Switches {
         }
         if let Some(switch) = self.switches.get_mut(name) {
             change(switch);
-            if switch.northbound.is_empty() && switch.datapaths == 0 && switch.ports == 0 {
+            if switch.northbound.is_empty() && switch.datapaths.is_empty() && switch.ports == 0 {
                 self.switches.remove(name);
             }
         }
@@ -128,9 +168,7 @@ impl Switches {
                 } else {
                     "switch".to_owned()
                 },
-                subnets: subnets
-                    .split([',', ' '])
-                    .filter(|subnet| !subnet.is_empty())
+                subnets: words(subnets)
                     .map(|subnet| Network::new(subnet).to_string())
                     .collect(),
             })
@@ -141,25 +179,26 @@ impl Switches {
 
     /// Returns the switches that have no datapath in the southbound database.
     pub fn without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
-        let switches = self.switches.iter().filter(|(name, switch)| {
-            let mut ids = switch.northbound.keys();
-            switch.datapaths == 0 && ids.any(|id| !self.routers.contains(&((*name).clone(), *id)))
-        });
-        switches.map(|(name, _)| name.as_str())
+        self.wanted()
+            .filter(|name| self.datapaths(name).next().is_none())
     }
 
     /// Returns the switches that have more than one datapath, and so more than one tunnel key.
     pub fn with_several_datapaths(&self) -> impl Iterator<Item = &str> + '_ {
         let switches = self.switches.iter();
-        let several = switches.filter(|(_, switch)| switch.datapaths > 1);
+        let several = switches.filter(|(_, switch)| switch.datapaths.len() > 1);
         several.map(|(name, _)| name.as_str())
     }
 
-    /// Returns the routers, if some of them have no datapath in the southbound database.
+    /// Returns the routers that have no datapath in the southbound database. One that names no router may be any's.
     pub fn routers_without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
-        let is_missing = self.router_datapaths < self.routers.len();
-        let routers = self.routers.iter().filter(move |_| is_missing);
-        routers.map(|(name, _)| name.as_str())
+        let routers = self.routers.iter();
+        let missing = routers.filter(|(_, id)| !self.router_datapaths.contains_key(&Some(*id)));
+        let unnamed = self.router_datapaths.get(&None).copied().unwrap_or(0);
+        let is_certain = missing.clone().count() > unnamed;
+        missing
+            .filter(move |_| is_certain)
+            .map(|(name, _)| name.as_str())
     }
 
     /// Returns the switches that only the southbound database has, with the number of their ports.
@@ -168,4 +207,8 @@ impl Switches {
         let missing = switches.filter(|(_, switch)| switch.northbound.is_empty());
         missing.map(|(name, switch)| (name.as_str(), switch.ports))
     }
+}
+
+fn words(subnets: &str) -> impl Iterator<Item = &str> {
+    subnets.split([',', ' ']).filter(|word| !word.is_empty())
 }

@@ -1,11 +1,14 @@
 //! The rows of a zone, and its summary.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
+
+use ipnet::IpNet;
 
 use super::Contents;
 use super::name_order::{OrderedName, compare_names};
 use super::network::{Network, port_addresses};
+use super::routes::{Entrance, Origin, Route};
 use crate::input::{Row, RowId};
 use crate::view::{Gateway, Port, Subnet, Zone};
 
@@ -16,6 +19,12 @@ pub struct ZoneRows {
     pub gateways: BTreeSet<RowId>,
     pub ports: BTreeSet<RowId>,
     pub routes: BTreeSet<RowId>,
+    /// The routes whose prefix cannot be read.
+    pub invalid_routes: BTreeSet<RowId>,
+    /// The number of its routes through each entrance.
+    pub entrances: BTreeMap<Arc<Entrance>, usize>,
+    /// What its routes offer, until a row changes.
+    pub offer: Option<Offer>,
     /// Number of routes of its `ovn-ic` that name their router.
     pub routes_with_router: usize,
     /// Number of those that do not.
@@ -30,6 +39,43 @@ impl ZoneRows {
             && self.gateways.is_empty()
             && self.ports.is_empty()
             && self.routes.is_empty()
+    }
+}
+
+/// What the routes of a zone offer to the others.
+#[derive(Debug)]
+pub struct Offer {
+    /// The switches over which it advertises all its subnets, in the main route table.
+    pub whole_switches: Vec<String>,
+    /// Its first connected subnet.
+    pub first_subnet: Option<IpNet>,
+}
+
+impl Offer {
+    pub fn new<'a>(routes: impl Iterator<Item = &'a Route>) -> Offer {
+        let (mut all, mut main, mut first_subnet) = (Vec::new(), Vec::new(), None::<IpNet>);
+        for route in routes {
+            all.push(&route.network);
+            let Some(prefix) = route.offered_prefix() else {
+                continue;
+            };
+            if route.entrance.table.is_empty() {
+                main.push((route.entrance.switch.as_str(), prefix));
+            }
+            if route.origin == Origin::Connected && first_subnet.is_none_or(|it| prefix < it) {
+                first_subnet = Some(prefix);
+            }
+        }
+        all.sort_unstable();
+        all.dedup();
+        main.sort_unstable();
+        main.dedup();
+        let switches = main.chunk_by(|a, b| a.0 == b.0);
+        let whole = switches.filter(|prefixes| prefixes.len() == all.len());
+        Offer {
+            whole_switches: whole.map(|prefixes| prefixes[0].0.to_owned()).collect(),
+            first_subnet,
+        }
     }
 }
 
@@ -53,7 +99,7 @@ pub fn summarize(contents: &Contents, id: RowId, rows: &ZoneRows, max_subnets: u
 
     let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
     let mut networks: Vec<(&Network, &str)> = routes
-        .map(|route| (&route.network, route.scope.switch.as_str()))
+        .map(|route| (&route.network, route.entrance.switch.as_str()))
         .collect();
     networks.sort();
     networks.dedup();
@@ -82,6 +128,31 @@ fn subnet(routes: &[(&Network, &str)]) -> Subnet {
 }
 
 impl Contents {
+    /// Returns the name of a zone, or the beginning of its UUID if it is not registered.
+    pub(super) fn zone_name(&self, id: RowId) -> String {
+        let name = self.zones.get(&id).and_then(|rows| rows.name.clone());
+        name.unwrap_or_else(|| format!("{:08x}", id >> 96))
+    }
+
+    /// Returns the entrances that the routes of a zone name.
+    pub(super) fn entrances(&self, zone: RowId) -> impl Iterator<Item = &Entrance> {
+        let entrances = self.zones.get(&zone).map(|rows| rows.entrances.keys());
+        entrances.into_iter().flatten().map(AsRef::as_ref)
+    }
+
+    pub(super) fn advertises_on(&self, zone: RowId, switch: &str) -> bool {
+        self.entrances(zone).any(|it| it.switch == switch)
+    }
+
+    /// Returns the networks that the northbound database gives a port. `None` if it does not have the port.
+    pub(super) fn port_request(&self, port: &str) -> Option<&str> {
+        let (_, id) = self.port_requests.range((port.to_owned(), 0)..).next()?;
+        match self.rows.get(id)? {
+            Row::PortRequest { name, networks, .. } if name == port => Some(networks),
+            _ => None,
+        }
+    }
+
     pub fn gateway(&self, id: RowId) -> Option<Gateway> {
         let Some(Row::Gateway {
             chassis,
@@ -94,7 +165,13 @@ impl Contents {
         };
         let addresses = tunnels.iter().filter_map(|id| self.tunnels.address(*id));
         let addresses: BTreeSet<_> = addresses.collect();
+        let types = tunnels.iter().filter_map(|id| match self.rows.get(id)? {
+            Row::Tunnel { kind, .. } => Some(kind.clone()),
+            _ => None,
+        });
+        let types: BTreeSet<String> = types.collect();
         Some(Gateway {
+            tunnel_types: types.into_iter().collect(),
             host: if host.is_empty() { chassis } else { host }.clone(),
             chassis: chassis.clone(),
             addresses: addresses.into_iter().map(ToString::to_string).collect(),
@@ -113,10 +190,13 @@ impl Contents {
         else {
             return None;
         };
+        // The port of a transit router has only its MAC address in the southbound database.
+        let requested = self.port_request(name).unwrap_or_default();
+        let addresses = port_addresses(address).chain(port_addresses(requested));
         Some(Port {
             switch: switch.clone(),
             name: name.clone(),
-            addresses: port_addresses(address).map(|a| a.to_string()).collect(),
+            addresses: addresses.map(|a| a.to_string()).collect(),
             gateway: gateway.clone(),
         })
     }

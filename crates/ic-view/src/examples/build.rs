@@ -120,6 +120,7 @@ impl ZoneFacts<'_> {
 /// Returns a cluster's gateway by its number.
 pub fn gateway(host: &str, network: usize, number: usize) -> Gateway {
     Gateway {
+        tunnel_types: vec!["geneve".to_owned()],
         host: host.to_owned(),
         chassis: format!("{network:08x}-{number:04x}-4b1d-8d3c-0c52a7e91f60"),
         addresses: vec![format!("192.168.{network}.{}", 10 + number)],

@@ -174,11 +174,18 @@ fn switches(rows: &Rows, zones: &[ListedZone], has_northbound: bool) -> Vec<List
                 switch,
                 key,
                 is_router,
-                ..
-            } => change(switch, *is_router, &|switch| {
-                switch.tunnel_keys.push(*key);
-                switch.tunnel_keys.sort_unstable();
-            }),
+                owner,
+            } => {
+                // The datapath of a router has no name of its own.
+                let name = match owner.and_then(|id| rows.get(&id)) {
+                    Some(Row::Switch { name, .. }) if *is_router => name,
+                    _ => switch,
+                };
+                change(name, *is_router, &|switch| {
+                    switch.tunnel_keys.push(*key);
+                    switch.tunnel_keys.sort_unstable();
+                });
+            }
             _ => {}
         }
     }

@@ -93,8 +93,8 @@ fn troubles_are_the_issues_of_the_view() {
     let expected = [
         "Subnets of az1 and az2 overlap",
         "az3 has no gateway",
-        "A port of az1 is bound to a gateway that does not exist",
-        "Routes of az1 lead to an address that no port has",
+        "Port ts2-az1 of az1 is bound to chassis-lost, which is not one of its gateways",
+        "Routes of az1 lead to 169.254.103.41, which none of its ports has",
         "ts and ts2 have the same tunnel key",
         "Transit switch ts3 is missing in the southbound database",
         "Transit switch gone is missing in the northbound database",

@@ -69,6 +69,7 @@ mod tests {
             chassis: (*chassis).to_owned(),
             host: (*host).to_owned(),
             addresses: vec![(*address).to_owned()],
+            ..Gateway::default()
         });
         let port = Port {
             switch: "ts".to_owned(),

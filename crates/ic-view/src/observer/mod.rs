@@ -21,6 +21,7 @@ mod remembered;
 mod reservations;
 #[cfg(test)]
 mod tests;
+mod trace;
 mod tracker;
 mod twins;
 mod twins_issue;
@@ -362,6 +363,7 @@ impl Observer {
             matches!(
                 issue.kind,
                 FindingKind::NoGateway
+                    | FindingKind::NoPath
                     | FindingKind::NoPort
                     | FindingKind::NoSubnet
                     | FindingKind::UnknownNextHop
@@ -371,6 +373,7 @@ impl Observer {
         let of_rows = self.contents.issues();
         let of_rows = of_rows.iter().filter(|issue| !is_consequence(issue));
         issues.extend(of_rows.cloned());
+        self.contents.forget_fleeting_routes();
         // Clusters under one name insert the same rows at the same time, which violates constraints too.
         if !issues
             .iter()
@@ -405,6 +408,7 @@ impl Observer {
                 &databases,
                 &members,
                 self.zones.iter(),
+                self.contents.reach(),
                 &findings,
             ),
             notes: members::schemas::notes(&self.members),

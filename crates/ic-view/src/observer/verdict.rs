@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::wording;
+use crate::contents::Reach;
 use crate::format;
 use crate::text::{Span, Text};
 use crate::view::{
@@ -20,6 +21,7 @@ pub fn verdict<'a>(
     databases: &[Database],
     members: &[Member],
     zones: impl ExactSizeIterator<Item = &'a Zone>,
+    reach: Reach,
     findings: &[Finding],
 ) -> Verdict {
     if is_starting(databases) {
@@ -64,17 +66,8 @@ pub fn verdict<'a>(
     let (mut all, mut connected, mut unknown) = (0, 0, 0);
     let mut problems = Vec::new();
     let mut first = None;
-    // The transit switches that all zones so far advertise over.
-    let mut shared: Option<Vec<&String>> = None;
     for zone in zones {
         all += 1;
-        let switches =
-            shared.get_or_insert_with(|| zone.ports.iter().map(|port| &port.switch).collect());
-        switches.retain(|switch| {
-            zone.subnets
-                .iter()
-                .any(|subnet| subnet.switches.contains(switch))
-        });
         first.get_or_insert(&zone.name);
         connected += usize::from(matches!(zone.connection, Connection::Connected { .. }));
         unknown += usize::from(zone.connection == Connection::Unknown);
@@ -113,15 +106,25 @@ pub fn verdict<'a>(
             Text::new().plain(format!("{connected} of {all} zones {verb} connected{rest}"))
         }
     };
-    let all_learn = shared.is_some_and(|switches| !switches.is_empty());
     let text = match findings {
-        [] if all > 1 && connected == all && all_learn => {
-            zones.plain(" and learn each other's subnets.")
-        }
+        [] if all > 1 && connected == all => zones.plain(paths(reach, all)),
         [] => zones.plain("."),
         _ => other_problems(zones.plain(", but "), findings).plain("."),
     };
     sentence(findings.iter().map(|finding| finding.severity).min(), text)
+}
+
+/// Returns the end of the sentence that all zones are connected. It claims no more than the rows prove.
+fn paths(reach: Reach, zones: usize) -> &'static str {
+    match reach {
+        Reach::All if zones == 2 => ", and each has a path to the subnets of the other.",
+        Reach::All => ", and each has a path to the subnets of the others.",
+        Reach::Neighbors => ", and those that share a transit switch have a path over it.",
+        Reach::NoRoutes => ". No subnets are advertised, so the rows show no paths.",
+        Reach::Unproven => ".",
+        // It becomes a finding if it lasts, unless it was accepted.
+        Reach::Broken => ". Not every path between them is complete.",
+    }
 }
 
 /// Appends what is wrong beside the zones: `the disk of member 192.168.65.5 is full`.

@@ -207,6 +207,7 @@ fn named(name: &str) -> View {
         gateway: Some(owned.clone()),
     };
     let gateway = Gateway {
+        tunnel_types: vec![owned.clone()],
         host: owned.clone(),
         chassis: owned.clone(),
         addresses: vec![owned.clone()],

@@ -129,6 +129,12 @@ pub enum FindingKind {
     TunnelAddressTwice,
     /// A transit switch of the northbound database is missing in the southbound one, or the other way round.
     SwitchMismatch,
+    /// Zones have no path to each other: their ports are in different networks, they share no switch, or the way back is missing.
+    NoPath,
+    /// Gateways have no tunnel type or no address family in common.
+    TunnelMismatch,
+    /// A prefix or an address cannot be read.
+    InvalidRow,
     /// A member waits for an operator's decision.
     DecisionNeeded,
     /// A database has no quorum.
@@ -168,7 +174,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 26] = [
+    pub const ALL: [FindingKind; 29] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -183,6 +189,9 @@ impl FindingKind {
         FindingKind::TunnelKeyTwice,
         FindingKind::TunnelAddressTwice,
         FindingKind::SwitchMismatch,
+        FindingKind::NoPath,
+        FindingKind::TunnelMismatch,
+        FindingKind::InvalidRow,
         FindingKind::DecisionNeeded,
         FindingKind::NoQuorum,
         FindingKind::MemberGone,

@@ -7,6 +7,7 @@ mod findings;
 mod later_versions;
 mod platform;
 mod role;
+mod trace;
 
 use std::sync::Arc;
 
@@ -17,6 +18,7 @@ pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
 pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
+pub use trace::{Check, Leg, Link, LinkKind, Trace, Way};
 
 /// Milliseconds since 1970, UTC.
 pub type Timestamp = u64;
@@ -263,6 +265,8 @@ pub struct Gateway {
     pub chassis: String,
     /// The addresses of its tunnels.
     pub addresses: Vec<String>,
+    /// The types of its tunnels, such as `geneve`.
+    pub tunnel_types: Vec<String>,
 }
 
 /// A port on a transit switch.

@@ -1,83 +1,80 @@
-//! Zones that use the same address on a transit switch.
+//! Ports that use the same address on a transit switch.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::{NamedZone, names, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::contents::Contents;
 use crate::contents::name_order::OrderedName;
-use crate::contents::next_hops::SwitchAddress;
-use crate::finding::{Issue, shell_argument};
+use crate::contents::paths::{Clash, TransitPort};
+use crate::finding::Issue;
+use crate::input::RowId;
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity, Subject};
+use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 
-/// Returns an issue for each group of zones that use the same addresses.
-pub fn addresses_twice(contents: &Contents) -> Vec<Issue> {
-    let groups = by_owners(contents.port_addresses.shared());
+/// A switch, an address, and the ports that have it.
+type Shared<'a> = (&'a str, Clash, &'a [Arc<TransitPort>]);
+
+/// Returns an issue for each group of zones that use the same IP or MAC addresses.
+pub fn addresses_twice(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+    let clashes = contents.topology.clashes();
+    let clashes = clashes.filter(|(_, clash, _)| !matches!(clash, Clash::TunnelKey(_)));
+    let groups = by_owners(clashes.map(|shared| {
+        let zones: BTreeSet<RowId> = shared.2.iter().map(|port| port.zone).collect();
+        (shared, zones.into_iter().collect())
+    }));
     let issues = groups.into_iter().filter_map(|(zones, addresses)| {
         let zones = NamedZone::sorted(contents, zones);
-        issue(&zones, &addresses)
+        issue(&zones, &addresses, free)
     });
     let mut issues: Vec<Issue> = issues.collect();
     issues.sort_by(|a, b| a.key.cmp(&b.key));
     issues
 }
 
-fn issue(zones: &[NamedZone], addresses: &[&SwitchAddress]) -> Option<Issue> {
-    let (first_switch, first_address) = addresses.first()?;
+fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) -> Option<Issue> {
+    let (first_switch, first_address, _) = addresses.first()?;
     let last = zones.last()?;
-    let switches = addresses
-        .iter()
-        .map(|(switch, _)| OrderedName(switch.clone()));
+    let switches = addresses.iter().map(|it| OrderedName(it.0.to_owned()));
     let switches: BTreeSet<OrderedName> = switches.collect();
-    let switch_names: Vec<Span> = switches
-        .iter()
-        .map(|name| Span::Name(name.0.clone()))
-        .collect();
-    let on_switches = |text: Text| list(text, switch_names.iter().cloned(), "switches");
-    let is_pair = zones.len() == 2;
-    let rejoining = if is_pair {
-        Text::from("Let ").name(&last.name)
-    } else {
-        Text::from("Let all but one of them")
+    let on_switches = |text: Text| {
+        let names = switches.iter().map(|name| Span::Name(name.0.clone()));
+        list(text, names, "switches")
     };
-    let remedy = if last.is_plain_ovn {
+    let (who, have) = match zones.len() {
+        ..=2 => (Text::new().name(&last.name), "Both have "),
+        _ => (Text::from("all but one of them"), "All have "),
+    };
+    let platform = Platform::common(zones.iter().skip(1).chain([last]).map(|it| it.platform));
+    let another = Text::from("another address than ").address(first_address.to_string());
+    let remedy = platform.remedy(
+        mend::rejoin_remedy(who.clone(), Text::from("with ").append(another.clone())),
         Text::from("Give the router port of ")
-            .name(&last.name)
-            .plain(" another address.")
-    } else {
-        let rejoining = rejoining
-            .plain(" join again, with another address: turn ")
-            .code("enable-ic")
-            .plain(" off there, remove ");
-        if is_pair {
-            rejoining.name(&last.name)
-        } else {
-            rejoining.plain("the zone")
-        }
-        .plain(" here, turn it on.")
-    };
-    let what = names(Text::new(), zones).plain(" use the same address on ");
+            .append(who)
+            .plain(" ")
+            .append(another)
+            .plain("."),
+    );
+    let users = Text::from(if zones.len() == 1 { "Ports of " } else { "" });
     let mut issue = Issue::new(
         FindingKind::AddressTwice,
         Severity::Critical,
         zones_key("address", zones, format!("{first_switch} {first_address}")),
-        on_switches(what),
+        on_switches(names(users.clone(), zones).plain(" use the same address on ")),
         remedy,
     );
-    let shown = addresses
-        .iter()
-        .map(|(_, address)| Span::Address(address.to_string()));
-    let have = if is_pair { "Both have " } else { "All have " };
+    let shown = addresses.iter().map(|it| Span::Address(it.1.to_string()));
     issue.evidence = list(Text::from(have), shown, "addresses").plain(".");
-    if !last.is_plain_ovn {
+    if platform == Platform::KubeOvn {
         issue.evidence = issue.evidence.plain(
             " Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.",
         );
     }
-    issue.effect = on_switches(names(Text::new(), zones).plain(" do not reach each other over "))
+    issue.effect = on_switches(names(users, zones).plain(" do not reach each other over "))
         .plain("; other zones reach only one of them there.");
-    issue.commands = commands(last);
+    issue.commands = commands(zones, addresses, free);
     issue.subjects = zones
         .iter()
         .flat_map(|zone| {
@@ -91,19 +88,43 @@ fn issue(zones: &[NamedZone], addresses: &[&SwitchAddress]) -> Option<Issue> {
     Some(issue)
 }
 
-fn commands(zone: &NamedZone) -> Vec<Command> {
-    if zone.is_plain_ovn {
-        let list = "ovn-nbctl --columns=name,networks list Logical_Router_Port";
-        let set = "ovn-nbctl set Logical_Router_Port NAME networks=ADDRESS/LENGTH";
-        return vec![zone.command(list), zone.command(set)];
+/// Returns the commands for all ports but one of the first zone.
+fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) -> Vec<Command> {
+    let mut changed: BTreeMap<(RowId, &str), (&TransitPort, Vec<Clash>)> = BTreeMap::new();
+    for (_, clash, ports) in addresses {
+        let kept = ports.iter().find(|port| port.zone == zones[0].id);
+        for port in ports
+            .iter()
+            .filter(|it| kept.is_none_or(|kept| kept.id != it.id))
+        {
+            let entry = changed.entry((port.zone, &port.name));
+            entry.or_insert((port, Vec::new())).1.push(*clash);
+        }
     }
-    let remove = Command {
-        at: String::new(),
-        line: format!("ovn-ic-db zone remove {}", shell_argument(&zone.name)),
-    };
-    vec![
-        zone.edit_config("enable-ic: \"false\""),
-        remove,
-        zone.edit_config("enable-ic: \"true\""),
-    ]
+    let mut commands = Vec::new();
+    for zone in zones.iter().take(MAX_MENDED + 1) {
+        let mut plain = Vec::new();
+        let mut ports = changed
+            .values()
+            .filter(|(port, _)| port.zone == zone.id)
+            .peekable();
+        let rejoin = ports.peek().map(|_| mend::rejoin(zone));
+        for (port, clashes) in ports.take(MAX_MENDED) {
+            let networks = port.addresses.networks.iter();
+            let networks = networks.filter(|it| clashes.contains(&Clash::Address(it.addr())));
+            let new: Vec<_> = networks
+                .filter_map(|it| free.draw(&port.switch, it.trunc()))
+                .collect();
+            if !new.is_empty() {
+                plain.push(mend::set_addresses(zone, port, &new));
+            }
+            if clashes.iter().any(|clash| matches!(clash, Clash::Mac(_))) {
+                let (name, mac) = (mend::router_port(port), mend::mac_for(&port.name));
+                let line = format!("ovn-nbctl set Logical_Router_Port {name} 'mac=\"{mac}\"'");
+                plain.push(zone.command(line));
+            }
+        }
+        commands.extend(zone.platform.commands(rejoin.into_iter().flatten(), plain));
+    }
+    commands
 }

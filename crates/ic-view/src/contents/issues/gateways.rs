@@ -1,60 +1,119 @@
-//! Ports that are bound to gateways that do not exist.
+//! Ports that no tunnel leads to.
 
 use std::collections::HashSet;
 
+use ovsdb_util::text::shell_word;
+
 use super::MISSING_GRACE;
-use super::named_zones::{NamedZone, zones_key};
+use super::mend::{self, MAX_MENDED};
+use super::named_zones::NamedZone;
 use crate::contents::Contents;
+use crate::contents::paths::{GatewayFault, TransitPort};
 use crate::finding::Issue;
-use crate::input::Row;
+use crate::input::RowId;
 use crate::text::Text;
 use crate::view::{FindingKind, Severity};
 
+/// The highest priority of a gateway chassis, so that it wins against the chassis that is no gateway.
+const TOP_PRIORITY: u16 = 32767;
+
 /// Returns an issue for each zone with such a port. A zone without any gateway has an issue of its own.
-pub fn unknown_gateways(contents: &Contents) -> Vec<Issue> {
-    let ids = contents.zones.values().flat_map(|zone| &zone.gateways);
-    let gateways = ids.filter_map(|id| match contents.rows.get(id)? {
-        Row::Gateway { chassis, .. } => Some(chassis),
-        _ => None,
-    });
-    let gateways: HashSet<&String> = gateways.collect();
+pub fn ports_without_gateway(contents: &Contents) -> Vec<Issue> {
     let issues = contents.zone_names.iter().filter_map(|(_, id)| {
-        let rows = contents.zones.get(id)?;
-        if rows.gateways.is_empty() {
-            return None;
-        }
-        let mut ports = rows.ports.iter().filter_map(|id| contents.rows.get(id));
-        ports.find_map(|port| match port {
-            Row::Port {
-                name,
-                gateway: Some(gateway),
-                ..
-            } if !gateways.contains(gateway) => {
-                Some(issue(&NamedZone::new(contents, *id), name, gateway))
-            }
-            _ => None,
-        })
+        let gateway = contents.zones.get(id)?.gateways.iter();
+        let ports = lacking_ports(contents, *id);
+        let first = ports
+            .iter()
+            .find(|port| port.chassis.is_some())
+            .or(ports.first())?;
+        let gateway = gateway.filter_map(|id| contents.gateway(*id)).min()?;
+        let zone = NamedZone::new(contents, *id);
+        let mut issue = issue(&zone, first, &gateway.host);
+        let bind = ports
+            .iter()
+            .filter(|port| port.is_routed)
+            .take(MAX_MENDED)
+            .map(|port| {
+                let (port, chassis) = (mend::router_port(port), shell_word(&gateway.chassis));
+                zone.command(format!(
+                    "ovn-nbctl lrp-set-gateway-chassis {port} {chassis} {TOP_PRIORITY}"
+                ))
+            });
+        issue.commands = zone.platform.commands(
+            [zone.edit_config("gw-nodes; if it is named, turn enable-ic off and on")],
+            bind,
+        );
+        Some(issue)
     });
     issues.collect()
 }
 
-fn issue(zone: &NamedZone, port: &str, gateway: &str) -> Issue {
-    let mut issue = Issue::new(
+/// Returns the ports of a zone that need a gateway and have none.
+fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
+    let topology = &contents.topology;
+    let hops = contents.entrances(zone);
+    let hops = hops.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
+    let hops: HashSet<RowId> = hops.map(|(port, _)| port.id).collect();
+    // Without routes, the rows do not show which port is the next hop of those that were set by hand.
+    let needs_any = hops.is_empty()
+        && topology
+            .routed(zone)
+            .all(|it| topology.gateway(it).is_err());
+    let has_neighbor = topology.has_neighbor(zone);
+    let ports = topology.ports(zone).iter().filter(|port| {
+        let is_needed = port.is_routed
+            && (needs_any || hops.contains(&port.id))
+            && (topology.is_shared(&port.switch) || !has_neighbor);
+        let is_known = |chassis: &String| topology.gateways.contains_key(chassis);
+        match topology.gateway(port) {
+            Ok(_) => false,
+            Err(GatewayFault::Unbound) => is_needed,
+            Err(GatewayFault::Unknown) => is_needed || !port.chassis.as_ref().is_some_and(is_known),
+        }
+    });
+    ports.map(AsRef::as_ref).collect()
+}
+
+fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
+    let what = Text::from("Port ")
+        .name(&port.name)
+        .plain(" of ")
+        .name(&zone.name)
+        .plain(" is bound to ");
+    let (about, what) = match &port.chassis {
+        Some(chassis) => (
+            "unknown-gateway",
+            what.name(chassis)
+                .plain(", which is not one of its gateways"),
+        ),
+        None => ("unbound", what.plain("no gateway")),
+    };
+    let remedy = zone.platform.remedy(
+        Text::from("Name a node of ")
+            .name(&zone.name)
+            .plain(" in ")
+            .code("gw-nodes")
+            .plain(", in its ConfigMap ")
+            .code("ovn-ic-config")
+            .plain("."),
+        Text::from("Bind the port to its gateway ")
+            .name(gateway)
+            .plain(", and see whether ")
+            .code("ovn-controller")
+            .plain(" runs there."),
+    );
+    let mut issue = zone.issue(
         FindingKind::NoGateway,
         Severity::Critical,
-        zones_key("unknown-gateway", std::slice::from_ref(zone), ""),
-        Text::from("A port of ")
-            .name(&zone.name)
-            .plain(" is bound to a gateway that does not exist"),
-        Text::from("Make that chassis a gateway, or bind the port to one of the zone's gateways."),
+        about,
+        what,
+        remedy,
     );
     issue.effect = "Other zones have no tunnel to this port.".into();
-    issue.evidence = Text::from("Port ")
-        .name(port)
-        .plain(" is bound to ")
-        .name(gateway)
-        .plain(", which has no row in Gateway.");
-    issue.subjects = vec![zone.subject()];
+    issue.evidence = match port.chassis {
+        Some(_) => "The zone has no row in Gateway for that chassis.".into(),
+        None => "Its row of Port_Binding names none. A node that was installed again has a new chassis name.".into(),
+    };
     issue.grace = MISSING_GRACE;
     issue
 }

@@ -2,7 +2,12 @@
 
 mod addresses;
 mod gateways;
+mod invalid;
+mod joining;
+mod mend;
 mod named_zones;
+mod networks;
+mod next_hops;
 mod overlaps;
 mod switches;
 mod tunnels;
@@ -26,22 +31,40 @@ const CONFLICT_GRACE: u64 = 10_000;
 /// the other, and Kube-OVN looks at its settings every few seconds.
 const MISSING_GRACE: u64 = 30_000;
 
+/// Returns the issues that only depend on ports, gateways, switches and the entrances of zones.
+pub fn find_link_issues(contents: &Contents) -> Vec<Issue> {
+    let free = &mut mend::FreeAddresses::new(&contents.topology);
+    let kinds = [
+        addresses::addresses_twice(contents, free),
+        gateways::ports_without_gateway(contents),
+        joining::no_port(contents, free),
+        joining::alone(contents, free),
+        networks::other_networks(contents, free),
+        zones::no_subnet(contents),
+        next_hops::unknown_next_hops(contents, free),
+        tunnels::tunnel_mismatches(contents),
+        tunnels::tunnel_keys_twice(contents),
+        tunnels::port_keys_twice(contents),
+        tunnels::tunnel_addresses_twice(contents),
+        switches::switch_mismatches(contents),
+        invalid::invalid_addresses(contents),
+    ];
+    kinds.into_iter().flat_map(limit).collect()
+}
+
+/// Returns all issues: those that any route can change, and those that [`find_link_issues`] has found.
 pub fn find_issues(contents: &Contents) -> Vec<Issue> {
     let kinds = [
         overlaps::subnet_overlaps(contents),
-        addresses::addresses_twice(contents),
         zones::no_gateway(contents),
-        gateways::unknown_gateways(contents),
-        zones::no_port(contents),
-        zones::no_subnet(contents),
+        joining::no_way_back(contents),
         zones::old_routes(contents),
-        zones::unknown_next_hops(contents),
         zones::unregistered_zones(contents),
-        tunnels::tunnel_keys_twice(contents),
-        tunnels::tunnel_addresses_twice(contents),
-        switches::switch_mismatches(contents),
+        invalid::invalid_routes(contents),
     ];
-    let mut issues: Vec<Issue> = kinds.into_iter().flat_map(limit).collect();
+    let issues = kinds.into_iter().flat_map(limit);
+    let of_links = contents.link_issues.iter().flatten().cloned();
+    let mut issues: Vec<Issue> = issues.chain(of_links).collect();
     let mut keys = HashSet::new();
     for issue in &mut issues {
         // Names that are replaced by the beginning of a UUID can be equal.

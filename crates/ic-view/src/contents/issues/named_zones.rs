@@ -5,10 +5,10 @@ use std::fmt::Display;
 use super::list;
 use crate::contents::Contents;
 use crate::contents::name_order::compare_names;
-use crate::finding::{key, key_name};
-use crate::input::{Row, RowId};
+use crate::finding::{Issue, key, key_name};
+use crate::input::RowId;
 use crate::text::{Span, Text};
-use crate::view::{Command, Subject};
+use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 
 /// A zone that an issue is about.
 #[derive(Debug, Clone)]
@@ -17,36 +17,17 @@ pub struct NamedZone {
     pub id: RowId,
     /// Its name, or the beginning of the UUID if it is not registered.
     pub name: String,
-    /// Whether its ports are not named as Kube-OVN names them. Zones without ports are taken for Kube-OVN's.
-    pub is_plain_ovn: bool,
+    pub platform: Platform,
 }
 
 impl NamedZone {
     /// Finds a zone.
     pub fn new(contents: &Contents, id: RowId) -> NamedZone {
         let rows = contents.zones.get(&id);
-        let name = rows
-            .and_then(|rows| rows.name.clone())
-            .unwrap_or_else(|| format!("{:08x}", id >> 96));
-        let ports = rows.into_iter().flat_map(|rows| &rows.ports);
-        let mut ports = ports.filter_map(|id| match contents.rows.get(id) {
-            Some(Row::Port {
-                switch, name: port, ..
-            }) => Some((switch, port)),
-            _ => None,
-        });
-        let is_kube_ovn = |(switch, port): (&String, &String)| {
-            port.strip_prefix(switch.as_str())
-                .and_then(|rest| rest.strip_prefix('-'))
-                == Some(&name)
-        };
-        let first = ports.next();
-        let is_plain_ovn =
-            first.is_some_and(|first| !is_kube_ovn(first) && !ports.any(is_kube_ovn));
         NamedZone {
             id,
-            name,
-            is_plain_ovn,
+            name: contents.zone_name(id),
+            platform: rows.map(|rows| contents.platform(rows)).unwrap_or_default(),
         }
     }
 
@@ -60,16 +41,28 @@ impl NamedZone {
 
     /// Returns a command that is typed in the zone.
     pub fn command(&self, line: impl Into<String>) -> Command {
-        Command {
-            at: self.name.clone(),
-            line: line.into(),
-        }
+        Command::new(&self.name, line)
     }
 
     /// Returns the command that edits the settings of Kube-OVN's interconnection, with what to look for.
     pub fn edit_config(&self, setting: impl Display) -> Command {
         let command = "kubectl -n kube-system edit cm ovn-ic-config";
         self.command(format!("{command}  # {setting}"))
+    }
+
+    /// Returns an issue about the zone, whose key begins with `about`.
+    pub fn issue(
+        &self,
+        kind: FindingKind,
+        severity: Severity,
+        about: &str,
+        what: Text,
+        remedy: Text,
+    ) -> Issue {
+        let key = zones_key(about, std::slice::from_ref(self), "");
+        let mut issue = Issue::new(kind, severity, key, what, remedy);
+        issue.subjects = vec![self.subject()];
+        issue
     }
 
     /// Returns the zone as the subject of an issue.
@@ -98,10 +91,16 @@ pub fn zones_key(about: &str, zones: &[NamedZone], shared: impl Display) -> Stri
 
 /// Returns a text that belongs to no row as a part of a key.
 pub fn text_key(text: &str) -> String {
-    // FNV-1a, in the place of a UUID.
-    let hash = text.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    });
     // "fd00::/64" and "ts 10.0.0.1" become "fd00...64" and "ts.10.0.0.1".
-    key_name(&text.replace([':', '/', ' '], "."), RowId::from(hash) << 96)
+    key_name(
+        &text.replace([':', '/', ' '], "."),
+        RowId::from(hash(text)) << 96,
+    )
+}
+
+/// Returns the FNV-1a hash of a text, which is the same in each member and each version.
+pub fn hash(text: &str) -> u32 {
+    text.bytes().fold(0x811c_9dc5, |hash, byte| {
+        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+    })
 }

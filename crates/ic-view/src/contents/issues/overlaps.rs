@@ -1,88 +1,70 @@
 //! Subnets of different zones that overlap.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use super::mend::{self, MAX_MENDED};
 use super::named_zones::{NamedZone, names, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
 use crate::contents::Contents;
 use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
-use crate::finding::{Issue, column_argument};
-use crate::input::RowId;
+use crate::contents::routes::{Origin, Route};
+use crate::finding::Issue;
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity, Subject};
+use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 
 /// Maximum number of subnets that an issue marks. Each zone has at least one.
 const MAX_SUBNETS: usize = 1000;
 
-/// The overlaps that have the same outermost network, over different transit switches.
-type SameNetwork<'a> = Vec<&'a Overlap>;
-
 /// Returns an issue for each group of zones whose subnets overlap.
 pub fn subnet_overlaps(contents: &Contents) -> Vec<Issue> {
-    let mut networks: BTreeMap<&Network, SameNetwork> = BTreeMap::new();
-    for overlap in contents.networks.overlaps() {
-        networks.entry(&overlap.network).or_default().push(overlap);
-    }
-    let groups = by_owners(networks.into_values().map(|overlaps| {
-        let zones = match &overlaps[..] {
-            [overlap] => overlap.zones.keys().copied().collect(),
-            _ => {
-                let zones = overlaps.iter().flat_map(|overlap| overlap.zones.keys());
-                let zones: BTreeSet<RowId> = zones.copied().collect();
-                zones.into_iter().collect()
-            }
-        };
-        (overlaps, zones)
+    let groups = by_owners(contents.overlaps.overlaps().map(|overlap| {
+        let zones = overlap.zones.keys().copied().collect();
+        (overlap, zones)
     }));
     let mut issues: Vec<(&Network, Issue)> = groups
-        .into_iter()
+        .iter()
         .filter_map(|(zones, overlaps)| {
-            let zones = NamedZone::sorted(contents, zones);
-            let has_others = contents.zone_names.len() > zones.len();
-            let first = overlaps.first()?.first()?;
-            Some((&first.network, issue(&zones, &overlaps, first, has_others)))
+            let zones = NamedZone::sorted(contents, zones.iter().copied());
+            let first = &overlaps.first()?.network;
+            Some((first, issue(contents, &zones, overlaps, first)))
         })
         .collect();
     issues.sort_by(|a, b| a.0.cmp(b.0).then_with(|| a.1.key.cmp(&b.1.key)));
     issues.into_iter().map(|(_, issue)| issue).collect()
 }
 
-fn issue(
-    zones: &[NamedZone],
-    overlaps: &[SameNetwork],
-    first: &Overlap,
-    has_others: bool,
-) -> Issue {
+fn issue(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap], first: &Network) -> Issue {
     let inner = overlaps
         .iter()
-        .flatten()
         .filter(|overlap| overlap.has_inner)
         .find_map(|overlap| Inner::find(overlap, zones));
     let mut issue = match &inner {
-        Some(inner) => inner.issue(zones),
-        None => same_subnets(zones, overlaps, has_others),
+        Some(inner) => inner.issue(contents, zones, overlaps),
+        None => same_subnets(contents, zones, overlaps),
     };
-    issue.key = zones_key("overlap", zones, &first.network);
+    issue.key = zones_key("overlap", zones, first);
     issue.grace = CONFLICT_GRACE;
     let max_subnets = (MAX_SUBNETS / zones.len().max(1)).max(1);
     issue.subjects = zones
         .iter()
         .flat_map(|zone| {
-            let networks = overlaps
-                .iter()
-                .flatten()
-                .filter_map(|o| o.zones.get(&zone.id));
-            let networks = networks.flatten();
-            // The same network can be advertised over several switches.
-            let networks: BTreeSet<&Network> = networks.take(max_subnets).collect();
-            networks.into_iter().map(|network| Subject::Subnet {
+            let networks = networks_of(zone, overlaps, max_subnets).into_iter();
+            networks.map(|network| Subject::Subnet {
                 zone: zone.name.clone(),
                 network: network.to_string(),
             })
         })
         .collect();
     issue
+}
+
+/// Returns the first networks of a zone that take part.
+fn networks_of<'a>(zone: &NamedZone, overlaps: &'a [Overlap], max: usize) -> BTreeSet<&'a Network> {
+    let networks = overlaps
+        .iter()
+        .filter_map(|overlap| overlap.zones.get(&zone.id));
+    networks.flatten().take(max).collect()
 }
 
 /// A subnet that lies within one of another zone.
@@ -110,7 +92,7 @@ impl<'a> Inner<'a> {
         })
     }
 
-    fn issue(&self, zones: &[NamedZone]) -> Issue {
+    fn issue(&self, contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
         let Inner {
             network,
             zone,
@@ -118,18 +100,28 @@ impl<'a> Inner<'a> {
             outer_zone,
         } = self;
         // One subnet that contains those of several zones is easier to change than these.
-        let (changed, changed_network) = match zones.len() {
-            2 => (zone, network),
-            _ => (outer_zone, outer),
+        let changed = if zones.len() == 2 { zone } else { outer_zone };
+        let static_route = static_route(contents, changed, network);
+        let remedy = match static_route {
+            Some(_) => Text::from("Remove the static route of ")
+                .name(&changed.name)
+                .plain(" to ")
+                .address(network.to_string())
+                .plain("."),
+            None => hide_subnet(
+                Text::from("Give ")
+                    .name(&changed.name)
+                    .plain(" another subnet, or "),
+                changed.platform,
+                "this one",
+            ),
         };
-        let remedy = Text::from("Give ").name(&changed.name);
-        let remedy = remedy.plain(" another subnet, or ");
         let mut issue = Issue::new(
             FindingKind::SubnetOverlap,
             Severity::Critical,
             String::new(),
             names(Text::from("Subnets of "), zones).plain(" overlap"),
-            hide_subnet(remedy, changed, "this one"),
+            remedy,
         );
         issue.evidence = Text::new()
             .address(network.to_string())
@@ -154,42 +146,53 @@ impl<'a> Inner<'a> {
             .plain(", even from ")
             .name(&outer_zone.name)
             .plain("’s own subnets.");
-        issue.commands = commands(changed, changed_network);
+        issue.commands = match static_route {
+            Some(route) => {
+                let port = contents
+                    .topology
+                    .routed_on(changed.id, &route.entrance.switch)
+                    .first();
+                let router = mend::router(port.map(AsRef::as_ref));
+                let remove = changed.command(format!("ovn-nbctl lr-route-del {router} {network}"));
+                changed
+                    .platform
+                    .commands([changed.command(mend::EDIT_ROUTES)], [remove])
+            }
+            None => commands(changed, overlaps),
+        };
         issue
     }
 }
 
 /// Returns an issue about zones that advertise the same subnets.
-fn same_subnets(zones: &[NamedZone], overlaps: &[SameNetwork], has_others: bool) -> Issue {
-    let networks: Vec<&Network> = overlaps.iter().flatten().map(|o| &o.network).collect();
-    let mut shown: Vec<Span> = networks
+fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
+    let has_others = contents.zone_names.len() > zones.len();
+    let shown = overlaps
         .iter()
-        .map(|n| Span::Address(n.to_string()))
-        .collect();
-    shown.dedup();
+        .map(|it| Span::Address(it.network.to_string()));
     let is_pair = zones.len() == 2;
     let advertise = if is_pair {
         " both advertise "
     } else {
         " advertise "
     };
-    let what = list(
-        names(Text::new(), zones).plain(advertise),
-        shown.into_iter(),
-        "subnets",
-    );
+    let what = list(names(Text::new(), zones).plain(advertise), shown, "subnets");
     let remedy = Text::from(if is_pair {
         "Give one of them another subnet, or "
     } else {
         "Give all but one of them another subnet, or "
     });
-    let last = zones.last();
+    // The zone with the fewest routes keeps the subnet, as it may have no other.
+    let mut changed: Vec<&NamedZone> = zones.iter().collect();
+    changed.sort_by_key(|zone| contents.zones.get(&zone.id).map(|rows| rows.routes.len()));
+    let changed = changed.get(1..).unwrap_or_default();
+    let platform = Platform::common(changed.iter().map(|zone| zone.platform));
     let mut issue = Issue::new(
         FindingKind::SubnetOverlap,
         Severity::Critical,
         String::new(),
         what,
-        last.map_or_else(Text::new, |zone| hide_subnet(remedy, zone, "it")),
+        hide_subnet(remedy, platform, "it"),
     );
     issue.evidence = Text::from(if is_pair {
         "Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP)."
@@ -205,34 +208,55 @@ fn same_subnets(zones: &[NamedZone], overlaps: &[SameNetwork], has_others: bool)
         _ if has_others => Text::from("Other zones spread the connections over all of them."),
         _ => Text::from("They do not reach each other there."),
     };
-    if let (Some(zone), Some(network)) = (last, networks.first()) {
-        issue.commands = commands(zone, network);
-    }
+    let changed = changed.iter().take(MAX_MENDED);
+    issue.commands = changed.flat_map(|zone| commands(zone, overlaps)).collect();
     issue
 }
 
-/// Appends how a zone does not advertise a subnet.
-fn hide_subnet(text: Text, zone: &NamedZone, subnet: &str) -> Text {
-    if zone.is_plain_ovn {
-        return text
-            .plain(format!("exclude {subnet} with "))
-            .code("ic-route-blacklist")
-            .plain(".");
-    }
-    text.plain("set ")
-        .code("disableInterConnection: true")
-        .plain(format!(" on {subnet}."))
+/// Returns the route of a zone to a network, if it is static.
+fn static_route<'a>(
+    contents: &'a Contents,
+    zone: &NamedZone,
+    network: &Network,
+) -> Option<&'a Route> {
+    let Network::Prefix(prefix) = network else {
+        return None;
+    };
+    let route = contents
+        .routes
+        .at(*prefix)
+        .find(|route| route.zone == zone.id);
+    route.filter(|route| route.origin == Origin::Static)
 }
 
-fn commands(zone: &NamedZone, network: &Network) -> Vec<Command> {
-    if zone.is_plain_ovn {
-        let option = column_argument("options:ic-route-blacklist", &network.to_string());
-        let set = format!("ovn-nbctl set NB_Global . {option}  # and what it has already");
-        return vec![
-            zone.command("ovn-nbctl get NB_Global . options"),
-            zone.command(set),
-        ];
-    }
-    let commands = ["kubectl get subnet", "kubectl edit subnet NAME"];
-    commands.map(|line| zone.command(line)).into()
+/// Appends how a zone does not advertise a subnet.
+fn hide_subnet(text: Text, platform: Platform, subnet: &str) -> Text {
+    let kube_ovn = Text::from("set ")
+        .code("disableInterConnection: true")
+        .plain(format!(" on {subnet}"));
+    let other = Text::new()
+        .plain(format!("exclude {subnet} with "))
+        .code("ic-route-blacklist");
+    let hide = match platform {
+        Platform::KubeOvn => kube_ovn,
+        Platform::Incus | Platform::Ovn => other,
+        Platform::Unknown => other.plain(" (with Kube-OVN: ").append(kube_ovn).plain(")"),
+    };
+    text.append(hide).plain(".")
+}
+
+/// Returns the commands after which a zone does not advertise its subnets that take part.
+fn commands(zone: &NamedZone, overlaps: &[Overlap]) -> Vec<Command> {
+    let networks = networks_of(zone, overlaps, MAX_MENDED);
+    let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
+    let kube_ovn = networks.iter().map(|network| {
+        let name = format!("$(kubectl get subnet | grep -wF {network} | cut -d' ' -f1)");
+        zone.command(format!("kubectl edit subnet {name}"))
+    });
+    // What is excluded already stays so. It comes last, as older versions stop at an empty item.
+    let (option, networks) = ("NB_Global . options:ic-route-blacklist", networks.join(","));
+    let other = format!(
+        "ovn-nbctl set {option}=\"{networks},$(ovn-nbctl --if-exists get {option} | xargs)\""
+    );
+    zone.platform.commands(kube_ovn, [zone.command(other)])
 }

@@ -1,8 +1,9 @@
 //! Transit switches on which the two databases disagree.
 
 use super::MISSING_GRACE;
+use super::mend::MAX_MENDED;
 use super::named_zones::text_key;
-use crate::contents::Contents;
+use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument, key, shell_argument};
 use crate::text::Text;
 use crate::view::{Command, FindingKind, Severity, Subject};
@@ -24,11 +25,15 @@ pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
         let missing = switches.without_switch();
         issues.extend(missing.map(|(name, ports)| without_switch(name, ports)));
     }
-    issues.extend(switches.with_several_datapaths().map(several_datapaths));
+    issues.extend(
+        switches
+            .with_several_datapaths()
+            .map(|name| several_datapaths(contents, name)),
+    );
     issues
 }
 
-fn several_datapaths(name: &str) -> Issue {
+fn several_datapaths(contents: &Contents, name: &str) -> Issue {
     let mut issue = Issue::new(
         FindingKind::SwitchMismatch,
         Severity::Critical,
@@ -36,14 +41,18 @@ fn several_datapaths(name: &str) -> Issue {
         Text::from("Transit switch ")
             .name(name)
             .plain(" has several tunnel keys"),
-        Text::from("Find its datapaths with this command, and remove all but one."),
+        Text::from("Remove all of its datapaths but one."),
     );
     issue.evidence = "Several rows of Datapath_Binding belong to it.".into();
     issue.effect = "Zones that use different keys do not reach each other over it.".into();
-    let condition = column_argument("transit_switch", name);
-    issue.commands = vec![command(format!(
-        "ovn-ic-sbctl find Datapath_Binding {condition}"
-    ))];
+    let others = contents.switches.datapaths(name).skip(1).take(MAX_MENDED);
+    let remove = |id| {
+        command(format!(
+            "ovn-ic-sbctl destroy Datapath_Binding {}",
+            uuid(id)
+        ))
+    };
+    issue.commands = others.map(remove).collect();
     issue.subjects = vec![Subject::Switch(name.to_owned())];
     issue.grace = MISSING_GRACE;
     issue
@@ -65,7 +74,7 @@ fn router_without_datapath(name: &str) -> Issue {
         .code("ovn-ic")
         .plain(" of all zones: older ones do not know transit routers, and remove them.");
     let mut issue = issue("router", name, "southbound", Severity::Critical, remedy);
-    issue.evidence = "There are fewer datapaths of transit routers than transit routers.".into();
+    issue.evidence = "No row of Datapath_Binding belongs to it.".into();
     issue.effect = "No zone can use it.".into();
     issue
 }
@@ -116,6 +125,5 @@ fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Tex
 }
 
 fn command(line: String) -> Command {
-    let at = String::new();
-    Command { at, line }
+    Command::new("", line)
 }

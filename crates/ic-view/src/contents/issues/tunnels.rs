@@ -1,7 +1,13 @@
-//! Tunnel keys and tunnel addresses that are used twice.
+//! Tunnel keys and tunnel addresses that are used twice, and gateways without a tunnel in common.
 
+use std::collections::BTreeMap;
+
+use ovsdb_util::text::shell_word;
+
+use super::mend::MAX_MENDED;
 use super::named_zones::{NamedZone, names, text_key, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
+use crate::contents::paths::{Clash, TunnelMismatch};
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, key};
 use crate::input::{Row, RowId};
@@ -77,14 +83,135 @@ pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
             .map(|address| Span::Address(address.to_string()));
         issue.evidence = list(Text::from("They have "), addresses, "addresses").plain(".");
         issue.effect = "Traffic to one of them can arrive at the other.".into();
-        issue.commands = zones
-            .iter()
+        let gateways = contents.topology.gateways.values();
+        let gateways =
+            gateways.filter(|it| it.tunnels.iter().any(|(_, address)| address == *first));
+        let show = "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip";
+        issue.commands = gateways
             .take(2)
-            .map(|zone| zone.command("ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip"))
+            .map(|it| Command::new(&it.host, show))
             .collect();
         issue.subjects = zones.iter().map(NamedZone::subject).collect();
         issue.grace = CONFLICT_GRACE;
         Some(issue)
     });
     issues.collect()
+}
+
+/// Returns an issue for each tunnel key that several ports of a switch have. The schemas of OVN forbid that.
+pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
+    let issues = contents
+        .topology
+        .clashes()
+        .filter_map(|(switch, clash, ports)| {
+            let Clash::TunnelKey(number) = clash else {
+                return None;
+            };
+            let shown = ports.iter().map(|port| Span::Name(port.name.clone()));
+            let mut issue = Issue::new(
+                FindingKind::TunnelKeyTwice,
+                Severity::Critical,
+                key("port-key", &[text_key(&format!("{switch} {number}"))]),
+                list(Text::from("Ports "), shown, "ports").plain(format!(" have the same {clash}")),
+                Text::from("Remove one of them: its ")
+                    .code("ovn-ic")
+                    .plain(" creates it again, with another key."),
+            );
+            issue.effect = "Traffic to one of them can arrive at the other.".into();
+            let line = format!(
+                "ovn-ic-sbctl destroy Port_Binding {}",
+                uuid(ports.last()?.id)
+            );
+            issue.commands = vec![Command::new("", line)];
+            let zones = NamedZone::sorted(contents, ports.iter().map(|port| port.zone));
+            issue.subjects = zones.iter().map(NamedZone::subject).collect();
+            issue.grace = CONFLICT_GRACE;
+            Some(issue)
+        });
+    issues.collect()
+}
+
+/// Returns an issue for each zone with a gateway in use that has no tunnel to that of another zone.
+pub fn tunnel_mismatches(contents: &Contents) -> Vec<Issue> {
+    let mut zones: BTreeMap<RowId, BTreeMap<&str, &TunnelMismatch>> = BTreeMap::new();
+    for mismatch in &contents.survey.mismatches {
+        let gateways = zones.entry(mismatch.gateway.zone).or_default();
+        gateways.entry(&mismatch.gateway.host).or_insert(mismatch);
+    }
+    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let issues = named.iter().filter_map(|zone| {
+        let mismatches = zones.get(&zone.id)?;
+        let mut issue = mismatch_issue(contents, zone, mismatches.values().next()?);
+        let plain = mismatches.values().take(MAX_MENDED).map(|mismatch| {
+            let setting = match wanted_type(mismatch) {
+                Some(kind) => format!("ovn-encap-type={}", shell_word(kind)),
+                None => "ovn-encap-ip=ADDRESS".to_owned(),
+            };
+            Command::new(
+                &mismatch.gateway.host,
+                format!("ovs-vsctl set Open_vSwitch . external_ids:{setting}"),
+            )
+        });
+        let kube_ovn = match mismatches.values().any(|it| wanted_type(it).is_some()) {
+            true => "kubectl -n kube-system edit ds ovs-ovn  # TUNNEL_TYPE",
+            false => "kubectl -n kube-system edit ds kube-ovn-cni  # --iface",
+        };
+        issue.commands = zone.platform.commands([zone.command(kube_ovn)], plain);
+        Some(issue)
+    });
+    issues.collect()
+}
+
+/// Returns the tunnel type that a gateway needs. `None` if it needs another address.
+fn wanted_type(mismatch: &TunnelMismatch) -> Option<&str> {
+    let mut kinds = mismatch.other.tunnel_kinds().map(|(kind, _)| kind);
+    let has_family = |family| {
+        mismatch
+            .gateway
+            .tunnel_kinds()
+            .any(|((_, own), _)| own == family)
+    };
+    kinds
+        .find(|(_, family)| has_family(*family))
+        .map(|(kind, _)| kind)
+}
+
+fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismatch) -> Issue {
+    let TunnelMismatch { gateway, other } = mismatch;
+    let other_zone = contents.zone_name(other.zone);
+    let what = gateway
+        .tunnels_text()
+        .plain(", so ")
+        .name(&zone.name)
+        .plain(" has no tunnel to ");
+    let remedy = match wanted_type(mismatch) {
+        Some(kind) => Text::from("Change the tunnel type of ")
+            .name(&zone.name)
+            .plain(" to ")
+            .name(kind)
+            .plain("."),
+        None => Text::from("Give ")
+            .name(&gateway.host)
+            .plain(" a tunnel address that ")
+            .name(&other.host)
+            .plain(" reaches, of the same family as its own."),
+    };
+    let what = Text::from("Gateway ").append(what).name(&other_zone);
+    let mut issue = zone.issue(
+        FindingKind::TunnelMismatch,
+        Severity::Critical,
+        "tunnel",
+        what,
+        remedy,
+    );
+    issue.evidence = other
+        .tunnels_text()
+        .plain(". Both ends of a tunnel need the same type and address family.");
+    issue.effect = Text::new()
+        .name(&zone.name)
+        .plain(" and ")
+        .name(other_zone)
+        .plain(" do not reach each other.");
+    issue.grace = CONFLICT_GRACE;
+    issue
 }

@@ -1,34 +1,35 @@
 //! Zones that lack something, and rows that do not belong together.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+
+use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, zones_key};
 use super::{MISSING_GRACE, list};
-use crate::contents::next_hops::SwitchAddress;
 use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity};
+use crate::view::{Command, FindingKind, Platform, Severity};
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
 const MAX_ALIKE: usize = 10;
 
 /// Returns an issue for each zone without a gateway.
 pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
-    let zones = find(contents, |zone| zone.gateways.is_empty());
+    let zones = find(contents, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
-        let mut remedy = Text::from("Name one of its nodes in ")
-            .code("gw-nodes")
-            .plain(", in its ConfigMap ")
-            .code("ovn-ic-config")
-            .plain(".");
-        if zones.iter().all(|zone| zone.is_plain_ovn) {
-            remedy = Text::from("Set ")
+        let remedy = platform(zones).remedy(
+            Text::from("Name one of its nodes in ")
+                .code("gw-nodes")
+                .plain(", in its ConfigMap ")
+                .code("ovn-ic-config")
+                .plain("."),
+            Text::from("Set ")
                 .code("ovn-is-interconn=true")
-                .plain(" on one of its chassis.");
-        }
+                .plain(" on the chassis of its router port."),
+        );
         let has = if zones.len() == 1 { " has" } else { " have" };
         let mut issue = Issue::new(
             FindingKind::NoGateway,
@@ -59,78 +60,62 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
         } else {
             issue.effect = "No zone reaches them.".into();
         }
-        issue.commands = first_command(zones, |zone| {
-            if zone.is_plain_ovn {
-                let option = "external_ids:ovn-is-interconn=true";
-                return zone.command(format!("ovs-vsctl set Open_vSwitch . {option}"));
-            }
-            zone.edit_config("gw-nodes")
-        });
-        issue
-    })
-}
-
-/// Returns an issue for each zone that has a gateway, but no port.
-pub fn no_port(contents: &Contents) -> Vec<Issue> {
-    let zones = find(contents, |zone| {
-        !zone.gateways.is_empty() && zone.ports.is_empty()
-    });
-    together_if_many(&zones, |zones| {
-        let (has, it) = if zones.len() == 1 {
-            ("has", "it")
-        } else {
-            ("have", "them")
+        let zone = &zones[0];
+        let line = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
+        // Without a row in Gateway, the host's name is not known.
+        let mut chassis = contents
+            .topology
+            .routed(zone.id)
+            .filter_map(|port| port.chassis.as_ref());
+        let line = match chassis.next() {
+            Some(chassis) => format!("{line}  # on chassis {}", shell_word(chassis)),
+            None => line.to_owned(),
         };
-        let mut issue = Issue::new(
-            FindingKind::NoPort,
-            Severity::Critical,
-            zones_key("no-port", zones, "several"),
-            names(Text::new(), zones).plain(format!(" {has} no port on any transit switch")),
-            Text::from(
-                "Connect a router to a transit switch there. Kube-OVN does it by itself, or logs why not.",
-            ),
-        );
-        issue.effect = format!("No zone reaches {it}.").as_str().into();
-        issue.evidence = format!("No row of Port_Binding belongs to {it}.")
-            .as_str()
-            .into();
-        issue.commands = first_command(zones, |zone| {
-            zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller")
-        });
+        issue.commands = zone
+            .platform
+            .commands([zone.edit_config("gw-nodes")], [zone.command(line)]);
         issue
     })
 }
 
-/// Returns an issue for each zone that has gateways and ports, but no route, while others have some.
+/// Returns an issue for each zone that has gateways and ports, but no route on a switch that it shares, while
+/// others have some there.
+/// Where none has any, routes are not exchanged, but set by hand.
 pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
-    // Without any route, routes are not exchanged here, but set by hand.
-    if contents.routes.is_empty() {
-        return Vec::new();
-    }
-    let zones = find(contents, |zone| {
-        !zone.gateways.is_empty() && !zone.ports.is_empty() && zone.routes.is_empty()
+    let entrances = contents
+        .zones
+        .keys()
+        .flat_map(|zone| contents.entrances(*zone));
+    let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
+    let zones = find(contents, |id, zone| {
+        let mut ports = contents.topology.routed(id);
+        !zone.gateways.is_empty()
+            && !contents
+                .entrances(id)
+                .any(|it| contents.topology.is_shared(&it.switch))
+            && ports.any(|port| {
+                contents.topology.is_shared(&port.switch) && with_routes.contains(&port.switch)
+            })
     });
     together_if_many(&zones, |zones| {
-        let is_plain = zones.iter().all(|zone| zone.is_plain_ovn);
         let (advertise, it) = if zones.len() == 1 {
             ("advertises", "it")
         } else {
             ("advertise", "them")
         };
-        let remedy = if is_plain {
-            Text::from("Set ")
-                .code("ic-route-adv=true")
-                .plain(" there.")
-        } else {
+        let remedy = platform(zones).remedy(
             Text::from("Set ")
                 .code("auto-route: \"true\"")
                 .plain(" in its ConfigMap ")
                 .code("ovn-ic-config")
-                .plain(".")
-        };
+                .plain("."),
+            Text::from("Set ")
+                .code("ic-route-adv=true")
+                .plain(" there, and see whether a filter excludes its subnets."),
+        );
         let mut issue = Issue::new(
             FindingKind::NoSubnet,
-            Severity::Warning,
+            Severity::Critical,
             zones_key("no-subnet", zones, "several"),
             names(Text::new(), zones).plain(format!(" {advertise} no subnet")),
             remedy,
@@ -141,12 +126,11 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
                 .into();
         issue.evidence = "Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema."
             .into();
-        issue.commands = first_command(zones, |zone| {
-            if zone.is_plain_ovn {
-                return zone.command("ovn-nbctl set NB_Global . options:ic-route-adv=true");
-            }
-            zone.edit_config("auto-route: \"true\"")
-        });
+        let zone = &zones[0];
+        let other = zone.command("ovn-nbctl set NB_Global . options:ic-route-adv=true");
+        issue.commands = zone
+            .platform
+            .commands([zone.edit_config("auto-route: \"true\"")], [other]);
         issue
     })
 }
@@ -157,7 +141,7 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
     if !contents.zones.values().any(is_newer) {
         return Vec::new();
     }
-    let zones = find(contents, |zone| zone.routes_without_router > 0);
+    let zones = find(contents, |_, zone| zone.routes_without_router > 0);
     together_if_many(&zones, |zones| {
         let mut issue = Issue::new(
             FindingKind::OvnIcTooOld,
@@ -168,57 +152,16 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
                 .code("external_ids:lr-id")
                 .plain(" to its routes."),
         );
-        issue.effect = "Zones with OVN 25.03.0 do not learn its subnets.".into();
+        issue.effect = "Zones with OVN 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
         issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
-        issue.commands = first_command(zones, |zone| zone.command("ovn-ic --version"));
+        issue.commands = zones[0].platform.commands(
+            [zones[0].command(
+                "kubectl -n kube-system exec deploy/ovn-ic-controller -- ovn-ic --version",
+            )],
+            [zones[0].command("ovn-ic --version")],
+        );
         issue
     })
-}
-
-/// Returns an issue for each zone with routes to next hops that no port has.
-pub fn unknown_next_hops(contents: &Contents) -> Vec<Issue> {
-    let mut zones: BTreeMap<RowId, Vec<(&SwitchAddress, usize)>> = BTreeMap::new();
-    for (address, zone, routes) in contents.next_hops.unknown() {
-        zones.entry(zone).or_default().push((address, routes));
-    }
-    let ids = zones.keys().copied();
-    let named = NamedZone::sorted(contents, ids);
-    let issues = named.iter().filter_map(|zone| {
-        let next_hops = zones.get(&zone.id)?;
-        let routes: usize = next_hops.iter().map(|(_, routes)| routes).sum();
-        let addresses = next_hops
-            .iter()
-            .map(|(hop, _)| Span::Address(hop.1.to_string()));
-        let one = std::slice::from_ref(zone);
-        let mut issue = Issue::new(
-            FindingKind::UnknownNextHop,
-            Severity::Critical,
-            zones_key("next-hop", one, ""),
-            Text::from("Routes of ")
-                .name(&zone.name)
-                .plain(" lead to an address that no port has"),
-            Text::from("See whether its ")
-                .code("ovn-ic")
-                .plain(" runs: it replaces such routes."),
-        );
-        let lead = if routes == 1 {
-            "1 route leads to ".to_owned()
-        } else {
-            format!("{routes} routes lead to ")
-        };
-        issue.evidence = list(Text::new().plain(lead), addresses, "addresses")
-            .plain(", which no port on the same transit switch has.");
-        issue.effect = "Traffic to these subnets is lost.".into();
-        issue.commands = vec![if zone.is_plain_ovn {
-            zone.command("ovn-appctl -t ovn-ic status")
-        } else {
-            zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller")
-        }];
-        issue.subjects = vec![zone.subject()];
-        issue.grace = MISSING_GRACE;
-        Some(issue)
-    });
-    issues.collect()
 }
 
 /// Returns an issue for each zone that is not registered and has rows.
@@ -272,14 +215,17 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns the registered zones that lack something, by name.
-fn find(contents: &Contents, lacks: impl Fn(&ZoneRows) -> bool) -> Vec<NamedZone> {
+pub fn find(contents: &Contents, lacks: impl Fn(RowId, &ZoneRows) -> bool) -> Vec<NamedZone> {
     let names = contents.zone_names.iter().map(|(_, id)| *id);
-    let zones = names.filter(|id| contents.zones.get(id).is_some_and(&lacks));
+    let zones = names.filter(|id| contents.zones.get(id).is_some_and(|rows| lacks(*id, rows)));
     zones.map(|id| NamedZone::new(contents, id)).collect()
 }
 
-/// Returns an issue for each zone, or one for all if there are many.
-fn together_if_many(zones: &[NamedZone], issue: impl Fn(&[NamedZone]) -> Issue) -> Vec<Issue> {
+/// Returns an issue for each zone, or one for all if there are many. `issue` gets at least one zone.
+pub fn together_if_many(
+    zones: &[NamedZone],
+    mut issue: impl FnMut(&[NamedZone]) -> Issue,
+) -> Vec<Issue> {
     let size = if zones.len() > MAX_ALIKE {
         zones.len()
     } else {
@@ -294,9 +240,8 @@ fn together_if_many(zones: &[NamedZone], issue: impl Fn(&[NamedZone]) -> Issue) 
     issues.collect()
 }
 
-/// Returns the command for the first zone.
-fn first_command(zones: &[NamedZone], command: impl Fn(&NamedZone) -> Command) -> Vec<Command> {
-    zones.first().map(command).into_iter().collect()
+fn platform(zones: &[NamedZone]) -> Platform {
+    Platform::common(zones.iter().map(|zone| zone.platform))
 }
 
 /// Returns the transit switches that a zone has ports on, and the number of its subnets.

@@ -39,8 +39,7 @@ fn nested_subnets_are_a_critical_overlap() {
           Give az4 another subnet, or set disableInterConnection: true on this one.
           Traffic to 10.16.128.0/17 is sent to az4, even from az1’s own subnets.
           10.16.128.0/17 of az4 lies within 10.16.0.0/16 of az1, and the longer prefix wins.
-          az4$ kubectl get subnet
-          az4$ kubectl edit subnet NAME
+          az4$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.16.128.0/17 | cut -d' ' -f1)
           about az1 10.16.0.0/16, az4 10.16.128.0/17";
     check(rows, expected);
 }
@@ -57,8 +56,7 @@ fn subnet_contains_those_of_several_zones() {
           Give hub another subnet, or set disableInterConnection: true on this one.
           Traffic to 10.1.0.0/16 is sent to az1, even from hub’s own subnets.
           10.1.0.0/16 of az1 lies within 10.0.0.0/8 of hub, and the longer prefix wins. 2 more zones have subnets there.
-          hub$ kubectl get subnet
-          hub$ kubectl edit subnet NAME
+          hub$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.0.0.0/8 | cut -d' ' -f1)
           about az1 10.1.0.0/16, az2 10.2.0.0/16, az3 10.3.0.0/16, az3 10.4.0.0/16, hub 10.0.0.0/8";
     check(rows, expected);
 }
@@ -74,8 +72,7 @@ fn two_zones_advertise_the_same_subnet() {
           Give one of them another subnet, or set disableInterConnection: true on it.
           Other zones send half of the connections to az8 and half to az31.
           Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP).
-          az31$ kubectl get subnet
-          az31$ kubectl edit subnet NAME
+          az31$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.46.0.0/16 | cut -d' ' -f1)
           about az8 10.46.0.0/16, az31 10.46.0.0/16";
     check(rows, expected);
 }
@@ -119,7 +116,7 @@ fn subnets_that_are_not_learned_together_do_not_overlap() {
         join az2 42 0.0.0.0/0 ::/0 169.254.7.0/24 10.2.0.0/16
         switch ts1
         datapath ts1 2
-        port az2 ts1 169.254.101.42
+        port az2 ts1 169.254.101.42 az2-worker vpc
         route az2 ts1 10.1.0.0/16 169.254.101.42
         route az2 ts 10.1.0.0/16 169.254.100.42 table";
     check_short(rows, &[]);
@@ -136,11 +133,10 @@ fn zones_use_the_same_address() {
         datapath ts1 2";
     let expected = "
         address-az1-az4 (critical): az1 and az4 use the same address on ts1
-          Let az4 join again, with another address: turn enable-ic off there, remove az4 here, turn it on.
+          Let az4 join again, with another address than 169.254.101.41: turn enable-ic off there, then on.
           az1 and az4 do not reach each other over ts1; other zones reach only one of them there.
           Both have 169.254.101.41. Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
-          $ ovn-ic-db zone remove az4
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
           about az1 ts1, az4 ts1";
     check(rows, expected);
@@ -167,18 +163,23 @@ fn zones_lack_something() {
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           about az6
         no-gateway-az7 (critical): az7 has no gateway
-          Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config.
+          With Kube-OVN: Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config. Otherwise: Set ovn-is-interconn=true on the chassis of its router port.
           No zone reaches az7.
           It is registered, and has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
+          az7$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
           about az7
         no-port-az8 (critical): az8 has no port on any transit switch
-          Connect a router to a transit switch there. Kube-OVN does it by itself, or logs why not.
+          With Kube-OVN: See in the log of its ovn-ic-controller why it makes none. Otherwise: Connect one of its routers to a transit switch.
           No zone reaches it.
           No row of Port_Binding belongs to it.
           az8$ kubectl -n kube-system logs deployment/ovn-ic-controller
+          az8$ ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24
+          az8$ ovn-nbctl lrp-set-gateway-chassis lrp-ts-az8 chassis-w
+          az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- lsp-set-type lsp-ts-az8 router
+          az8$ ovn-nbctl lsp-set-addresses lsp-ts-az8 router -- lsp-set-options lsp-ts-az8 router-port=lrp-ts-az8
           about az8
-        no-subnet-az9 (warning): az9 advertises no subnet
+        no-subnet-az9 (critical): az9 advertises no subnet
           Set auto-route: \"true\" in its ConfigMap ovn-ic-config.
           No zone learns a route to it; routes that were set by hand still work.
           Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema.
@@ -209,11 +210,13 @@ fn routes_lead_to_addresses_of_ports() {
         route az1 ts fd00::/64 fe80::ff:fe00:1
         route az1 ts fd01::/64 fe80::ff:fe00:2";
     let expected = "
-        next-hop-az1 (critical): Routes of az1 lead to an address that no port has
-          See whether its ovn-ic runs: it replaces such routes.
-          Traffic to these subnets is lost.
-          2 routes lead to 169.254.100.42 and fe80::ff:fe00:2, which no port on the same transit switch has.
-          az1$ kubectl -n kube-system logs deployment/ovn-ic-controller
+        next-hop-az1 (critical): az1 has IPv6 subnets, but no IPv6 address on ts
+          Add an IPv6 network to the subnet of the switch. Let each zone join again, with an address in it: turn enable-ic off there, then on.
+          No zone has a route to these subnets.
+          Their next hop is a link-local address, and no ovn-ic learns such a route. Its own ovn-ic deletes and inserts it without end.
+          $ ovn-ic-nbctl set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
+          az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
+          az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
           about az1";
     check(rows, expected);
 }
@@ -251,8 +254,8 @@ fn tunnel_keys_and_addresses_are_used_twice() {
           Give the nodes different addresses, or set another ovn-encap-ip on one of them.
           Traffic to one of them can arrive at the other.
           They have 192.168.71.41.
-          az1$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
-          az2$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
+          az1-worker$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
+          w$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
           about az1, az2";
     check(rows, expected);
 }
@@ -275,7 +278,7 @@ fn one_database_lacks_a_switch() {
         router-tr1 (critical): Transit router tr1 is missing in the southbound database
           Upgrade the ovn-ic of all zones: older ones do not know transit routers, and remove them.
           No zone can use it.
-          There are fewer datapaths of transit routers than transit routers.
+          No row of Datapath_Binding belongs to it.
           about tr1
         switch-ts4 (warning): Transit switch ts4 is missing in the northbound database
           See whether the ovn-ic of any zone is connected: each of them removes what is left of it.
@@ -309,22 +312,20 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           Give b another subnet, or exclude this one with ic-route-blacklist.
           Traffic to 10.16.1.0/24 is sent to b, even from az1’s own subnets.
           10.16.1.0/24 of b lies within 10.16.0.0/16 of az1, and the longer prefix wins.
-          b$ ovn-nbctl get NB_Global . options
-          b$ ovn-nbctl set NB_Global . options:ic-route-blacklist=10.16.1.0/24  # and what it has already
+          b$ ovn-nbctl set NB_Global . options:ic-route-blacklist=\"10.16.1.0/24,$(ovn-nbctl --if-exists get NB_Global . options:ic-route-blacklist | xargs)\"
           about az1 10.16.0.0/16, b 10.16.1.0/24
-        address-az1-b (critical): az1 and b use the same address on ts
-          Give the router port of b another address.
-          az1 and b do not reach each other over ts; other zones reach only one of them there.
-          Both have 169.254.100.41.
-          b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
-          b$ ovn-nbctl set Logical_Router_Port NAME networks=ADDRESS/LENGTH
-          about az1 ts, b ts
         no-gateway-b (critical): b has no gateway
-          Set ovn-is-interconn=true on one of its chassis.
+          Set ovn-is-interconn=true on the chassis of its router port.
           No zone reaches b, though all learn its subnet.
           Its port on ts is bound to no gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
-          about b";
+          about b
+        address-az1-b (critical): az1 and b use the same address on ts
+          Give the router port of b another address than 169.254.100.41.
+          az1 and b do not reach each other over ts; other zones reach only one of them there.
+          Both have 169.254.100.41.
+          b$ ovn-nbctl set Logical_Router_Port \"$(ovn-nbctl get Logical_Switch_Port lsp-ts-b options:router-port | xargs)\" networks=169.254.100.254/24
+          about az1 ts, b ts";
     check(rows, expected);
 }
 
@@ -332,13 +333,14 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
 fn names_of_users_are_neither_commands_nor_addresses() {
     let rows = "
         join az1 41 10.16.0.1/16
-        join z$(reboot) 42 10.17.0.1/16
-        port z$(reboot) ts 169.254.100.41";
+        zone z$(reboot)
+        gateway z$(reboot) w 192.168.71.42
+        plain-port z$(reboot) ts 169.254.100.41 w";
     let issues = contents(&format!("{SWITCH}{rows}")).issues();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
     assert!(issues[0].key.chars().all(is_plain), "{}", issues[0].key);
     let mut commands = issues[0].commands.iter().map(|command| &command.line);
-    assert!(commands.any(|line| line == "ovn-ic-db zone remove 'z$(reboot)'"));
+    assert!(commands.any(|line| line.contains(" 'lsp-ts-z$(reboot)' ")));
 }
 
 #[test]

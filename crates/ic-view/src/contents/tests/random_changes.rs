@@ -1,11 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use ipnet::IpNet;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::changes;
-use crate::contents::network::Network;
-use crate::contents::overlaps::Overlap;
 use crate::contents::{Contents, compare_names};
 use crate::input::{Row, RowChange, RowId};
 
@@ -39,6 +38,10 @@ fn rows() -> Vec<(RowId, Row)> {
             ] {
                 text += &format!("route {zone} {switch} {prefix} 169.254.100.1\n");
             }
+            for prefix in ["10.0.0.0/8", "10.64.0.0/16", "10.64.1.128/25"] {
+                text += &format!("static {zone} {switch} {prefix} 169.254.100.2\n");
+            }
+            text += &format!("port {zone} {switch} 169.254.200.1 w2 vpc\n");
         }
     }
     let rows = changes(&text).into_iter();
@@ -49,34 +52,54 @@ fn rows() -> Vec<(RowId, Row)> {
 fn describe(contents: &mut Contents) -> String {
     let whole = ["a", "b", "c"].map(|name| contents.zone(name));
     let (zones, switches, issues) = (contents.zones(), contents.switches(), contents.issues());
-    format!("{zones:#?}\n{whole:#?}\n{switches:#?}\n{issues:#?}")
+    let traces =
+        [("a", "b"), ("10.64.1.200", "11.0.0.0/8")].map(|(from, to)| contents.trace(from, to));
+    let reach = contents.reach();
+    format!("{zones:?}\n{whole:?}\n{switches:?}\n{issues:?}\n{traces:?}\n{reach:?}")
 }
 
-/// Returns the zones and networks that overlap with one of another zone, from a comparison of all routes.
-fn overlapping(rows: &BTreeMap<RowId, Row>) -> BTreeSet<(RowId, Network)> {
+/// Returns the zones and prefixes that take packets from a subnet of another zone, from a comparison of all routes.
+fn overlapping(rows: &BTreeMap<RowId, Row>) -> BTreeSet<(RowId, IpNet)> {
     let routes = rows.values().filter_map(|row| match row {
         Row::Route {
-            names_router: None,
             zone,
             switch,
-            table,
             prefix,
+            origin,
             ..
-        } => Some((zone.unwrap_or(0), Network::new(prefix), (switch, table))),
+        } => Some((
+            (*zone)?,
+            prefix.parse::<IpNet>().ok()?,
+            switch,
+            origin == "connected",
+        )),
         _ => None,
     });
-    let routes: Vec<_> = routes
-        .filter(|(_, network, _)| !network.is_default())
-        .collect();
+    let routes: Vec<_> = routes.filter(|route| route.1.prefix_len() > 0).collect();
+    let ports = rows.values().filter_map(|row| match row {
+        Row::Port {
+            zone,
+            switch,
+            router,
+            ..
+        } => Some((zone, router, switch)),
+        _ => None,
+    });
+    let meet = |a: &String, b: &String| {
+        let mut on_a = ports.clone().filter(|port| port.2 == a);
+        a == b || on_a.any(|(zone, router, _)| ports.clone().any(|it| it == (zone, router, b)))
+    };
     let mut found = BTreeSet::new();
-    for (zone, network, scope) in &routes {
-        let overlaps = routes.iter().any(|(other_zone, other, other_scope)| {
-            other_zone != zone
-                && other_scope == scope
-                && (network.contains(other) || other.contains(network))
-        });
-        if overlaps {
-            found.insert((*zone, network.clone()));
+    for &(zone, prefix, switch, is_connected) in &routes {
+        for &(owner, subnet, other_switch, _) in routes.iter().filter(|route| route.3) {
+            let has_too = routes.iter().any(|it| (it.0, it.1) == (owner, prefix));
+            if owner != zone
+                && subnet.contains(&prefix)
+                && meet(switch, other_switch)
+                && (is_connected || !has_too)
+            {
+                found.insert((zone, prefix));
+            }
         }
     }
     found
@@ -111,18 +134,11 @@ proptest! {
         at_once.apply(current.iter().map(|(id, row)| (*id, Some(row.clone()))));
         prop_assert_eq!(describe(&mut contents), describe(&mut at_once));
 
-        let overlaps: Vec<Overlap> = contents.networks.overlaps().cloned().collect();
-        prop_assert_eq!(&overlaps, &contents.networks.overlaps_by_zone());
-        let found = overlaps.iter().flat_map(|overlap| &overlap.zones);
-        let found: BTreeSet<(RowId, Network)> = found
-            .flat_map(|(zone, networks)| networks.iter().map(|n| (*zone, n.clone())))
-            .collect();
-        let expected = overlapping(&current);
-        prop_assert!(found.is_subset(&expected), "{found:?}\n{expected:?}");
-        let is_found = |(zone, network): &(RowId, Network)| {
-            overlaps.iter().any(|o| o.zones.contains_key(zone) && o.network.contains(network))
-        };
-        prop_assert!(expected.iter().all(is_found), "{found:?}\n{expected:?}");
+        let conflicts = contents.routes.prefixes().flat_map(|prefix| {
+            let conflicts = contents.overlaps.conflicts_at(prefix).iter();
+            conflicts.map(move |conflict| (conflict.zone, prefix))
+        });
+        prop_assert_eq!(conflicts.collect::<BTreeSet<_>>(), overlapping(&current));
 
         contents.apply(current.keys().map(|id| (*id, None)));
         contents.issues();

@@ -9,7 +9,10 @@
 //!     route az1 ts 10.16.0.1/16 169.254.100.41
 //!     join az1 41 10.16.0.1/16
 //!
-//! `port` is named as Kube-OVN does it, `plain-port` is not. `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
+//! `port` is named as Kube-OVN does it, `plain-port` is not. Its addresses are separated by commas, and in a /24 unless
+//! they have a length; its router may follow its gateway. A gateway's tunnel type may follow its address. `static` and
+//! `vip` are routes of other origins; a route's table may follow its next hop. `ts` has the mark of Kube-OVN.
+//! `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
 
 use crate::input::{Row, RowChange, RowId};
 use crate::view::Platform;
@@ -28,6 +31,18 @@ pub fn changes(text: &str) -> Vec<RowChange> {
     lines.flat_map(line_changes).collect()
 }
 
+fn port_address(number: u32, addresses: &str) -> String {
+    let mac = number.to_be_bytes().map(|byte| format!("{byte:02x}"));
+    let addresses = addresses
+        .split(',')
+        .map(|address| match address.contains('/') {
+            true => address.to_owned(),
+            false => format!("{address}/24"),
+        });
+    let addresses: Vec<String> = addresses.collect();
+    format!("02:00:{} {}", mac.join(":"), addresses.join(" "))
+}
+
 fn line_changes(line: &str) -> Vec<RowChange> {
     if let Some(line) = line.strip_prefix('-') {
         let rows = line_changes(line.trim());
@@ -36,6 +51,11 @@ fn line_changes(line: &str) -> Vec<RowChange> {
     let words: Vec<&str> = line.split_whitespace().collect();
     let word = |i: usize| words.get(i).copied().unwrap_or_default().to_owned();
     let zone = Some(id(&format!("zone {}", word(1))));
+    // Ports of different zones and routers differ in their keys and MAC addresses: az1 has the number 1.
+    let number = match word(1).trim_start_matches("az").parse::<u32>() {
+        Ok(number) if words.len() <= 5 => number,
+        _ => id(&format!("{} {}", word(1), word(5))) as u32,
+    };
     let row = match words[0] {
         kind @ ("switch" | "router") => Row::Switch {
             name: word(1),
@@ -63,7 +83,7 @@ fn line_changes(line: &str) -> Vec<RowChange> {
                 tunnels: vec![tunnel],
             };
             let address = word(3);
-            let kind = "geneve".to_owned();
+            let kind = words.get(4).unwrap_or(&"geneve").to_string();
             return vec![
                 (id(line), Some(gateway)),
                 (tunnel, Some(Row::Tunnel { kind, address })),
@@ -73,18 +93,21 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             zone,
             name: match kind {
                 "port" => format!("{}-{}", word(2), word(1)),
-                _ => format!("lsp-{}-lr1", word(2)),
+                _ => format!("lsp-{}-{}{}", word(2), word(1), word(5)),
             },
             switch: word(2),
             kind: None,
-            gateway: Some(format!("chassis-{}", word(4))).filter(|_| words.len() > 4),
-            address: format!("02:00:00:00:00:01 {}/24", word(3)),
-            key: 1,
-            router: String::new(),
+            gateway: Some(format!("chassis-{}", word(4)))
+                .filter(|_| words.len() > 4 && words[4] != "none"),
+            address: port_address(number, &word(3)),
+            key: number.into(),
+            router: word(5),
         },
-        "route" => Row::Route {
+        kind @ ("route" | "static" | "vip") => Row::Route {
             names_router: None,
-            origin: "connected".to_owned(),
+            origin: kind
+                .replace("route", "connected")
+                .replace("vip", "loadbalancer"),
             zone,
             switch: word(2),
             table: word(5),

@@ -222,7 +222,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
                 kind: None,
                 gateway: Some(format!("chassis-{gateway}")),
                 address: format!("02:00:00:00:00:01 {address}/24"),
-                key: 1,
+                key: (crate::contents::tests::rows::id(&format!("{zone} {address}")) as u32).into(),
                 router: String::new(),
             };
             vec![(format!("{zone} port {switch}"), port)]

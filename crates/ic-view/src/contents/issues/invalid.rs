@@ -1,0 +1,133 @@
+//! Prefixes and addresses that cannot be read. OVN ignores them; what is lost by that has issues of its own.
+
+use super::mend::MAX_MENDED;
+use super::named_zones::{NamedZone, text_key};
+use super::{CONFLICT_GRACE, list};
+use crate::contents::{Contents, parse_subnet, uuid};
+use crate::finding::{Issue, column_argument, key};
+use crate::text::{Span, Text};
+use crate::view::{Command, FindingKind, Severity, Subject};
+
+/// Returns an issue for each zone with routes whose prefix cannot be read.
+pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
+    let zones = contents
+        .zones
+        .iter()
+        .filter(|(_, it)| !it.invalid_routes.is_empty());
+    let zones = NamedZone::sorted(contents, zones.map(|(id, _)| *id));
+    let issues = zones.iter().filter_map(|zone| {
+        let ids = &contents.zones.get(&zone.id)?.invalid_routes;
+        let prefix = contents.routes.get(ids.first()?)?.network.to_string();
+        let what = Text::new()
+            .name(&zone.name)
+            .plain(" advertises \"")
+            .name(prefix);
+        let what = what.plain("\", which is not a prefix");
+        let remedy = "Remove the route, and mend the program that wrote it.".into();
+        let mut issue = zone.issue(
+            FindingKind::InvalidRow,
+            Severity::Warning,
+            "invalid",
+            what,
+            remedy,
+        );
+        issue.effect = "No zone learns it.".into();
+        if ids.len() > 1 {
+            issue.evidence =
+                Text::new().plain(format!("{} of its routes have such a prefix.", ids.len()));
+        }
+        let remove = |id: &_| Command::new("", format!("ovn-ic-sbctl destroy Route {}", uuid(*id)));
+        issue.commands = ids.iter().take(MAX_MENDED).map(remove).collect();
+        issue.grace = CONFLICT_GRACE;
+        Some(issue)
+    });
+    issues.collect()
+}
+
+/// Returns an issue for each zone with a port or a tunnel whose address cannot be read, and for each such switch.
+pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
+    let topology = &contents.topology;
+    let ports = contents.zones.keys().flat_map(|zone| topology.ports(*zone));
+    let ports = ports.filter_map(|port| {
+        let show = format!("ovn-ic-sbctl list Port_Binding {}", uuid(port.id));
+        let value = port.addresses.invalid.clone()?;
+        Some((
+            port.zone,
+            "Port ",
+            &port.name,
+            value,
+            Command::new("", show),
+        ))
+    });
+    let gateways = topology.gateways.values().filter_map(|gateway| {
+        let (_, value) = gateway.tunnels.iter().find(|(_, it)| it.ip().is_none())?;
+        let show = Command::new(
+            &gateway.host,
+            "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip",
+        );
+        Some((
+            gateway.zone,
+            "Gateway ",
+            &gateway.host,
+            value.to_string(),
+            show,
+        ))
+    });
+    let mut found: Vec<_> = ports.chain(gateways).collect();
+    found.sort_by_key(|(zone, ..)| *zone);
+    found.dedup_by_key(|(zone, ..)| *zone);
+    let of_zones = found.into_iter().map(|(zone, noun, name, value, command)| {
+        let zone = NamedZone::new(contents, zone);
+        let what = Text::from(noun).name(name).plain(" of ").name(&zone.name);
+        let what = what
+            .plain(" has \"")
+            .name(value)
+            .plain("\", which is not an address");
+        let remedy = "Correct it in that zone.".into();
+        let mut issue = zone.issue(
+            FindingKind::InvalidRow,
+            Severity::Warning,
+            "invalid-address",
+            what,
+            remedy,
+        );
+        issue.commands = vec![command];
+        issue.grace = CONFLICT_GRACE;
+        issue
+    });
+    let of_switches = contents
+        .switches
+        .wanted()
+        .filter_map(|name| invalid_subnets(contents, name));
+    of_zones.chain(of_switches).collect()
+}
+
+fn invalid_subnets(contents: &Contents, switch: &str) -> Option<Issue> {
+    let invalid = contents
+        .switches
+        .subnets(switch)
+        .filter(|it| parse_subnet(it).is_err());
+    let invalid: Vec<Span> = invalid.map(|text| Span::Name(text.to_owned())).collect();
+    invalid.first()?;
+    let what = Text::from("The subnet of transit switch ")
+        .name(switch)
+        .plain(" is not valid: ");
+    let mut issue = Issue::new(
+        FindingKind::InvalidRow,
+        Severity::Warning,
+        key("invalid-subnet", &[text_key(switch)]),
+        list(what, invalid.into_iter(), "words"),
+        Text::from("Correct its ")
+            .code("external_ids:subnet")
+            .plain("."),
+    );
+    issue.effect = "Zones that join cannot draw an address from it.".into();
+    let line = format!(
+        "ovn-ic-nbctl find Transit_Switch {}",
+        column_argument("name", switch)
+    );
+    issue.commands = vec![Command::new("", line)];
+    issue.subjects = vec![Subject::Switch(switch.to_owned())];
+    issue.grace = CONFLICT_GRACE;
+    Some(issue)
+}

@@ -1,0 +1,219 @@
+//! Zones that share no switch with another one, and spokes without a way back.
+
+use std::cmp::Reverse;
+
+use ovsdb_util::text::shell_word;
+
+use super::mend::{self, FreeAddresses};
+use super::named_zones::{NamedZone, names, zones_key};
+use super::zones::{find, together_if_many};
+use super::{MISSING_GRACE, list};
+use crate::contents::Contents;
+use crate::contents::paths::OneWay;
+use crate::finding::Issue;
+use crate::text::{Span, Text};
+use crate::view::{Command, FindingKind, Platform, Severity};
+
+/// Returns an issue for each zone that has a gateway, but no port.
+pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+    let zones = find(contents, |_, zone| {
+        !zone.gateways.is_empty() && zone.ports.is_empty()
+    });
+    let switch = main_switch(contents);
+    together_if_many(&zones, |zones| {
+        let (has, it) = if zones.len() == 1 {
+            ("has", "it")
+        } else {
+            ("have", "them")
+        };
+        let platform = Platform::common(zones.iter().map(|zone| zone.platform));
+        let kube_ovn = Text::from("See in the log of its ")
+            .code("ovn-ic-controller")
+            .plain(" why it makes none.");
+        let other = match platform {
+            Platform::Incus => "Create a remote peer for one of its networks.",
+            _ => "Connect one of its routers to a transit switch.",
+        };
+        let mut issue = Issue::new(
+            FindingKind::NoPort,
+            Severity::Critical,
+            zones_key("no-port", zones, "several"),
+            names(Text::new(), zones).plain(format!(" {has} no port on any transit switch")),
+            platform.remedy(kube_ovn, other.into()),
+        );
+        issue.effect = Text::new().plain(format!("No zone reaches {it}."));
+        issue.evidence = Text::new().plain(format!("No row of Port_Binding belongs to {it}."));
+        issue.commands = commands(contents, &zones[0], switch, free);
+        issue
+    })
+}
+
+/// Returns an issue for each zone that is alone on all its switches, while there are others to reach. Zones that
+/// share switches in groups are meant to be apart.
+pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+    let topology = &contents.topology;
+    let Some(switch) = main_switch(contents) else {
+        return Vec::new();
+    };
+    let hosts = NamedZone::sorted(contents, topology.zones_on(switch).take(2));
+    let zones = find(contents, |id, _| {
+        topology.routed(id).next().is_some()
+            && !topology.has_neighbor(id)
+            && hosts.iter().any(|host| host.id != id)
+    });
+    let mut issues = together_if_many(&zones, |zones| {
+        let zone = &zones[0];
+        let shares = if zones.len() == 1 {
+            " shares"
+        } else {
+            " share"
+        };
+        let what = names(Text::new(), zones)
+            .plain(shares)
+            .plain(" no transit switch with ");
+        let what = match &hosts[..] {
+            [host] => what.name(&host.name),
+            _ => what.plain("other zones"),
+        };
+        let connect = Text::from("Connect its router to ").name(switch).plain(".");
+        let remedy = match zone.platform {
+            Platform::Incus => {
+                Text::from("Give the peered networks the same project and name, or set ")
+                    .code("ovn.transit.pattern")
+                    .plain(" of the integration, and peer again.")
+            }
+            platform => platform.remedy(
+                mend::rejoin_remedy(Text::new().name(&zone.name), "with a port on each switch"),
+                connect,
+            ),
+        };
+        let mut issue = Issue::new(
+            FindingKind::NoPath,
+            Severity::Critical,
+            zones_key("alone", zones, "several"),
+            what,
+            remedy,
+        );
+        let own: Vec<Span> = topology
+            .routed(zone.id)
+            .map(|it| Span::Name(it.switch.clone()))
+            .collect();
+        let evidence = Text::new().name(&zone.name).plain(" is the only zone on ");
+        issue.evidence = list(evidence, own.into_iter(), "switches").plain(".");
+        issue.effect = Text::from("No zone reaches ").name(&zone.name).plain(".");
+        issue.commands = match zone.platform {
+            Platform::Incus => vec![zone.command("incus network integration list")],
+            platform => platform.commands(
+                mend::rejoin(zone),
+                connect_commands(contents, zone, switch, free),
+            ),
+        };
+        issue
+    });
+    // The zone that the others are to join is as much alone.
+    if let ([host], Some(issue)) = (&hosts[..], issues.first_mut())
+        && !topology.has_neighbor(host.id)
+    {
+        issue.subjects.push(host.subject());
+    }
+    issues
+}
+
+/// Returns the transit switch with the most zones.
+fn main_switch(contents: &Contents) -> Option<&str> {
+    let switches = contents.switches.wanted();
+    switches.min_by_key(|switch| Reverse(contents.topology.zones_on(switch).count()))
+}
+
+fn commands(
+    contents: &Contents,
+    zone: &NamedZone,
+    switch: Option<&str>,
+    free: &mut FreeAddresses,
+) -> Vec<Command> {
+    let other = match (zone.platform, switch) {
+        (Platform::Incus, _) => {
+            vec![zone.command("incus network peer create NETWORK PEER INTEGRATION --type=remote")]
+        }
+        (_, Some(switch)) => connect_commands(contents, zone, switch, free),
+        (_, None) => vec![Command::new("", "ovn-ic-nbctl ts-add ts")],
+    };
+    let log = zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller");
+    zone.platform.commands([log], other)
+}
+
+/// Returns the commands that connect the router of a zone to a switch. Empty if the rows lack a value.
+fn connect_commands(
+    contents: &Contents,
+    zone: &NamedZone,
+    switch: &str,
+    free: &mut FreeAddresses,
+) -> Vec<Command> {
+    let used = contents
+        .survey
+        .networks
+        .get(switch)
+        .filter(|it| !it.is_empty());
+    let networks = used
+        .cloned()
+        .unwrap_or_else(|| contents.switches.networks(switch));
+    let addresses = networks.into_iter().filter_map(|it| free.draw(switch, it));
+    let addresses: Vec<String> = addresses.map(|it| it.to_string()).collect();
+    let gateways = contents
+        .zones
+        .get(&zone.id)
+        .into_iter()
+        .flat_map(|it| &it.gateways);
+    let gateway = gateways.filter_map(|id| contents.gateway(*id)).min();
+    let Some(gateway) = gateway.filter(|_| !addresses.is_empty()) else {
+        return Vec::new();
+    };
+    let router = mend::router(contents.topology.routed(zone.id).next().map(AsRef::as_ref));
+    let name = format!("{switch}-{}", zone.name);
+    let [lrp, lsp] = ["lrp", "lsp"].map(|kind| shell_word(format!("{kind}-{name}")));
+    let (mac, addresses) = (mend::mac_for(&name), addresses.join(" "));
+    let (switch, chassis) = (shell_word(switch), shell_word(&gateway.chassis));
+    let lines = [
+        format!("ovn-nbctl lrp-add {router} {lrp} {mac} {addresses}"),
+        format!("ovn-nbctl lrp-set-gateway-chassis {lrp} {chassis}"),
+        format!("ovn-nbctl lsp-add {switch} {lsp} -- lsp-set-type {lsp} router"),
+        format!(
+            "ovn-nbctl lsp-set-addresses {lsp} router -- lsp-set-options {lsp} router-port={lrp}"
+        ),
+    ];
+    lines.map(|line| zone.command(line)).into()
+}
+
+/// Returns an issue for each spoke that its hub leads other spokes to, but not back.
+pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
+    let issues = contents.one_ways().into_iter().map(|way| {
+        let OneWay { hub, spoke, other, subnet } = way;
+        let [hub, spoke, other] = [hub, spoke, other].map(|id| NamedZone::new(contents, id));
+        let what = Text::new().name(&spoke.name).plain(" has no way back to ").address(subnet.to_string());
+        let remedy = Text::from("Give the router of ")
+            .name(&hub.name)
+            .plain(" a static route to that subnet, which it then advertises.");
+        let what = what.plain(" of ").name(&other.name);
+        let mut issue = spoke.issue(FindingKind::NoPath, Severity::Critical, "way-back", what, remedy);
+        issue.evidence = Text::new()
+            .name(&hub.name)
+            .plain(" leads ")
+            .name(&other.name)
+            .plain(" to it by a static route, and advertises none for the other direction. Routes that were set by hand are not seen.");
+        issue.effect = "Packets arrive, and their replies are lost.".into();
+        let topology = &contents.topology;
+        let routes = contents.routes.connected_at(subnet).filter(|it| it.zone == other.id);
+        let lines = routes.filter_map(|route| {
+            let port = topology.routed_on(hub.id, &route.entrance.switch).first()?;
+            let (router, hop) = (mend::router(Some(port)), route.entrance.next_hop.ip()?);
+            Some(format!("ovn-nbctl lr-route-add {router} {subnet} {hop}"))
+        });
+        let plain = lines.min().map(|line| hub.command(line));
+        let kube_ovn = hub.command(mend::EDIT_ROUTES);
+        issue.commands = hub.platform.commands([kube_ovn], plain);
+        issue.subjects.extend([other.subject(), hub.subject()]);
+        issue.grace = MISSING_GRACE;
+        issue
+    });
+    issues.collect()
+}

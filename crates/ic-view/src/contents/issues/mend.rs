@@ -1,0 +1,120 @@
+//! Remedies and commands that several issues share. They have the values of the rows, so they work as printed.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use ipnet::IpNet;
+use ovsdb_util::text::shell_word;
+
+use super::named_zones::NamedZone;
+use crate::contents::paths::{Clash, Topology, TransitPort};
+use crate::text::Text;
+use crate::view::Command;
+
+/// Maximum number of zones or ports that an issue has commands for.
+pub const MAX_MENDED: usize = 8;
+
+/// The command that edits the static routes of Kube-OVN's default VPC.
+pub const EDIT_ROUTES: &str = "kubectl edit vpc ovn-cluster  # staticRoutes";
+
+/// Returns shell text for the name of the router's port behind a port. Only the zone's own database has it.
+pub fn router_port(port: &TransitPort) -> String {
+    let name = shell_word(&port.name);
+    format!("\"$(ovn-nbctl get Logical_Switch_Port {name} options:router-port | xargs)\"")
+}
+
+/// Returns shell text for the router behind a port. Without one, it works in a zone that has a single router.
+pub fn router(port: Option<&TransitPort>) -> String {
+    match port.filter(|port| !port.router.is_empty()) {
+        Some(port) => shell_word(&port.router),
+        None => "$(ovn-nbctl --bare --columns=_uuid list Logical_Router)".to_owned(),
+    }
+}
+
+/// Returns the command that gives a port these addresses, in the place of those of the same families.
+pub fn set_addresses(zone: &NamedZone, port: &TransitPort, addresses: &[IpNet]) -> Command {
+    let is_replaced = |old: &IpNet| {
+        let mut new = addresses.iter();
+        new.any(|new| new.addr().is_ipv6() == old.addr().is_ipv6())
+    };
+    let kept = port.addresses.networks.iter().filter(|it| !is_replaced(it));
+    let all: Vec<String> = addresses.iter().chain(kept).map(quoted).collect();
+    let networks = shell_word(format!("networks={}", all.join(",")));
+    let port = router_port(port);
+    zone.command(format!(
+        "ovn-nbctl set Logical_Router_Port {port} {networks}"
+    ))
+}
+
+/// Returns an address as a member of a set for `ovn-nbctl`, which takes a colon for a separator.
+pub fn quoted(address: &IpNet) -> String {
+    match address {
+        IpNet::V4(_) => address.to_string(),
+        IpNet::V6(_) => format!("\"{address}\""),
+    }
+}
+
+/// Returns how Kube-OVN makes the ports of a zone again. It removes the zone's rows by itself.
+pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
+    Text::from("Let ")
+        .append(who)
+        .plain(" join again, ")
+        .append(purpose.into())
+        .plain(": turn ")
+        .code("enable-ic")
+        .plain(" off there, then on.")
+}
+
+/// Returns the commands for [`rejoin_remedy`].
+pub fn rejoin(zone: &NamedZone) -> [Command; 2] {
+    ["enable-ic: \"false\"", "enable-ic: \"true\""].map(|setting| zone.edit_config(setting))
+}
+
+/// Addresses that no port has. None is drawn twice, so the remedies of all issues can be followed at once.
+pub struct FreeAddresses<'a> {
+    topology: &'a Topology,
+    /// The number of addresses that were tried, by switch and network.
+    tried: HashMap<(String, IpNet), u32>,
+}
+
+impl<'a> FreeAddresses<'a> {
+    pub fn new(topology: &'a Topology) -> FreeAddresses<'a> {
+        let tried = HashMap::new();
+        FreeAddresses { topology, tried }
+    }
+
+    /// Returns a free address with the length of its network. `None` if the network is full.
+    pub fn draw(&mut self, switch: &str, network: IpNet) -> Option<IpNet> {
+        let host_bits = u32::from(network.max_prefix_len() - network.prefix_len());
+        let hosts = (1_u32 << host_bits.min(24)).saturating_sub(2);
+        // People number their zones upwards from 1, so the first candidates go downwards from 254.
+        let first = hosts.min(254);
+        let tried = self.tried.entry((switch.to_owned(), network)).or_default();
+        while *tried < hosts {
+            let host = if *tried < first {
+                first - *tried
+            } else {
+                *tried + 1
+            };
+            *tried += 1;
+            let address: IpAddr = match network.network() {
+                IpAddr::V4(base) => Ipv4Addr::from_bits(base.to_bits() | host).into(),
+                IpAddr::V6(base) => Ipv6Addr::from_bits(base.to_bits() | u128::from(host)).into(),
+            };
+            if self
+                .topology
+                .claimants(switch, Clash::Address(address))
+                .is_empty()
+            {
+                return IpNet::new(address, network.prefix_len()).ok();
+            }
+        }
+        None
+    }
+}
+
+/// Returns a locally administered MAC address that depends on a port's name alone.
+pub fn mac_for(port: &str) -> Clash {
+    let [a, b, c, d] = super::named_zones::hash(port).to_be_bytes();
+    Clash::Mac([0x02, 0x1c, a, b, c, d])
+}

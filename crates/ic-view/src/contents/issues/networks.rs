@@ -1,0 +1,152 @@
+//! Ports that are not in the network of the others on their switch.
+
+use std::collections::{BTreeMap, HashSet};
+
+use ipnet::IpNet;
+use ovsdb_util::text::shell_word;
+
+use super::MISSING_GRACE;
+use super::mend::{self, FreeAddresses, MAX_MENDED};
+use super::named_zones::NamedZone;
+use crate::contents::Contents;
+use crate::contents::paths::{Stray, TransitPort};
+use crate::finding::Issue;
+use crate::input::RowId;
+use crate::text::Text;
+use crate::view::{Command, FindingKind, Severity, Subject};
+
+/// Returns an issue for each zone with such ports.
+pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+    let mut zones: BTreeMap<RowId, Vec<&Stray>> = BTreeMap::new();
+    let mut astray: HashSet<(RowId, &str)> = HashSet::new();
+    for stray in &contents.survey.strays {
+        zones.entry(stray.port.zone).or_default().push(stray);
+        astray.insert((stray.port.zone, &stray.port.switch));
+    }
+    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let issues = named.iter().filter_map(|zone| {
+        let strays = zones.get(&zone.id)?;
+        let lost = strays.iter().find(|it| !has_spare(contents, it, &astray));
+        let mut issue = issue(contents, zone, lost.or(strays.first())?);
+        if lost.is_none() {
+            issue.severity = Severity::Warning;
+            issue.effect = "Traffic takes another transit switch, so this one is no spare.".into();
+        }
+        let plain = commands(zone, strays, free);
+        issue.commands = zone.platform.commands(mend::rejoin(zone), plain);
+        issue.subjects = strays
+            .iter()
+            .map(|stray| Subject::Port {
+                zone: zone.name.clone(),
+                switch: stray.port.switch.clone(),
+            })
+            .collect();
+        issue.subjects.dedup();
+        Some(issue)
+    });
+    issues.collect()
+}
+
+/// Returns whether the stray's router has another switch that links it with all zones of this one. Routers do not use
+/// a next hop outside their networks, so no packet is lost then.
+fn has_spare(contents: &Contents, stray: &Stray, astray: &HashSet<(RowId, &str)>) -> bool {
+    let (topology, port) = (&contents.topology, &stray.port);
+    let mut spares = topology
+        .routed(port.zone)
+        .filter(|it| it.router == port.router);
+    spares.any(|spare| {
+        let is_linked = |zone: RowId| {
+            let mut entrances = contents
+                .entrances(zone)
+                .filter(|it| it.switch == spare.switch);
+            let is_ipv6 = stray.network.addr().is_ipv6();
+            !astray.contains(&(zone, spare.switch.as_str()))
+                && entrances.any(|it| it.next_hop.ip().is_some_and(|hop| hop.is_ipv6() == is_ipv6))
+        };
+        is_linked(port.zone) && topology.zones_on(&port.switch).all(is_linked)
+    })
+}
+
+fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
+    let Stray {
+        port,
+        network,
+        other,
+    } = stray;
+    let (is_ipv6, other_zone) = (network.addr().is_ipv6(), contents.zone_name(other.zone));
+    let address = |port: &TransitPort| {
+        let mut all = port.addresses.networks.iter();
+        all.find(|it| it.addr().is_ipv6() == is_ipv6)
+            .map(IpNet::to_string)
+    };
+    let what = Text::new().name(&zone.name);
+    let what = match address(port) {
+        Some(address) => what
+            .plain(" has ")
+            .address(address)
+            .plain(" on ")
+            .name(&port.switch)
+            .plain(", outside the network of "),
+        None => what
+            .plain(" has no address on ")
+            .name(&port.switch)
+            .plain(" in the network of "),
+    };
+    let has_address = port.addresses.ips().next().is_some();
+    let plain = match has_address {
+        true => Text::from("Give its router port an address in ")
+            .address(network.to_string())
+            .plain("."),
+        false => Text::from("See whether its router is enabled, and has the port that ")
+            .code("options:router-port")
+            .plain(" names."),
+    };
+    let kube_ovn = mend::rejoin_remedy(
+        Text::new().name(&zone.name),
+        "with an address in the switch's subnet",
+    );
+    let remedy = zone.platform.remedy(kube_ovn, plain);
+    let mut issue = zone.issue(
+        FindingKind::NoPath,
+        Severity::Critical,
+        "network",
+        what.name(&other_zone),
+        remedy,
+    );
+    issue.evidence = Text::from("Port ")
+        .name(&other.name)
+        .plain(" has ")
+        .address(address(other).unwrap_or_else(|| network.to_string()))
+        .plain(". A router only uses a next hop within a network of its own port.");
+    issue.effect = Text::new()
+        .name(&zone.name)
+        .plain(" and ")
+        .name(other_zone)
+        .plain(" do not reach each other over ")
+        .name(&port.switch)
+        .plain(".");
+    issue.grace = MISSING_GRACE;
+    issue
+}
+
+fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Vec<Command> {
+    let ports = strays
+        .chunk_by(|a, b| a.port.id == b.port.id)
+        .take(MAX_MENDED);
+    let commands = ports.filter_map(|strays| {
+        let port = &strays.first()?.port;
+        if port.addresses.ips().next().is_none() {
+            let name = shell_word(&port.name);
+            return Some(zone.command(format!("ovn-nbctl lsp-get-options {name}")));
+        }
+        let addresses = strays.iter().filter_map(|Stray { network, .. }| {
+            // With a wrong prefix length, the address itself can stay.
+            let own = port.addresses.ips().find(|it| network.contains(it));
+            let own = own.and_then(|it| IpNet::new(it, network.prefix_len()).ok());
+            own.or_else(|| free.draw(&port.switch, *network))
+        });
+        let addresses: Vec<IpNet> = addresses.collect();
+        (!addresses.is_empty()).then(|| mend::set_addresses(zone, port, &addresses))
+    });
+    commands.collect()
+}

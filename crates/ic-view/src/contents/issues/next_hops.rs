@@ -1,0 +1,176 @@
+//! Routes whose next hop leads to no port.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv6Addr;
+
+use ipnet::{IpNet, Ipv6Net};
+use ovsdb_util::text::shell_word;
+
+use super::mend::{self, FreeAddresses, MAX_MENDED};
+use super::named_zones::{NamedZone, hash};
+use super::{CONFLICT_GRACE, MISSING_GRACE, list};
+use crate::contents::Contents;
+use crate::contents::paths::{HopFault, TransitPort};
+use crate::contents::routes::Entrance;
+use crate::finding::Issue;
+use crate::input::RowId;
+use crate::text::{Span, Text};
+use crate::view::{Command, FindingKind, Severity};
+
+/// Returns an issue for each zone with such routes.
+pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+    let present = contents
+        .zones
+        .keys()
+        .flat_map(|id| contents.entrances(*id).map(|it| (*id, it)));
+    let deleted = contents
+        .fleeting
+        .iter()
+        .map(|(zone, it)| (*zone, it.as_ref()));
+    let mut zones: BTreeMap<RowId, BTreeSet<(HopFault, &Entrance)>> = BTreeMap::new();
+    for (zone, entrance) in present.chain(deleted) {
+        if let Err(fault) = contents.topology.next_hop(zone, entrance) {
+            zones.entry(zone).or_default().insert((fault, entrance));
+        }
+    }
+    let mut added = AddedAddresses {
+        free,
+        commands: BTreeMap::new(),
+    };
+    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let issues = named.iter().filter_map(|zone| {
+        let faults = zones.get(&zone.id)?;
+        let link_local = faults
+            .iter()
+            .filter(|(fault, _)| *fault == HopFault::LinkLocal);
+        let switches: BTreeSet<&str> = link_local.map(|(_, it)| it.switch.as_str()).collect();
+        Some(match switches.is_empty() {
+            true => unknown(zone, faults.iter().map(|(_, entrance)| *entrance)),
+            false => without_ipv6(contents, zone, &switches, &mut added),
+        })
+    });
+    issues.collect()
+}
+
+fn unknown<'a>(zone: &NamedZone, entrances: impl Iterator<Item = &'a Entrance>) -> Issue {
+    let addresses: BTreeSet<_> = entrances.map(|entrance| &entrance.next_hop).collect();
+    let addresses = addresses
+        .into_iter()
+        .map(|it| Span::Address(it.to_string()));
+    let what = Text::from("Routes of ").name(&zone.name).plain(" lead to ");
+    let what = list(what, addresses, "addresses").plain(", which none of its ports has");
+    let remedy = Text::from("See whether its ")
+        .code("ovn-ic")
+        .plain(" runs: it replaces such routes.");
+    let mut issue = zone.issue(
+        FindingKind::UnknownNextHop,
+        Severity::Critical,
+        "next-hop",
+        what,
+        remedy,
+    );
+    issue.evidence =
+        "A next hop must be an address of the zone's own port on the same transit switch.".into();
+    issue.effect = "Traffic to these subnets is lost.".into();
+    issue.commands = zone.platform.ovn_ic_log(&zone.name);
+    issue.grace = MISSING_GRACE;
+    issue
+}
+
+fn without_ipv6(
+    contents: &Contents,
+    zone: &NamedZone,
+    switches: &BTreeSet<&str>,
+    added: &mut AddedAddresses,
+) -> Issue {
+    let names = switches.iter().map(|name| Span::Name((*name).to_owned()));
+    let what = Text::new()
+        .name(&zone.name)
+        .plain(" has IPv6 subnets, but no IPv6 address on ");
+    let remedy = zone.platform.remedy(
+        Text::from("Add an IPv6 network to the ")
+            .code("subnet")
+            .plain(" of the switch. ")
+            .append(mend::rejoin_remedy(
+                "each zone".into(),
+                "with an address in it",
+            )),
+        "Give the router ports on that switch IPv6 addresses in one network.".into(),
+    );
+    let what = list(what, names, "switches");
+    let mut issue = zone.issue(
+        FindingKind::UnknownNextHop,
+        Severity::Critical,
+        "next-hop",
+        what,
+        remedy,
+    );
+    issue.evidence =
+        "Their next hop is a link-local address, and no ovn-ic learns such a route. Its own \
+        ovn-ic deletes and inserts it without end."
+            .into();
+    issue.effect = "No zone has a route to these subnets.".into();
+    let (mut kube_ovn, mut plain) = (Vec::new(), Vec::new());
+    for switch in switches.iter().take(MAX_MENDED) {
+        let declared = contents.switches.networks(switch);
+        let used = contents.survey.networks.get(*switch).into_iter().flatten();
+        let known = used.clone().chain(&declared).find(|it| it.addr().is_ipv6());
+        let network = known.copied().unwrap_or_else(|| private_network(switch));
+        if !declared.contains(&network) {
+            let ipv4 = declared.iter().chain(used).find(|it| it.addr().is_ipv4());
+            let all: Vec<String> = ipv4
+                .into_iter()
+                .chain([&network])
+                .map(IpNet::to_string)
+                .collect();
+            let (name, subnet) = (shell_word(switch), all.join(","));
+            let line = format!(
+                "ovn-ic-nbctl set Transit_Switch {name} 'external_ids:subnet=\"{subnet}\"'"
+            );
+            kube_ovn.push(Command::new("", line));
+        }
+        // If the switch has no IPv6 network yet, the others need an address too.
+        let others = contents
+            .topology
+            .zones_on(switch)
+            .filter(|it| *it != zone.id);
+        let zones = std::iter::once(zone.id).chain(others);
+        let ports = zones.flat_map(|id| contents.topology.routed_on(id, switch));
+        let ports = ports.filter(|port| port.networks(true).next().is_none());
+        let ports = ports.take(MAX_MENDED);
+        plain.extend(ports.filter_map(|port| added.command(contents, port, network)));
+    }
+    kube_ovn.extend(mend::rejoin(zone));
+    issue.commands = zone.platform.commands(kube_ovn, plain);
+    issue.grace = CONFLICT_GRACE;
+    issue
+}
+
+/// The commands that add an IPv6 address to ports. The issues of several zones have the same one for a port.
+struct AddedAddresses<'a, 'b> {
+    free: &'a mut FreeAddresses<'b>,
+    commands: BTreeMap<RowId, Option<Command>>,
+}
+
+impl AddedAddresses<'_, '_> {
+    fn command(
+        &mut self,
+        contents: &Contents,
+        port: &TransitPort,
+        network: IpNet,
+    ) -> Option<Command> {
+        let command = self.commands.entry(port.id).or_insert_with(|| {
+            let address = shell_word(mend::quoted(&self.free.draw(&port.switch, network)?));
+            let name = mend::router_port(port);
+            let line = format!("ovn-nbctl add Logical_Router_Port {name} networks {address}");
+            Some(Command::new(contents.zone_name(port.zone), line))
+        });
+        command.clone()
+    }
+}
+
+/// Returns a unique local network that depends on the name of a switch alone.
+fn private_network(switch: &str) -> IpNet {
+    let address = 0xfd1c << 112 | u128::from(hash(switch)) << 80;
+    Ipv6Net::new_assert(Ipv6Addr::from_bits(address), 64).into()
+}

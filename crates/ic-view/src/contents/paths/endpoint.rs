@@ -1,0 +1,124 @@
+//! The ends of a trace, as people type them.
+
+use std::net::{IpAddr, SocketAddr};
+
+use ipnet::IpNet;
+
+use crate::contents::{Contents, parse_subnet};
+use crate::input::RowId;
+use crate::text::Text;
+
+/// Where a trace begins or ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Endpoint {
+    Zone(RowId),
+    /// A subnet, or an address with the longest prefix.
+    Network(IpNet),
+}
+
+/// Returns a text without what copying adds around it: spaces, a byte order mark, quotes, and a comma.
+fn clean(text: &str) -> &str {
+    text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\u{200b}\"'`“”‘’,;".contains(c))
+}
+
+/// Reads an address or a subnet. `10.16.0.2/16` is an address, as `ip address` prints it; `10.16.0.0/16` is a subnet.
+fn parse_network(text: &str) -> Result<IpNet, String> {
+    let with_port = text.parse::<SocketAddr>().map(|it| it.ip().to_string());
+    let text = with_port.unwrap_or_else(|_| text.replace(['[', ']'], ""));
+    let (address, length) = match text.split_once('/') {
+        Some((address, length)) => (address, Some(length.trim())),
+        None => (text.as_str(), None),
+    };
+    // The scope of a link-local address, as in fe80::1%eth0.
+    let address = address.split('%').next().unwrap_or_default().trim();
+    let network = match length {
+        Some(length) => parse_subnet(&format!("{address}/{length}"))?,
+        None => address.parse::<IpAddr>().map_err(|_| String::new())?.into(),
+    };
+    let network = if network == network.trunc() {
+        network
+    } else {
+        network.addr().into()
+    };
+    Ok(match (network.addr(), network.addr().to_canonical()) {
+        (IpAddr::V6(_), mapped @ IpAddr::V4(_)) => {
+            IpNet::new(mapped, network.prefix_len().saturating_sub(96)).unwrap_or(network)
+        }
+        _ => network,
+    })
+}
+
+impl Contents {
+    /// Reads an end of a trace. The name of a zone goes before an address that is spelled the same.
+    ///
+    /// # Errors
+    /// A sentence that says what is wrong with it.
+    pub(super) fn endpoint(&self, typed: &str) -> Result<Endpoint, Text> {
+        let text = clean(typed);
+        if let Some(zone) = self.zone_id(typed).or_else(|| self.zone_id(text)) {
+            return Ok(Endpoint::Zone(zone));
+        }
+        let why = match parse_network(text) {
+            Ok(network) => return Ok(Endpoint::Network(network)),
+            Err(why) => why,
+        };
+        let lower = text.to_lowercase();
+        let mut zones = self
+            .zone_names
+            .iter()
+            .filter(|(name, _)| name.0.to_lowercase() == lower);
+        if let (Some((_, zone)), None) = (zones.next(), zones.next()) {
+            return Ok(Endpoint::Zone(*zone));
+        }
+        let text = Text::from("\"")
+            .name(text)
+            .plain("\" is not an address, a subnet or the name of a zone");
+        Err(match why.ends_with("prefix length") {
+            true => text.plain(": its prefix length is not valid."),
+            false => text.plain("."),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_are_read_as_people_type_them() {
+        for (typed, expected) in [
+            (" \u{feff}\"10.16.0.2\",\r", "10.16.0.2/32"),
+            ("10.16.0.2/16", "10.16.0.2/32"),
+            ("10.16.0.0 / 16", "10.16.0.0/16"),
+            ("10.16.0.2:8080", "10.16.0.2/32"),
+            ("[10.16.0.2]", "10.16.0.2/32"),
+            ("::FFFF:10.16.0.2", "10.16.0.2/32"),
+            ("::ffff:10.16.0.0/112", "10.16.0.0/16"),
+            ("[FD00:0:0::2]", "fd00::2/128"),
+            ("[fd00::2]:443", "fd00::2/128"),
+            ("[fd00::]/64", "fd00::/64"),
+            ("'[fd00::2/64]'", "fd00::2/128"),
+            ("fe80::1%eth0/64", "fe80::1/128"),
+            ("0.0.0.0/0", "0.0.0.0/0"),
+        ] {
+            assert_eq!(
+                parse_network(clean(typed))
+                    .map(|it| it.to_string())
+                    .as_deref(),
+                Ok(expected),
+                "{typed}"
+            );
+        }
+        for typed in [
+            "",
+            "/",
+            "10.16.0.256",
+            "10.16.0.2/33",
+            "010.16.0.2",
+            "10.16",
+            "az1",
+        ] {
+            assert!(parse_network(clean(typed)).is_err(), "{typed}");
+        }
+    }
+}

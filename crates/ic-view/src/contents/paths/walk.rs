@@ -1,0 +1,366 @@
+//! Follows a packet from a router to its destination, in one direction.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use ipnet::IpNet;
+
+use super::links::{Clash, GatewayFault, HopFault, SwitchFault, common_tunnel};
+use super::topology::TransitPort;
+use crate::contents::Contents;
+use crate::contents::routes::{Entrance, Origin, Route};
+use crate::input::RowId;
+
+/// Maximum number of zones that a walk passes through. Beyond it, the rows are taken to end.
+const MAX_ZONES: usize = 16;
+
+/// A router of a zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Site<'a> {
+    pub zone: RowId,
+    /// See [`TransitPort::router`]. `None` for all routers of the zone.
+    pub router: Option<&'a str>,
+}
+
+impl<'a> Site<'a> {
+    pub fn whole(zone: RowId) -> Site<'a> {
+        Site { zone, router: None }
+    }
+
+    pub fn of(port: &'a TransitPort) -> Site<'a> {
+        let (zone, router) = (port.zone, Some(port.router.as_str()));
+        Site { zone, router }
+    }
+}
+
+/// A missing link.
+#[derive(Debug, Clone, Copy)]
+pub enum Fault<'a> {
+    /// The subnet `outer` of `owner` also has addresses of the route `inner` of `zone`.
+    Overlap {
+        zone: RowId,
+        inner: IpNet,
+        owner: RowId,
+        outer: IpNet,
+    },
+    /// The route is in a table that the router is not seen to use.
+    Table,
+    Hop(HopFault),
+    /// The router has no address of the next hop's family.
+    Family,
+    /// The next hop is not in a network of the router's port.
+    Network,
+    Clash(Clash, &'a TransitPort, &'a TransitPort),
+    Switch(SwitchFault),
+    Gateway(GatewayFault, &'a TransitPort),
+    Tunnel,
+}
+
+/// The way from one zone to the next one.
+#[derive(Debug, Clone)]
+pub struct Step<'a> {
+    /// The zone that it leads to.
+    pub zone: RowId,
+    pub prefix: IpNet,
+    /// `None` for an address on the switch itself, which needs no route.
+    pub origin: Option<Origin>,
+    pub entrance: Arc<Entrance>,
+    pub from: &'a TransitPort,
+    /// `None` if the next hop leads to no port.
+    pub to: Option<&'a TransitPort>,
+    /// The first link that is missing.
+    pub fault: Option<Fault<'a>>,
+}
+
+/// How a walk has ended, from the best to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    Arrived,
+    /// A path is there, with a missing link.
+    Broken,
+    /// No route leads there, which can be as intended.
+    Unrouted,
+}
+
+/// All paths to a destination.
+#[derive(Debug, Clone, Default)]
+pub struct Walk<'a> {
+    pub steps: Vec<Step<'a>>,
+    /// The routers of the destination's zones that packets arrive at.
+    pub arrivals: BTreeSet<Site<'a>>,
+    /// The first zone on the way that has no route, or that takes the destination for its own.
+    pub end: Option<RowId>,
+}
+
+impl<'a> Walk<'a> {
+    /// Returns the first step with a missing link.
+    pub fn fault(&self) -> Option<(&Step<'a>, Fault<'a>)> {
+        self.steps.iter().find_map(|step| Some((step, step.fault?)))
+    }
+
+    pub fn outcome(&self) -> Outcome {
+        match self.fault() {
+            Some((_, Fault::Table | Fault::Family)) => Outcome::Unrouted,
+            Some(_) => Outcome::Broken,
+            None if self.end.is_some() || self.arrivals.is_empty() => Outcome::Unrouted,
+            None => Outcome::Arrived,
+        }
+    }
+}
+
+impl Contents {
+    /// Follows the routes from a router until they reach one of the zones that have the destination.
+    pub(super) fn walk<'a>(
+        &'a self,
+        start: Site<'a>,
+        target: IpNet,
+        owners: &BTreeSet<RowId>,
+    ) -> Walk<'a> {
+        let mut walk = Walk::default();
+        let mut visited = BTreeSet::from([start]);
+        let mut queue = VecDeque::from([start]);
+        while let Some(site) = queue.pop_front() {
+            let mut routes = self.best_offers(site, target);
+            if routes.is_empty() {
+                // A route that the router does not use shows why it has none.
+                let ignored = self.offers(site, target).find(|it| !it.is_empty());
+                routes.extend(
+                    ignored
+                        .iter()
+                        .flatten()
+                        .min_by_key(|it| (it.origin, &it.entrance)),
+                );
+            }
+            if routes.is_empty() {
+                walk.end.get_or_insert(site.zone);
+            }
+            for step in routes
+                .into_iter()
+                .filter_map(|it| self.route_step(site, it, target))
+            {
+                if let (Some(next), None) = (step.to.map(Site::of), step.fault) {
+                    if owners.contains(&next.zone) {
+                        walk.arrivals.insert(next);
+                    } else if step.origin == Some(Origin::Connected) || visited.len() > MAX_ZONES {
+                        walk.end.get_or_insert(next.zone);
+                    } else if visited.insert(next) {
+                        queue.push_back(next);
+                    }
+                }
+                walk.steps.push(step);
+            }
+        }
+        walk
+    }
+
+    /// Returns the routes that a router uses for a destination: of those with the longest prefix, the connected ones or
+    /// else all.
+    pub(super) fn best_offers<'a>(&'a self, site: Site<'a>, target: IpNet) -> Vec<&'a Route> {
+        for mut routes in self.offers(site, target) {
+            routes.retain(|route| {
+                self.learner(site, &route.entrance)
+                    .is_some_and(|(_, fault)| fault.is_none())
+            });
+            let has_connected = routes.iter().any(|it| it.origin == Origin::Connected);
+            routes.retain(|it| !has_connected || it.origin == Origin::Connected);
+            if !routes.is_empty() {
+                fn way(route: &Route) -> impl Ord {
+                    (&route.entrance.switch, &route.entrance.next_hop, route.zone)
+                }
+                routes.sort_by_key(|route| (way(route), &route.entrance.table));
+                routes.dedup_by_key(|route| way(route));
+                return routes;
+            }
+        }
+        Vec::new()
+    }
+
+    /// Returns the routes of other zones to a destination on a router's switches, by prefix, the longest first.
+    fn offers<'a>(&'a self, site: Site<'a>, target: IpNet) -> impl Iterator<Item = Vec<&'a Route>> {
+        self.routes.around(target).rev().map(move |prefix| {
+            let routes = self.routes.at(prefix);
+            routes
+                .filter(|it| it.zone != site.zone && self.sees(site, it))
+                .collect()
+        })
+    }
+
+    /// Returns the ports of a router on a switch.
+    fn ports_of<'a>(
+        &'a self,
+        site: Site<'a>,
+        switch: &str,
+    ) -> impl Iterator<Item = &'a TransitPort> + use<'a> {
+        let ports = self
+            .topology
+            .routed_on(site.zone, switch)
+            .iter()
+            .map(AsRef::as_ref);
+        ports.filter(move |port: &&TransitPort| {
+            site.router.is_none_or(|router| router == port.router)
+        })
+    }
+
+    /// Returns whether a router has a port on the switch of a route.
+    pub(super) fn sees(&self, site: Site, route: &Route) -> bool {
+        self.ports_of(site, &route.entrance.switch).next().is_some()
+    }
+
+    /// Returns the port of a router that an entrance is offered to, and why the router does not use it.
+    fn learner<'a>(
+        &'a self,
+        site: Site<'a>,
+        entrance: &Entrance,
+    ) -> Option<(&'a TransitPort, Option<Fault<'a>>)> {
+        let first = self.ports_of(site, &entrance.switch).next()?;
+        // A port learns the main table and its own, which shows in the routes that it advertises.
+        let is_same_table =
+            |own: &Entrance| own.switch == entrance.switch && own.table == entrance.table;
+        if !entrance.table.is_empty() && !self.entrances(site.zone).any(is_same_table) {
+            return Some((first, Some(Fault::Table)));
+        }
+        let hop = match entrance.learnable_hop() {
+            Ok(hop) => hop,
+            Err(fault) => return Some((first, Some(Fault::Hop(fault)))),
+        };
+        if let Some(port) = self
+            .ports_of(site, &entrance.switch)
+            .find(|it| it.accepts(hop))
+        {
+            return Some((port, None));
+        }
+        let mut families = first.addresses.ips().map(|it| it.is_ipv6()).peekable();
+        let lacks_family = families.peek().is_some() && !families.any(|it| it == hop.is_ipv6());
+        Some((
+            first,
+            Some(if lacks_family {
+                Fault::Family
+            } else {
+                Fault::Network
+            }),
+        ))
+    }
+
+    fn route_step<'a>(&'a self, site: Site<'a>, route: &Route, target: IpNet) -> Option<Step<'a>> {
+        let prefix = route.offered_prefix()?;
+        let mut step = self.step(site, route.zone, Arc::clone(&route.entrance), prefix)?;
+        step.origin = Some(route.origin);
+        step.fault = self.overlap(site, route, prefix, target).or(step.fault);
+        Some(step)
+    }
+
+    /// Checks the links from a router to an entrance of a zone. `None` if it has no port on that switch.
+    pub(super) fn step<'a>(
+        &'a self,
+        site: Site<'a>,
+        zone: RowId,
+        entrance: Arc<Entrance>,
+        prefix: IpNet,
+    ) -> Option<Step<'a>> {
+        let (from, ignored) = self.learner(site, &entrance)?;
+        let to = self
+            .topology
+            .next_hop(zone, &entrance)
+            .map(|(port, _)| port.as_ref());
+        let fault = match to {
+            Ok(to) => ignored.or_else(|| self.link_fault(from, to)),
+            Err(fault) => Some(Fault::Hop(fault)),
+        };
+        Some(Step {
+            zone,
+            prefix,
+            origin: None,
+            entrance,
+            from,
+            to: to.ok(),
+            fault,
+        })
+    }
+
+    fn link_fault<'a>(&'a self, from: &'a TransitPort, to: &'a TransitPort) -> Option<Fault<'a>> {
+        let topology = &self.topology;
+        if let Some((clash, other)) = topology.clash(to) {
+            return Some(Fault::Clash(clash, to, other));
+        }
+        if let Some(fault) = self.switch_fault(&to.switch) {
+            return Some(Fault::Switch(fault));
+        }
+        match (topology.gateway(from), topology.gateway(to)) {
+            (_, Err(fault)) => Some(Fault::Gateway(fault, to)),
+            (Err(fault), _) => Some(Fault::Gateway(fault, from)),
+            (Ok(from), Ok(to)) => common_tunnel(from, to).is_none().then_some(Fault::Tunnel),
+        }
+    }
+
+    /// Returns the overlap that a router sees between a route that it uses and another one to the destination.
+    fn overlap(
+        &self,
+        site: Site,
+        route: &Route,
+        inner: IpNet,
+        target: IpNet,
+    ) -> Option<Fault<'static>> {
+        let zone = route.zone;
+        let is_in_conflict = self
+            .overlaps
+            .conflicts_at(inner)
+            .iter()
+            .any(|it| it.zone == zone);
+        let outers = self
+            .routes
+            .around(inner)
+            .rev()
+            .filter(|it| is_in_conflict && it.prefix_len() > 0);
+        for outer in outers {
+            let is_rival = |other: &&Route| {
+                let is_announcer = || self.routes.at(inner).any(|it| it.zone == other.zone);
+                // A subnet around those of several zones is the mistake itself, and loses against each of them.
+                let is_outvoted = outer != inner
+                    && other.zone != site.zone
+                    && self.overlaps.is_around_several(outer);
+                other.zone != zone
+                    && other.entrance.table == route.entrance.table
+                    && self.sees(site, other)
+                    && route.origin.takes_packets(is_announcer)
+                    && !is_outvoted
+            };
+            if let Some(owner) = self
+                .routes
+                .connected_at(outer)
+                .filter(is_rival)
+                .map(|it| it.zone)
+                .min()
+            {
+                return Some(Fault::Overlap {
+                    zone,
+                    inner,
+                    owner,
+                    outer,
+                });
+            }
+        }
+        // A longer prefix that is not the router's best offer: one of its own, or one for a part of the destination.
+        let own = self
+            .routes
+            .around(target)
+            .filter(|it| it.prefix_len() > inner.prefix_len());
+        let own = own.flat_map(|prefix| {
+            self.overlaps
+                .conflicts_at(prefix)
+                .iter()
+                .map(move |it| (prefix, it))
+        });
+        let own = own.filter(|(_, conflict)| conflict.zone == site.zone);
+        let mut longer = own.chain(self.overlaps.conflicts_within(target));
+        longer.find_map(|(prefix, conflict)| {
+            let mut rivals = self.routes.at(prefix).filter(|it| it.zone == conflict.zone);
+            let is_seen = conflict.owner == zone && rivals.any(|it| self.sees(site, it));
+            is_seen.then_some(Fault::Overlap {
+                zone: conflict.zone,
+                inner: prefix,
+                owner: zone,
+                outer: conflict.outer,
+            })
+        })
+    }
+}

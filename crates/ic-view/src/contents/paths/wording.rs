@@ -1,0 +1,381 @@
+//! Puts a journey into words.
+
+use ipnet::IpNet;
+
+use super::endpoint::Endpoint;
+use super::trace::{Direction, End, Journey};
+use super::walk::{Fault, Outcome, Step};
+use crate::contents::Contents;
+use crate::contents::routes::Origin;
+use crate::finding::Issue;
+use crate::input::RowId;
+use crate::text::Text;
+use crate::view::{FindingKind, Subject, Trace, Way};
+
+/// Maximum number of legs that a way shows. Those with a missing link go first.
+const MAX_LEGS: usize = 64;
+
+impl Contents {
+    /// Returns a trace without ways.
+    fn headline(&self, from: &End, to: &End, has_path: bool, text: Text) -> Trace {
+        let (from, to) = (
+            self.end_text(from).to_string(),
+            self.end_text(to).to_string(),
+        );
+        Trace {
+            from,
+            to,
+            has_path,
+            text,
+            ..Trace::default()
+        }
+    }
+
+    fn end_text(&self, end: &End) -> Text {
+        match end.endpoint {
+            Endpoint::Zone(zone) => self.zone_text(zone),
+            Endpoint::Network(network) => network_text(network),
+        }
+    }
+
+    pub(super) fn zone_text(&self, zone: RowId) -> Text {
+        Text::new().name(self.zone_name(zone))
+    }
+
+    pub(super) fn describe_local(&self, from: &End, to: &End, zone: RowId) -> Trace {
+        let text = Text::from("Both are in ").append(self.zone_text(zone));
+        self.headline(
+            from,
+            to,
+            true,
+            text.plain(": packets between them do not leave that zone."),
+        )
+    }
+
+    pub(super) fn describe_unadvertised(&self, from: &End, to: &End) -> Trace {
+        let (word, end) = if to.owners.is_empty() {
+            ("to ", to)
+        } else {
+            ("from ", from)
+        };
+        let text = Text::from("There is no path ")
+            .plain(word)
+            .append(self.end_text(end));
+        let inner = match end.endpoint {
+            Endpoint::Network(network) => self.routes.within(network).next(),
+            Endpoint::Zone(_) => None,
+        };
+        let mut trace = self.headline(
+            from,
+            to,
+            false,
+            text.plain(": no zone advertises a subnet that contains it."),
+        );
+        trace.remedy = match inner {
+            Some(inner) => Text::from("Trace a part of it, such as ").address(inner.to_string()).plain("."),
+            None => "See whether its zone advertises routes, and whether it excludes that subnet. Routes that were \
+                     set by hand are not seen."
+                .into(),
+        };
+        trace
+    }
+
+    pub(super) fn describe(
+        &self,
+        from: &End,
+        to: &End,
+        journey: &Journey,
+        issues: &[Issue],
+    ) -> Trace {
+        let Journey { there, back } = journey;
+        let source = there.start.zone;
+        let goal = self.goal(there, to);
+        let between = Text::from("from ")
+            .append(self.zone_text(source))
+            .plain(" to ")
+            .append(goal.clone());
+        let broken_back = back.iter().find(|it| it.outcome != Outcome::Arrived);
+        let (text, broken) = match (there.outcome, broken_back) {
+            (Outcome::Arrived, None) => (
+                Text::from("There is a path ")
+                    .append(between)
+                    .plain(", and back"),
+                None,
+            ),
+            (Outcome::Arrived, Some(back)) => {
+                let but = if is_partial(back) {
+                    ", but a part of the way back is broken: "
+                } else {
+                    ", but none back: "
+                };
+                (
+                    Text::from("There is a path ").append(between).plain(but),
+                    Some((back, from)),
+                )
+            }
+            _ if is_partial(there) => (
+                Text::from("Only a part of the paths ")
+                    .append(between)
+                    .plain(" works: "),
+                Some((there, to)),
+            ),
+            _ => (
+                Text::from("There is no path ").append(between).plain(": "),
+                Some((there, to)),
+            ),
+        };
+        let reason = broken.map(|(direction, end)| self.reason(direction, end));
+        let text = text.append(reason.unwrap_or_default()).plain(".");
+        let mut trace = self.headline(from, to, broken.is_none(), text);
+        trace.ways.push(self.way(there, to, goal.to_string()));
+        trace.ways.extend(
+            back.iter()
+                .map(|it| self.way(it, from, self.zone_name(source))),
+        );
+        match broken {
+            None => {
+                trace.checks = there
+                    .walk
+                    .steps
+                    .first()
+                    .map(|it| self.checks(it))
+                    .unwrap_or_default()
+            }
+            Some((direction, end)) => {
+                if let Some(issue) = cause(self, direction, end, issues) {
+                    trace.finding = Some(issue.key.clone());
+                    trace.remedy = issue.remedy.clone();
+                    trace.commands.clone_from(&issue.commands);
+                }
+            }
+        }
+        trace
+    }
+
+    /// Returns the zones that a direction leads to or is meant to: `az2`, `az2 and az3`.
+    fn goal(&self, direction: &Direction, to: &End) -> Text {
+        let zones = direction.walk.steps.iter().map(|step| step.zone);
+        let mut zones: Vec<RowId> = zones.filter(|zone| to.owners.contains(zone)).collect();
+        if zones.is_empty() {
+            zones.extend(
+                to.owners
+                    .iter()
+                    .filter(|zone| **zone != direction.start.zone),
+            );
+        }
+        zones.sort_by_cached_key(|zone| crate::contents::OrderedName(self.zone_name(*zone)));
+        zones.dedup();
+        match zones[..] {
+            [] => self.end_text(to),
+            [zone] => self.zone_text(zone),
+            [a, b] => self.zone_text(a).plain(" and ").append(self.zone_text(b)),
+            [first, ..] => self
+                .zone_text(first)
+                .plain(format!(" and {} more zones", zones.len() - 1)),
+        }
+    }
+
+    /// Returns why a direction has no path, as the second half of a sentence.
+    fn reason(&self, direction: &Direction, to: &End) -> Text {
+        match direction.walk.fault() {
+            Some((step, fault)) => self.fault_texts(step, fault).0,
+            None => self.missing_route(direction, to),
+        }
+    }
+
+    fn missing_route(&self, direction: &Direction, to: &End) -> Text {
+        let Some(target) = direction.target else {
+            let has_others = to
+                .owners
+                .iter()
+                .any(|zone| self.entrances(*zone).next().is_some());
+            let of_family = if has_others { " of that family" } else { "" };
+            return self
+                .end_text(to)
+                .plain(" advertises no subnet")
+                .plain(of_family);
+        };
+        let (start, walk) = (direction.start.zone, &direction.walk);
+        let is_near = |zone: &RowId| self.topology.are_neighbors(start, *zone);
+        match (walk.end, walk.steps.last()) {
+            (_, None) if !to.owners.iter().any(is_near) => {
+                "they share no transit switch, and no hub leads there".into()
+            }
+            (_, None) => Text::from("no route to ")
+                .append(network_text(target))
+                .plain(" is offered to ")
+                .append(self.zone_text(start)),
+            (Some(end), Some(step)) if step.origin == Some(Origin::Connected) => {
+                network_text(target)
+                    .plain(" leads to ")
+                    .append(self.zone_text(end))
+                    .plain(" instead")
+            }
+            (Some(end), _) => Text::from("the rows end at ")
+                .append(self.zone_text(end))
+                .plain(", which is offered no route to ")
+                .append(network_text(target)),
+            (None, _) => Text::from("the routes to ")
+                .append(network_text(target))
+                .plain(" lead in a circle"),
+        }
+    }
+
+    fn way(&self, direction: &Direction, to: &End, name: String) -> Way {
+        let all = &direction.walk.steps;
+        let mut steps: Vec<&Step> = all.iter().collect();
+        if steps.len() > MAX_LEGS {
+            steps.sort_by_key(|step| step.fault.is_none());
+            steps.truncate(MAX_LEGS);
+        }
+        let mut notes = Vec::new();
+        for note in steps.iter().filter_map(|step| self.note(step, to)) {
+            if !notes.contains(&note) {
+                notes.push(note);
+            }
+        }
+        if all.len() > steps.len() {
+            notes.push(Text::new().plain(format!(
+                "{} more paths are not shown.",
+                all.len() - steps.len()
+            )));
+        }
+        match direction.subnets {
+            Some((arrived, all)) if all > 1 && arrived == all => {
+                notes.push(Text::new().plain(format!(
+                    "There is a path to all {all} subnets; this is the first."
+                )));
+            }
+            Some((arrived, all)) if all > 1 => {
+                notes.push(
+                    Text::new().plain(format!("There is a path to {arrived} of {all} subnets.")),
+                );
+            }
+            _ => {}
+        }
+        let is_unrouted = direction.outcome != Outcome::Arrived && direction.walk.fault().is_none();
+        if is_unrouted {
+            notes.push("Routes that were set by hand are not seen.".into());
+            notes.extend(self.common_router(direction.start.zone, to));
+        }
+        Way {
+            from: self.zone_name(direction.start.zone),
+            to: name,
+            legs: steps.into_iter().map(|step| self.leg(step)).collect(),
+            missing: is_unrouted.then(|| self.missing_route(direction, to)),
+            notes,
+        }
+    }
+
+    /// Returns what the rows do not show of a step.
+    fn note(&self, step: &Step, to: &End) -> Option<Text> {
+        let zone = self.zone_text(step.zone);
+        let option = |route: &str, option: &str| {
+            Text::from(route)
+                .plain(" is only learned with ")
+                .code(option)
+                .plain(".")
+        };
+        let end = match (step.origin?, to.owners.contains(&step.zone)) {
+            (Origin::Connected, _) => return None,
+            (Origin::LoadBalancer, _) => {
+                return Some(option(
+                    "The address of a load balancer",
+                    "ic-route-learn-lb",
+                ));
+            }
+            (_, true) => Text::from("The rows end at ")
+                .append(zone)
+                .plain(": they do not show where its route leads."),
+            (_, false) => zone.plain(
+                " is a hub. The rows show the routes that it is offered, not where its own leads.",
+            ),
+        };
+        Some(match step.prefix.prefix_len() {
+            0 => end
+                .plain(" ")
+                .append(option("A default route", "ic-route-learn-default")),
+            _ => end,
+        })
+    }
+
+    /// Returns a note on a transit router that both zones are on.
+    fn common_router(&self, zone: RowId, to: &End) -> Option<Text> {
+        let mut ports = self
+            .topology
+            .ports(zone)
+            .iter()
+            .filter(|port| !port.is_routed);
+        let port = ports.find(|port| {
+            let zones = self.topology.switches.get(&port.switch).map(|it| &it.zones);
+            zones.is_some_and(|zones| to.owners.iter().any(|it| *it != zone && zones.contains(it)))
+        })?;
+        Some(
+            Text::from("Both zones have ports on ")
+                .name(&port.switch)
+                .plain(", whose routes these databases do not hold."),
+        )
+    }
+}
+
+/// Returns whether some of several equal-cost paths are whole.
+fn is_partial(direction: &Direction) -> bool {
+    direction.target.is_some() && !direction.walk.arrivals.is_empty()
+}
+
+/// Returns a subnet, or an address without its length.
+pub fn network_text(network: IpNet) -> Text {
+    Text::new().address(match network.prefix_len() == network.max_prefix_len() {
+        true => network.addr().to_string(),
+        false => network.to_string(),
+    })
+}
+
+/// Returns the issue that is about the missing link of a direction.
+fn cause<'a>(
+    contents: &Contents,
+    direction: &Direction,
+    to: &End,
+    issues: &'a [Issue],
+) -> Option<&'a Issue> {
+    use FindingKind::*;
+    let (kinds, zones, switch): (&[FindingKind], Vec<RowId>, Option<&str>) = match direction
+        .walk
+        .fault()
+    {
+        None => {
+            let zones = to.owners.iter().copied().chain([direction.start.zone]);
+            (
+                &[NoPort, NoPath, NoSubnet, NoGateway],
+                zones.collect(),
+                None,
+            )
+        }
+        Some((step, fault)) => match fault {
+            Fault::Overlap { zone, .. } => (&[SubnetOverlap], vec![zone], None),
+            Fault::Table => return None,
+            Fault::Hop(_) => (&[UnknownNextHop], vec![step.zone], None),
+            Fault::Family | Fault::Network => (&[NoPath], vec![step.zone, step.from.zone], None),
+            Fault::Clash(_, port, _) => (&[AddressTwice, TunnelKeyTwice], vec![port.zone], None),
+            Fault::Switch(_) => (
+                &[SwitchMismatch, TunnelKeyTwice],
+                Vec::new(),
+                Some(&step.from.switch),
+            ),
+            Fault::Gateway(_, port) => (&[NoGateway], vec![port.zone], None),
+            Fault::Tunnel => (&[TunnelMismatch], vec![step.zone, step.from.zone], None),
+        },
+    };
+    let zones: Vec<String> = zones
+        .into_iter()
+        .map(|zone| contents.zone_name(zone))
+        .collect();
+    let is_about = |subject: &Subject| match subject {
+        Subject::Switch(name) => switch == Some(name),
+        subject => zones.iter().any(|zone| subject.zone() == Some(zone)),
+    };
+    kinds.iter().find_map(|kind| {
+        let mut issues = issues.iter().filter(|issue| issue.kind == *kind);
+        issues.find(|issue| issue.subjects.iter().any(is_about))
+    })
+}

@@ -1,0 +1,109 @@
+//! The paths between two addresses, subnets or zones.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Command, Timestamp};
+use crate::text::Text;
+
+/// The paths between two ends, there and back.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Trace {
+    /// When it was made.
+    pub time: Timestamp,
+    /// The ends, as they were understood.
+    pub from: String,
+    pub to: String,
+    /// Whether each link of each path is there, in both directions.
+    pub has_path: bool,
+    /// The result, as a sentence.
+    pub text: Text,
+    /// The way there. If it is whole, also the way back from each zone that it leads to.
+    pub ways: Vec<Way>,
+    /// The key of the finding about the missing link. `None` if there is none.
+    pub finding: Option<String>,
+    /// What to do about the missing link. Empty if nothing is known to help.
+    pub remedy: Text,
+    pub commands: Vec<Command>,
+    /// With a path: the commands that show what the rows cannot.
+    pub checks: Vec<Check>,
+}
+
+/// One direction.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Way {
+    /// The zone where it begins.
+    pub from: String,
+    /// The zone or zones that it is to lead to.
+    pub to: String,
+    /// Legs from the same zone are equal-cost paths. A leg from another zone goes on from a hub.
+    pub legs: Vec<Leg>,
+    /// Why no route leads further. `None` if one does, or if a leg has a missing link.
+    pub missing: Option<Text>,
+    /// What else there is to know, as sentences.
+    pub notes: Vec<Text>,
+}
+
+/// The way from one zone to the next one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Leg {
+    pub from: String,
+    pub to: String,
+    pub prefix: String,
+    pub next_hop: String,
+    /// `Route.origin`. `None` for an address on the switch itself.
+    pub origin: Option<String>,
+    /// Empty for the main one.
+    pub route_table: String,
+    pub switch: String,
+    /// Its links, up to the first one that is missing.
+    pub links: Vec<Link>,
+}
+
+/// A link of a path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Link {
+    pub kind: LinkKind,
+    pub is_missing: bool,
+    /// What it is, or why it is missing.
+    pub text: Text,
+    /// Since when it is missing. `None` until that is a finding.
+    pub since: Option<Timestamp>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LinkKind {
+    Route,
+    Switch,
+    Tunnel,
+}
+
+impl LinkKind {
+    pub fn name(self) -> &'static str {
+        match self {
+            LinkKind::Route => "route",
+            LinkKind::Switch => "switch",
+            LinkKind::Tunnel => "tunnel",
+        }
+    }
+}
+
+/// A command that shows what the rows cannot.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Check {
+    /// The cluster or host where it is typed.
+    pub at: String,
+    pub line: String,
+    /// What it answers.
+    pub question: String,
+}
+
+impl Check {
+    /// The sentence before a list of checks.
+    pub const INTRODUCTION: &str =
+        "If packets are lost, the cause is outside these databases. Check:";
+}
