@@ -3,8 +3,8 @@
 #   docker build -t ovn-ic-db .
 #   docker build -t ovn-ic-db:latest-minimal --target minimal .    without a shell and OVN's client programs
 
-# A Debian with Rust. Its C library must not be newer than that of BASE.
-ARG BUILD_BASE=rust:1.95-slim-trixie
+# A Debian with Rust. The program needs a C library as new as this one's, so a copy from the image also runs on Debian 12.
+ARG BUILD_BASE=rust:1.95-slim-bookworm
 # The Debian that the images are made of.
 ARG BASE=debian:trixie-slim
 

@@ -14,37 +14,38 @@ rust=ovn-ic-db-plain-rust:$what
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-if ! docker image inspect "$debian" >/dev/null 2>&1; then
+# Makes a small Debian: RELEASE IMAGE [OPTION of mmdebstrap...]
+make_image() {
+    release=$1
+    image=$2
+    shift 2
     if ! command -v mmdebstrap >/dev/null; then
         echo "mmdebstrap is missing: apt-get install mmdebstrap" >&2
         exit 1
     fi
     if [ "$(id -u)" = 0 ]; then mode=root; else mode=unshare; fi
-    mmdebstrap --quiet --mode=$mode --variant=minbase \
+    mmdebstrap --quiet --mode=$mode --variant=minbase "$@" \
         --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
         --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
-        trixie "$work/base.tar" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} >&2
-    docker import --change 'CMD ["bash"]' "$work/base.tar" "$debian" >/dev/null
-    rm "$work/base.tar"
-fi
+        "$release" "$work/base.tar" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} >&2
+    docker import --change 'CMD ["bash"]' "$work/base.tar" "$image" >/dev/null
+}
+
+docker image inspect "$debian" >/dev/null 2>&1 || make_image trixie "$debian"
 
 if ! docker image inspect "$rust" >/dev/null 2>&1; then
-    local=$work/local
-    mkdir -p "$local/bin" "$local/lib/rustlib" "$local/cargo/registry" "$local/share/ca-certificates"
+    local=$work/root/usr/local
+    home=$work/root/root/.cargo
+    mkdir -p "$local/bin" "$local/lib/rustlib" "$home/registry" "$local/share/ca-certificates"
     cp "$sysroot/bin/cargo" "$sysroot/bin/rustc" "$local/bin/"
     cp -a "$sysroot"/lib/*.so* "$local/lib/"
     cp -a "$sysroot/lib/rustlib/$(rustc -vV | sed -n 's/^host: //p')" "$local/lib/rustlib/"
     for name in config.toml registry/index registry/cache; do
-        [ ! -e "$cargo_home/$name" ] || cp -a "$cargo_home/$name" "$local/cargo/$name"
+        [ ! -e "$cargo_home/$name" ] || cp -a "$cargo_home/$name" "$home/$name"
     done
     [ ! -d /usr/local/share/ca-certificates ] || cp -rL /usr/local/share/ca-certificates "$local/share/"
-    cat >"$work/Dockerfile" <<END
-FROM $debian
-COPY local /usr/local
-RUN apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates gcc libc6-dev \\
-    && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
-ENV CARGO_HOME=/usr/local/cargo
-END
-    docker build --quiet --force-rm --tag "$rust" "$work" >/dev/null
+    # shellcheck disable=SC2016
+    make_image bookworm "$rust" --include=ca-certificates,gcc,libc6-dev \
+        --customize-hook="sync-in $work/root /" --customize-hook='chroot "$1" update-ca-certificates'
 fi
 echo "$debian $rust"

@@ -180,7 +180,7 @@ impl Pod<'_> {
     }
 
     /// Returns a command of the container.
-    fn command(&self, plane: &ControlPlane, words: &Value) -> Result<Command> {
+    pub fn command(&self, plane: &ControlPlane, words: &Value) -> Result<Command> {
         let words: Vec<String> = serde_json::from_value(words.clone())?;
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let arguments = match words.as_slice() {

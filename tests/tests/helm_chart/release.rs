@@ -93,6 +93,12 @@ impl Release {
         })
     }
 
+    pub fn wait_for_ready_pods(&self, count: usize) -> Result<()> {
+        wait_until(&format!("{count} ready pods"), || {
+            Ok(self.plane.get(DEPLOYMENT)?["status"]["readyReplicas"] == count)
+        })
+    }
+
     /// Waits until the labels name one leader of each database.
     pub fn wait_for_leader_labels(&self) -> Result<()> {
         wait_until("the labels of the leaders", || {

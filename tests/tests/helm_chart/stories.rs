@@ -112,6 +112,31 @@ fn one_node_becomes_three_with_its_data() -> Result<()> {
     })
 }
 
+#[test]
+#[ignore = "make kubernetes-test"]
+fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
+    with_masters(4, |release| {
+        release.upgrade(&[&nodes(&THREE)])?;
+        release.wait_for_rollout(&THREE)?;
+        release.write_row(&THREE)?;
+        let hosts = [0, 1, 3];
+        release.check_rejected(&[&nodes(&hosts)], "would lose its quorum without 10.77.3.1")?;
+        release.check_rejected(&[&nodes(&[0])], "would lose its quorum")?;
+
+        let pods = release.pods()?;
+        let first = pods.iter().map(Pod).find(|pod| pod.host() == Some(0));
+        let first = first.context("no pod on the first host")?;
+        let remove = json!(["ovn-ic-db", "cluster", "remove", "10.77.3.1"]);
+        let output = first.command(&release.plane, &remove)?.output()?;
+        ensure!(output.status.success(), "{output:?}");
+        release.wait_for_ready_pods(2)?;
+        release.upgrade(&[&nodes(&hosts)])?;
+        release.wait_for_rollout(&hosts)?;
+        release.check_replaced_with_quorum(3)?;
+        release.check_row(&hosts)
+    })
+}
+
 /// Installs the earlier chart with the earlier program. It takes any master, so only `hosts` are masters meanwhile.
 fn install_earlier(release: &Release, hosts: &[usize]) -> Result<()> {
     earlier_ovn_ic_db()?;
