@@ -64,7 +64,9 @@ impl MemberEvents {
             is_served,
         };
         let Some(before) = &mut self.known else {
-            self.known = is_served.then_some(now);
+            // A node without data is starting or joining: it has no quorum to lose, and knows no members.
+            let has_data = databases.iter().all(|it| !it.schema_version.is_empty());
+            self.known = (is_served && has_data).then_some(now);
             return events;
         };
         let is_clustered = databases.iter().any(|database| database.clustered);

@@ -15,6 +15,10 @@ const MAX_SYNC: f64 = 500.0;
 
 /// Returns what has been measured and is within its limit. What nobody has measured, or cannot be wrong, has no line.
 pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
+    // A removed node is not among the members that the lines speak of.
+    if members.databases(now).iter().any(|it| it.removed) {
+        return Vec::new();
+    }
     // A report without ports stands for a server that only answers, such as an `ovsdb-server`.
     let reports = members.fresh_reports(now);
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();

@@ -153,6 +153,7 @@ fn view_of_cluster(own: &str, members: &[&str], nodes: &[&str]) -> View {
         MemberReport {
             host: host.to_owned(),
             databases: databases.into(),
+            ports: vec![6645],
             nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
             ..MemberReport::default()
         }
@@ -177,6 +178,7 @@ fn node_that_is_not_a_member_is_a_finding() {
 
     let view = view_of_cluster("c", &["a", "b"], &HOSTS);
     assert_eq!(findings(&view), ["Node c was removed from its cluster"]);
+    assert_eq!(view.checks, []);
     assert!(!view.is_served() && view.verdict.text.to_string().contains("removed"));
 
     // Another node has replaced it, or the list is as short as the cluster.
