@@ -131,6 +131,8 @@ struct Driver {
     peers: Peers,
     file: RememberedFile,
     events_file: EventsFile,
+    /// Whether both databases have had data. Until then no file is written: a startup that fails must change nothing.
+    has_started: bool,
     event_log_limit: LogRateLimiter,
 }
 
@@ -153,6 +155,7 @@ impl Driver {
         Driver {
             handle: InterconnectionHandle::new(observer),
             events_file,
+            has_started: false,
             host,
             followers: databases
                 .map(|(database, server)| {
@@ -331,11 +334,15 @@ impl Driver {
     }
 
     fn save_events(&mut self, now: Timestamp) {
+        self.has_started |= !self.served.contains(&false);
+        if !self.has_started {
+            return;
+        }
         let change = self.handle.observer().take_history_change();
         self.events_file.write(now, change);
     }
 
-    /// Writes what is kept over a restart: only the events, if this server does not have all data yet.
+    /// Writes what is kept over a restart: only the events, if this server lacks data.
     fn save(&mut self, now: Timestamp) {
         self.save_events(now);
         if self.served.contains(&false) {
