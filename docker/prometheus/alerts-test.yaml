@@ -111,6 +111,8 @@ tests:
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="address_twice", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="no_gateway", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="no_port", severity="critical"}', values: "0x4 1x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="sessions_missing", severity="critical"}', values: "0x4 1x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="write_loop", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="unknown_next_hop", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_key_twice", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_address_twice", severity="critical"}', values: "0x4 1x20" }
@@ -121,6 +123,8 @@ tests:
         exp_samples:
           - { labels: '{alertname="OvnIcDbSubnetOverlap", kind="subnet_overlap"}', value: 1 }
           - { labels: '{alertname="OvnIcDbZoneTwice", kind="zone_twice"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbZoneCutOff", kind="sessions_missing"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbEndlessWrites", kind="write_loop"}', value: 1 }
           - { labels: '{alertname="OvnIcDbAddressTwice", kind="address_twice"}', value: 1 }
           - { labels: '{alertname="OvnIcDbNoGateway", kind="no_gateway"}', value: 1 }
           - { labels: '{alertname="OvnIcDbNoPort", kind="no_port"}', value: 1 }

@@ -40,6 +40,24 @@ groups:
           summary: "Zone {{ $labels.zone }} is not connected"
           description: "See why its ovn-ic does not connect. If the zone is gone permanently: `ovn-ic-db zone remove`."
 
+      - alert: OvnIcDbZoneCutOff
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"sessions_missing|northbound_unreached|follower_only|stale_data|writes_rejected", severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A zone cannot exchange its changes"
+          description: "Its ovn-ic lacks a session, or its writes are rejected. `ovn-ic-db doctor` says why."
+
+      - alert: OvnIcDbEndlessWrites
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"write_loop|counters_run_away", severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A zone writes the same row without end"
+          description: "All zones must process each change. `ovn-ic-db doctor` names the zone and the row."
+
       - alert: OvnIcDbSubnetOverlap
         expr: max by (job, kind) (ovn_ic_db_findings{kind="subnet_overlap", severity="critical"}) > 0
         for: 1m

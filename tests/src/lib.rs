@@ -12,6 +12,7 @@ pub mod http;
 pub mod keys;
 pub mod kubernetes;
 pub mod operations;
+pub mod ovn_ic;
 pub mod packets;
 pub mod process;
 pub mod prometheus;

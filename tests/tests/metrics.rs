@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::{Cluster, Kind, Options, Wiring, run};
 use ovn_ic_db_tests::http::get;
+use ovn_ic_db_tests::ovn_ic::MockOvnIc;
 use ovn_ic_db_tests::process::{Program, executable, free_port, wait_for};
 use ovn_ic_db_tests::prometheus::{Prometheus, TIMEOUT, promtool};
 use ovn_ic_db_tests::world::daemon::Daemon;
@@ -18,7 +19,6 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 const NORTHBOUND: &str = "OVN_IC_Northbound";
-const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 fn rules(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -36,14 +36,13 @@ fn transact(client: &mut Client, operations: &[Value]) -> Result<Value> {
     client.call("transact", json!(params))
 }
 
-/// Registers a zone, as its `ovn-ic` does. It is connected while the client is.
-fn register_zone(client: &mut Client, name: &str) -> Result<()> {
-    let request = json!({"Availability_Zone": {}, "Gateway": {}, "Port_Binding": {}, "Route": {}});
-    client.call("monitor", json!([SOUTHBOUND, null, request]))?;
+/// Registers a zone, as its `ovn-ic` does. It is connected until the result is dropped.
+fn register_zone(sockets: &[PathBuf; 2], name: &str) -> Result<MockOvnIc> {
+    let mut ovn_ic = MockOvnIc::new(Client::unix(&sockets[0])?, Client::unix(&sockets[1])?)?;
     let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}});
-    let results = client.call("transact", json!([SOUTHBOUND, insert]))?;
-    ensure!(results[0]["uuid"].is_array(), "{results}");
-    Ok(())
+    let results = ovn_ic.transact(name, &[insert])?;
+    ensure!(results[0]["uuid"].is_array(), "{results:?}");
+    Ok(ovn_ic)
 }
 
 /// An `ovn-ic-db run` without a cluster.
@@ -209,8 +208,8 @@ fn alert_rules_and_dashboard_use_existing_metrics() -> Result<()> {
     run(&options, |cluster| {
         cluster.wait_until_whole()?;
         let leader = cluster.wait_for_leader(Side::Northbound, |_| true)?;
-        let mut zone = Client::unix(&cluster.node(leader).socket(Side::Southbound))?;
-        register_zone(&mut zone, "az1")?;
+        let sockets = Side::BOTH.map(|side| cluster.node(leader).socket(side));
+        let _zone = register_zone(&sockets, "az1")?;
         let page = wait_for("the metrics of a zone", TIMEOUT, || {
             let page = get(cluster.http(leader), "/metrics")?.body;
             let has_zone = page.contains("ovn_ic_db_zone_connected{zone=\"az1\"} 1");
@@ -333,8 +332,13 @@ fn standalone_server_reports_metrics() -> Result<()> {
     prometheus.wait_for("count(ALERTS) or vector(0)", 0.0)?;
 
     // A zone connects and disconnects.
-    let mut zone = Client::unix(&server.folder.path().join("run/ovn_ic_sb_db.sock"))?;
-    register_zone(&mut zone, "az1")?;
+    let socket = |db| {
+        server
+            .folder
+            .path()
+            .join(format!("run/ovn_ic_{db}_db.sock"))
+    };
+    let zone = register_zone(&["nb", "sb"].map(socket), "az1")?;
     prometheus.wait_for("ovn_ic_db_zone_connected{zone=\"az1\"}", 1.0)?;
     let changed = "time() - ovn_ic_db_zone_last_change_timestamp_seconds{zone=\"az1\"} < bool 600";
     prometheus.wait_for(changed, 1.0)?;

@@ -3,7 +3,8 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use ic_view::input::{Commit, Origin, Row, RowChange, RowId, Session};
+use ic_view::clients::Session;
+use ic_view::input::{Commit, Origin, Row, RowChange, RowId};
 use ic_view::observer::Observer;
 use ic_view::page;
 
@@ -65,6 +66,7 @@ fn main() {
         id,
         host: host(id),
         since: START,
+        ..Session::default()
     });
     observer.sessions(START, sessions.collect());
     let [mut quiet, mut change, mut view, mut html] = [const { Vec::new() }; 4];

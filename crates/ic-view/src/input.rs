@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::clients::ClientReport;
 use crate::view::{Platform, Role, Timestamp, Writer};
 
 /// A row's UUID.
@@ -119,16 +120,6 @@ pub struct Commit {
     pub rows: Vec<RowChange>,
 }
 
-/// A session of this server that monitors the zones' rows, as `ovn-ic` does.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Session {
-    /// Its number, unique while the server runs.
-    pub id: u64,
-    /// See [`Origin::host`].
-    pub host: String,
-    pub since: Timestamp,
-}
-
 /// What a server knows of itself, and what it has seen of the zones. Members of a cluster exchange their reports, so
 /// that each has the same view.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -173,6 +164,8 @@ pub struct MemberReport {
     pub unreachable: Vec<String>,
     /// The zones' writers that it has seen.
     pub sightings: Vec<Sighting>,
+    /// What else its clients show. `None` from earlier versions.
+    pub clients: Option<ClientReport>,
     /// Since when it knows of its findings.
     pub findings: Vec<FindingStart>,
 }
@@ -282,9 +275,12 @@ pub struct FindingStart {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Sighting {
-    /// The zone's name. Empty for an open session that monitors the zones' rows and has not written any.
+    /// The zone's name. Empty for an open session of an `ovn-ic` that has not written for any zone.
     pub zone: String,
     pub host: String,
+    /// For a session without a zone: the zones whose rules of the guard name it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rule_zones: Vec<String>,
     /// When its open session began. `None` if it has none at this server.
     pub connected_since: Option<Timestamp>,
     /// When its last session at this server ended, as far as known.

@@ -6,6 +6,7 @@
 //! computes anything of its own. Nothing here does I/O or reads a clock.
 
 pub mod acceptance;
+pub mod clients;
 pub mod contents;
 #[cfg(any(test, feature = "examples"))]
 pub mod examples;

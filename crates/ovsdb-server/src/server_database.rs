@@ -12,7 +12,7 @@ use rustc_hash::FxHashMap;
 
 use crate::database::Database;
 
-pub(crate) const NAME: &str = "_Server";
+pub const NAME: &str = "_Server";
 
 /// Schema, which has the same columns as in `ovsdb-server`.
 const SCHEMA: &str = r#"{"name":"_Server","version":"1.2.0","cksum":"3009684573 744","tables":{

@@ -89,8 +89,10 @@ impl InterconnectionHandle {
     pub(super) fn report(&self) -> MemberReport {
         let observer = self.observer();
         let (sightings, findings) = (observer.sightings(), observer.finding_starts());
+        let clients = Some(observer.client_report());
         drop(observer);
         MemberReport {
+            clients,
             time: timestamp(),
             sightings,
             findings,

@@ -4,6 +4,7 @@
 //! state and the answers of other members, and makes the view. All of that is on a blocking thread, and the pauses are
 //! much longer than the work, so that clients do not notice it.
 
+mod counters;
 mod events_file;
 mod follow;
 mod handle;
@@ -14,6 +15,7 @@ mod recent_durations;
 mod remembered;
 mod rows;
 mod schedule;
+mod sessions;
 #[cfg(test)]
 mod testing;
 
@@ -23,7 +25,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ic_schemas::IcDatabase;
-use ic_view::input::{Commit, MemberReport, Session};
+use ic_view::input::{Commit, MemberReport};
 use ic_view::observer::Observer;
 use ic_view::view::{Event, Timestamp};
 use ovsdb_net::tls::Tls;
@@ -33,13 +35,15 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use self::events_file::EventsFile;
-use self::follow::{DatabaseFollower, session_number};
+use self::follow::DatabaseFollower;
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::remembered::RememberedFile;
+use self::sessions::SessionReader;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
 
+pub use self::counters::ROLL_CALL_KEY;
 pub use self::handle::InterconnectionHandle;
 pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, json};
 pub use self::rows::RowReader;
@@ -51,8 +55,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Maximum number of events that are logged at once, and the time after which one more is.
 const MAX_LOGGED_EVENTS: u32 = 500;
 const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
-/// The table that clients monitor that are an `ovn-ic`.
-const ZONE_TABLE: &str = "Availability_Zone";
 
 /// What the program knows at its start.
 pub struct InterconnectionConfig {
@@ -116,6 +118,7 @@ struct Driver {
     /// Whether each database had data at the last look.
     served: Vec<bool>,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
+    sessions: SessionReader,
     reporter: OwnReporter,
     schemas: Arc<Schemas>,
     /// Time of the last report.
@@ -163,6 +166,7 @@ impl Driver {
                 })
                 .collect(),
             served: vec![false; config.databases.len()],
+            sessions: SessionReader::new(&config.databases),
             servers: config.databases,
             reporter,
             schemas: config.schemas,
@@ -208,15 +212,18 @@ impl Driver {
         self.expects_writers = !self.served.contains(&false)
             && (commits.is_empty() || !writers.is_subset(&self.writers));
         self.writers = writers;
-        let sessions = self.sessions(now);
+        let (sessions, visits) = (self.sessions.open(now), self.sessions.visits(now));
+        let counters = counters::read(&self.servers);
         let answers = self.peers.take_answers(now);
         let report = self.due_report(now);
 
         let mut observer = self.handle.observer();
-        observer.sessions(now, sessions);
         for commit in commits {
             observer.commit(commit);
         }
+        observer.sessions(now, sessions);
+        observer.visits(visits);
+        observer.counters(now, counters);
         if let Some(report) = report {
             self.handle.set_report(report.clone());
             observer.report(now, report);
@@ -263,24 +270,6 @@ impl Driver {
         for follower in &mut self.followers {
             follower.begin_again();
         }
-    }
-
-    /// Returns the open sessions that monitor the zones.
-    fn sessions(&self, now: Timestamp) -> Vec<Session> {
-        let mut sessions = Vec::new();
-        for (database, server) in &self.servers {
-            let mut found = server.service.open_sessions();
-            found.retain(|session| {
-                let monitor = session.behavior.monitor(database.database());
-                monitor.is_some_and(|it| it.tables.iter().any(|table| table == ZONE_TABLE))
-            });
-            sessions.extend(found.into_iter().map(|session| Session {
-                id: session_number(*database, session.id),
-                host: session.host,
-                since: now.saturating_sub(milliseconds(session.age)),
-            }));
-        }
-        sessions
     }
 
     /// Returns this server's report if it is time for one. Also determines the members to ask.

@@ -143,6 +143,7 @@ impl OwnReporter {
             ports: Vec::new(),
             schemas: None,
             sightings: Vec::new(),
+            clients: None,
             findings: Vec::new(),
         }
     }

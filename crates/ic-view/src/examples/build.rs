@@ -91,6 +91,8 @@ impl ZoneFacts<'_> {
             id: format!("{network:08x}-5ae1-4c0f-9a57-3f0d6a1c2b44"),
             name: (*name).to_owned(),
             connection: Connection::Connected { since: self.since },
+            evidence: Some(crate::view::Evidence::Write),
+            possible_hosts: Vec::new(),
             writers: vec![Writer {
                 host: format!("192.168.{network}.10"),
                 since: Some(self.since),

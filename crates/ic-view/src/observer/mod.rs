@@ -5,7 +5,11 @@
 
 mod acceptances;
 mod announcements;
+mod client_issues;
+mod connections;
 mod contests;
+mod counters;
+mod counting;
 mod events;
 mod finding_events;
 mod gateway_changes;
@@ -14,8 +18,10 @@ mod load;
 mod location;
 mod member_events;
 mod members;
+mod northbound;
 mod peers;
 mod presence;
+mod rejected_zones;
 mod rejections;
 mod remembered;
 mod reservations;
@@ -26,7 +32,9 @@ mod tracker;
 mod twins;
 mod twins_issue;
 mod verdict;
+mod visits;
 mod wording;
+mod write_loops;
 mod writers;
 mod written;
 mod zone_changes;
@@ -35,9 +43,10 @@ mod zone_list;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
+use crate::clients::Session;
 use crate::contents::Contents;
 use crate::finding::Issue;
-use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Session, Sighting};
+use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
 use crate::text::Text;
 use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
 use acceptances::Acceptances;
@@ -70,6 +79,10 @@ pub struct Observer {
     peers: Peers,
     members: Members,
     presence: Presence,
+    shortages: Vec<connections::Shortage>,
+    visits: visits::Visits,
+    counters: counters::CounterWatch,
+    write_loops: write_loops::WriteLoops,
     contests: Contests,
     rejections: Rejections,
     changes: ZoneChanges,
@@ -100,6 +113,10 @@ impl Observer {
             writers: Writers::default(),
             peers: Peers::default(),
             presence: Presence::default(),
+            shortages: Vec::new(),
+            visits: visits::Visits::default(),
+            counters: counters::CounterWatch::default(),
+            write_loops: write_loops::WriteLoops::default(),
             contests: Contests::default(),
             rejections: Rejections::default(),
             changes: ZoneChanges::default(),
@@ -143,6 +160,7 @@ impl Observer {
             .filter_map(|id| self.contents.zone_of(*id))
             .any(|(_, name)| self.contests.contains(name));
         let written = has_contest.then(|| written::written_rows(&rows));
+        let repeatable = write_loops::written_row(&rows);
         self.contents.apply(rows);
 
         let names = zones.iter().filter_map(|id| self.contents.zone_of(*id));
@@ -159,6 +177,9 @@ impl Observer {
         if let [name] = names.as_slice() {
             if let Some(origin) = &origin {
                 self.writers.record(time, origin, name);
+            }
+            if let Some(row) = repeatable {
+                self.write_loops.add(time, name, row);
             }
             if let Some(rows) = written {
                 self.contests
@@ -181,9 +202,10 @@ impl Observer {
         zones
     }
 
-    /// Takes the open sessions of this server that monitor the zones' rows.
+    /// Takes the open sessions of `ovn-ic` at this server.
     pub fn sessions(&mut self, now: Timestamp, sessions: Vec<Session>) {
-        self.writers.set_sessions(now, sessions);
+        let is_registered = |zone: &str| self.contents.zone_id(zone).is_some();
+        self.writers.set_sessions(now, sessions, is_registered);
     }
 
     /// Takes the report of a member, or of this server.
@@ -211,12 +233,12 @@ impl Observer {
         let others = self
             .presence
             .iter()
-            .filter(|(zone, presence)| !known.contains(zone.as_str()) && !presence.host.is_empty());
+            .filter(|(zone, presence)| !known.contains(zone.as_str()) && presence.host().is_some());
         // What only this server knows, from before a restart or from a member that is gone.
         let others: Vec<Sighting> = others
             .map(|(zone, presence)| Sighting {
                 zone: zone.clone(),
-                host: presence.host.clone(),
+                host: presence.host().unwrap_or_default().to_owned(),
                 disconnected: presence.lost,
                 last_write: self.last_changes.get(zone).copied().unwrap_or(0),
                 ..Sighting::default()
@@ -245,14 +267,15 @@ impl Observer {
 
     /// Returns what is to be kept over a restart.
     pub fn remembered(&self) -> Remembered {
-        let zones = self
-            .presence
-            .iter()
-            .filter(|(_, presence)| !presence.host.is_empty());
+        let zones = self.presence.iter().filter(|(_, presence)| {
+            presence.since.is_some() || presence.host().is_some() || presence.is_reported()
+        });
         let mut zones: Vec<RememberedZone> = zones
             .map(|(name, presence)| RememberedZone {
                 name: name.clone(),
-                host: presence.host.clone(),
+                host: presence.host().unwrap_or_default().to_owned(),
+                former_hosts: presence.hosts.iter().skip(1).cloned().collect(),
+                counted_hosts: presence.counted_hosts.clone(),
                 last_write: self.last_changes.get(name).copied().unwrap_or(0),
                 connected_since: presence.since,
                 gone_since: presence.gone_since(),
@@ -300,16 +323,7 @@ impl Observer {
 
         let mut sightings = self.sightings();
         sightings.extend(self.peers.sightings().cloned());
-        let mut gateways = HashSet::new();
-        for zone in &zones {
-            let addresses = zone.gateways.iter().flat_map(|gateway| &gateway.addresses);
-            gateways.extend(addresses.map(|address| (zone.name.as_str(), address.as_str())));
-        }
-        let has_gateway_at = |zone: &str, address: &str| gateways.contains(&(zone, address));
-        let locations = location::locate(now, &sightings, has_gateway_at);
-        let is_visible = self.members.sees_sessions(now);
-        let names = zones.iter().map(|zone| zone.name.as_str());
-        let changes = self.presence.update(now, is_visible, names, &locations);
+        let changes = self.update_connections(now, &zones, &sightings);
         self.add_presence_events(now, changes);
         for sighting in &sightings {
             if let Some(last) = self.last_changes.get_mut(&sighting.zone) {
@@ -333,7 +347,7 @@ impl Observer {
         }
         let starts = self.peers.finding_starts().chain(&self.former_findings);
         self.tracker.set_known_starts(starts);
-        let issues = self.issues(now);
+        let issues = self.issues(now, &sightings);
         self.tracker.update(now, issues, &self.acceptances);
         self.add_finding_events(now, is_start);
         self.events.tick(now);
@@ -341,16 +355,11 @@ impl Observer {
     }
 
     /// Returns all that is wrong now.
-    fn issues(&mut self, now: Timestamp) -> Vec<Issue> {
+    fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut issues = members::issues(&self.members, now);
         for zone in self.zones.iter() {
             if let Some(contest) = self.contests.get(&zone.name) {
                 issues.push(twins_issue::twins(zone, contest));
-            }
-            if let (Connection::Gone { since }, Some(presence)) =
-                (zone.connection, self.presence.get(&zone.name))
-            {
-                issues.push(zone_issues::gone(now, since, zone, presence));
             }
         }
         // Suppress findings that are only symptoms of two clusters sharing a zone name.
@@ -374,13 +383,7 @@ impl Observer {
         let of_rows = of_rows.iter().filter(|issue| !is_consequence(issue));
         issues.extend(of_rows.cloned());
         self.contents.forget_fleeting_routes();
-        // Clusters under one name insert the same rows at the same time, which violates constraints too.
-        if !issues
-            .iter()
-            .any(|issue| issue.kind == FindingKind::ZoneTwice)
-        {
-            self.rejections.explain(now, &self.zones, &mut issues);
-        }
+        self.add_client_issues(now, sightings, &mut issues);
         issues
     }
 
@@ -411,7 +414,9 @@ impl Observer {
                 self.contents.reach(),
                 &findings,
             ),
-            notes: members::schemas::notes(&self.members),
+            notes: (members::schemas::notes(&self.members).into_iter())
+                .chain(self.count_note())
+                .collect(),
             checks: members::checks(&self.members, now),
             accepted: self.acceptances.list(self.tracker.accepted()),
             databases,

@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::members::MAX_REPORT_AGE;
+use super::visits;
+use crate::clients::{ClientReport, Side};
 use crate::input::{FindingStart, MemberReport, Sighting};
-use crate::view::Timestamp;
+use crate::view::{Role, Timestamp};
 
 /// Maximum number of members whose reports are kept.
 const MAX_PEERS: usize = 100;
 
-/// Maximum number of sightings of a member.
+/// Maximum number of sightings of a member, and of its other sessions.
 const MAX_SIGHTINGS: usize = 20_000;
 
 /// Maximum number of findings of a member.
@@ -29,6 +31,8 @@ struct Peer {
     /// The time of its last report. `None` if it is lost.
     reported: Option<Timestamp>,
     sightings: Vec<Sighting>,
+    /// `None` if it is lost, or of an earlier version.
+    clients: Option<ClientReport>,
     findings: Vec<FindingStart>,
 }
 
@@ -44,6 +48,19 @@ impl Peers {
         peer.findings = std::mem::take(&mut report.findings);
         peer.sightings.truncate(MAX_SIGHTINGS);
         peer.findings.truncate(MAX_FINDINGS);
+        peer.clients = report.clients.take();
+        match &mut peer.clients {
+            Some(clients) => {
+                clients.northbound.truncate(MAX_SIGHTINGS);
+                clients.rejections.truncate(MAX_SIGHTINGS);
+                clients.visits.truncate(visits::MAX_HOSTS);
+            }
+            // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.
+            None if is_southbound_follower(report) => {
+                peer.sightings.retain(|sighting| !sighting.zone.is_empty());
+            }
+            None => {}
+        }
         let difference = report.time.abs_diff(now);
         let is_ahead = report.time > now;
         if difference >= MIN_CLOCK_DIFFERENCE {
@@ -63,6 +80,17 @@ impl Peers {
             }
             for finding in &mut peer.findings {
                 convert(&mut finding.since);
+            }
+            if let Some(clients) = &mut peer.clients {
+                for session in &mut clients.rejections {
+                    convert(&mut session.rejection.first);
+                    convert(&mut session.rejection.last);
+                }
+                for visits in &mut clients.visits {
+                    convert(&mut visits.first);
+                    convert(&mut visits.last);
+                    visits.stayed.iter_mut().for_each(convert);
+                }
             }
         }
     }
@@ -85,6 +113,7 @@ impl Peers {
         if let Some(peer) = self.peers.get_mut(host) {
             peer.reported = None;
             peer.findings.clear();
+            peer.clients = None;
             peer.sightings.retain_mut(|sighting| {
                 if sighting.connected_since.take().is_some() {
                     sighting.disconnected = Some(now);
@@ -100,8 +129,26 @@ impl Peers {
         self.peers.values().flat_map(|peer| &peer.sightings)
     }
 
+    /// Returns what else their clients show.
+    pub fn clients(&self) -> impl Iterator<Item = &ClientReport> {
+        self.peers.values().flat_map(|peer| &peer.clients)
+    }
+
+    /// Returns whether a member answers, and is of a version that reports all of its clients.
+    pub fn reports_clients(&self, host: &str) -> bool {
+        let peer = self.peers.get(host);
+        peer.is_some_and(|peer| peer.clients.is_some())
+    }
+
     /// Returns since when they know of their findings.
     pub fn finding_starts(&self) -> impl Iterator<Item = &FindingStart> {
         self.peers.values().flat_map(|peer| &peer.findings)
     }
+}
+
+fn is_southbound_follower(report: &MemberReport) -> bool {
+    let databases = report.databases.iter();
+    let southbound = databases.filter(|it| Side::Southbound.is_named(&it.name));
+    let mut rafts = southbound.flat_map(|database| &database.raft);
+    rafts.any(|raft| raft.role != Role::Leader)
 }

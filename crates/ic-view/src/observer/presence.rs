@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::location::Location;
 use super::remembered::RememberedZone;
-use crate::view::{Connection, Timestamp};
+use crate::view::{Connection, Evidence, Timestamp};
 
 /// An interruption that is shorter does not end a connection, in milliseconds. `ovn-ic` needs up to 15 s to find a new
 /// leader.
@@ -15,6 +14,9 @@ const COUNT_TIME: u64 = 600_000;
 
 /// So many interruptions in that time are an event.
 const MIN_COUNT: u32 = 3;
+
+/// Maximum number of hosts that are kept for a zone. The one that it has used longest ago is dropped.
+const MAX_HOSTS: usize = 8;
 
 /// The connections of all zones.
 #[derive(Debug, Default)]
@@ -27,19 +29,56 @@ pub struct Presence {
 /// The connection of a zone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ZonePresence {
+    /// Its connection to the southbound database.
     pub connection: Connection,
-    /// The host of its `ovn-ic`.
-    pub host: String,
+    /// How that connection is known. `None` if there is none.
+    pub evidence: Option<Evidence>,
+    /// The hosts that its `ovn-ic` is known to have run on, the latest first.
+    pub hosts: Vec<String>,
+    /// The hosts of the sessions that it was counted with, since a session was last known to be its.
+    pub counted_hosts: Vec<String>,
+    /// While it is not connected: the hosts of sessions that may be its.
+    pub possible_hosts: Vec<String>,
     /// When its present or last connection began, without regard to short interruptions.
     pub since: Option<Timestamp>,
     /// When that connection ended.
     pub lost: Option<Timestamp>,
-    /// When it was last seen to be connected.
+    /// When a session was last known to be its. 0 if none was since startup.
+    pub identified: Timestamp,
+    /// Since when it has lacked a session at the northbound database, if that is longer than an interruption.
+    pub northbound_lost: Option<Timestamp>,
+    /// The same from its first moment.
+    without_northbound: Option<Timestamp>,
+    /// When it was last seen to be connected, or possibly so.
     seen: Timestamp,
-    /// What the last event said. `None` if there was none.
+    /// Whether it was connected when that was last certain. `None` if it never was certain.
     announced: Option<bool>,
     interruptions: u32,
     counted_since: Timestamp,
+}
+
+/// What the sessions show of a zone now.
+#[derive(Debug)]
+pub enum Observation<'a> {
+    Connected {
+        evidence: Evidence,
+        /// The host of its session, or those of all sessions that it is counted with.
+        hosts: Vec<&'a str>,
+        /// When its session began, or the zone was connected for the first time before short interruptions.
+        since: Timestamp,
+        lacks_northbound: bool,
+    },
+    /// It is one of several, of which fewer are connected.
+    Ambiguous,
+    Ended {
+        /// The host that it has last written from. `None` if that is unknown.
+        host: Option<&'a str>,
+        /// When that session ended. `None` if no server has seen it.
+        at: Option<Timestamp>,
+        /// Since when one of several zones was missing, if it has just turned out to be this one.
+        missed_since: Option<Timestamp>,
+        possible_hosts: Vec<&'a str>,
+    },
 }
 
 /// Something that has changed.
@@ -76,8 +115,10 @@ impl Presence {
 
     /// Adds what was known of a zone before the start.
     pub fn restore(&mut self, zone: RememberedZone) {
+        let hosts = std::iter::once(zone.host).chain(zone.former_hosts);
         let presence = ZonePresence {
-            host: zone.host,
+            hosts: hosts.filter(|it| !it.is_empty()).take(MAX_HOSTS).collect(),
+            counted_hosts: zone.counted_hosts.into_iter().take(MAX_HOSTS).collect(),
             since: zone.connected_since,
             lost: zone.gone_since,
             announced: Some(zone.gone_since.is_none()),
@@ -91,29 +132,29 @@ impl Presence {
         self.zones.remove(zone);
     }
 
-    /// Takes the locations of the zones' `ovn-ic`. `is_visible` tells whether the server that they connect to can be
-    /// asked for its sessions; without a quorum they cannot connect to any.
+    /// Records that the server that the zones connect to cannot be asked for its sessions. Without a quorum they cannot
+    /// connect to any.
+    pub fn set_invisible(&mut self) {
+        self.visible_since = None;
+        for presence in self.zones.values_mut() {
+            // It was connected until now as far as is known, so the interruption begins at its end.
+            if presence.connection != Connection::Unknown && presence.announced == Some(true) {
+                presence.lost = None;
+            }
+            presence.connection = Connection::Unknown;
+            presence.clear_details();
+        }
+    }
+
+    /// Takes what the sessions show of each zone.
     pub fn update<'a>(
         &mut self,
         now: Timestamp,
-        is_visible: bool,
-        zones: impl Iterator<Item = &'a str>,
-        locations: &BTreeMap<&str, Location>,
+        zones: impl IntoIterator<Item = (&'a str, Observation<'a>)>,
     ) -> Vec<PresenceChange> {
         let mut changes = Vec::new();
-        if !is_visible {
-            self.visible_since = None;
-            for presence in self.zones.values_mut() {
-                // It was connected until now as far as is known, so the interruption begins at its end.
-                if presence.connection != Connection::Unknown && presence.announced == Some(true) {
-                    presence.lost = None;
-                }
-                presence.connection = Connection::Unknown;
-            }
-            return changes;
-        }
         let visible_since = *self.visible_since.get_or_insert(now);
-        for zone in zones {
+        for (zone, observation) in zones {
             let presence = match self.zones.get_mut(zone) {
                 Some(presence) => presence,
                 None => self.zones.entry(zone.to_owned()).or_default(),
@@ -122,16 +163,7 @@ impl Presence {
                 let zone = zone.to_owned();
                 changes.push(PresenceChange { zone, time, kind });
             };
-            match locations.get(zone) {
-                Some(Location::Open { host, since }) => {
-                    presence.connect(now, host, *since, visible_since, &mut report);
-                    presence.seen = now;
-                }
-                Some(Location::Ended { host, at }) => {
-                    presence.disconnect(now, host, *at, visible_since, &mut report);
-                }
-                Some(Location::Ambiguous) | None => presence.connection = Connection::Unknown,
-            }
+            presence.observe(now, observation, visible_since, &mut report);
             if now.saturating_sub(presence.counted_since) >= COUNT_TIME {
                 if presence.interruptions >= MIN_COUNT {
                     report(now, PresenceChangeKind::Interrupted(presence.interruptions));
@@ -145,75 +177,146 @@ impl Presence {
 }
 
 impl ZonePresence {
-    /// Returns since when the zone has been gone, if it was for longer than an interruption.
-    pub fn gone_since(&self) -> Option<Timestamp> {
-        self.lost.filter(|_| self.announced == Some(false))
+    /// Returns the host that its `ovn-ic` was last known to run on, or `None` if none is known.
+    pub fn host(&self) -> Option<&str> {
+        self.hosts.first().map(String::as_str)
     }
 
+    /// Returns since when the zone has been gone, if it was for longer than an interruption.
+    pub fn gone_since(&self) -> Option<Timestamp> {
+        self.lost.filter(|_| self.is_reported())
+    }
+
+    /// Returns whether the zone was gone for longer than an interruption, and has not been connected since.
+    pub fn is_reported(&self) -> bool {
+        self.announced == Some(false)
+    }
+
+    /// Returns its connection to both databases.
+    pub fn shown_connection(&self) -> Connection {
+        let lost = self.northbound_lost;
+        lost.map_or(self.connection, |since| Connection::Gone { since })
+    }
+
+    fn clear_details(&mut self) {
+        self.evidence = None;
+        self.possible_hosts.clear();
+        (self.without_northbound, self.northbound_lost) = (None, None);
+    }
+
+    fn observe(
+        &mut self,
+        now: Timestamp,
+        observation: Observation,
+        visible_since: Timestamp,
+        report: &mut impl FnMut(Timestamp, PresenceChangeKind),
+    ) {
+        let owned = |hosts: &[&str]| hosts.iter().map(|&host| host.to_owned()).collect();
+        let without_northbound = self.without_northbound;
+        self.clear_details();
+        match observation {
+            Observation::Connected {
+                evidence,
+                hosts,
+                since,
+                lacks_northbound,
+            } => {
+                let host = hosts.first().filter(|_| evidence != Evidence::Count);
+                self.connect(now, host.copied(), since, visible_since, report);
+                if host.is_none() {
+                    self.counted_hosts = owned(&hosts);
+                }
+                self.without_northbound = without_northbound.or(Some(now));
+                self.without_northbound.take_if(|_| !lacks_northbound);
+                let is_long = |since: &Timestamp| now.saturating_sub(*since) >= MAX_INTERRUPTION;
+                self.northbound_lost = self.without_northbound.filter(is_long);
+                match self.northbound_lost {
+                    Some(_) => self.possible_hosts = owned(&hosts),
+                    None => self.evidence = Some(evidence),
+                }
+            }
+            Observation::Ambiguous => {
+                self.connection = Connection::Unknown;
+                if !self.is_reported() {
+                    (self.seen, self.lost) = (now, None);
+                }
+            }
+            Observation::Ended {
+                host,
+                at,
+                missed_since,
+                possible_hosts,
+            } => {
+                if self.hosts.is_empty() {
+                    self.hosts.extend(host.map(str::to_owned));
+                }
+                self.possible_hosts = owned(&possible_hosts);
+                // A zone that has never had a session is missed from now on.
+                let never = if self.announced.is_none() { now } else { 0 };
+                // The session that ended last may have written nothing.
+                let ended = at.unwrap_or(visible_since.max(never)).max(self.seen);
+                self.disconnect(now, missed_since.unwrap_or(ended), visible_since, report);
+            }
+        }
+    }
+
+    /// Records a connection. `host` is `None` if it is only counted, which makes no event.
     fn connect(
         &mut self,
         now: Timestamp,
-        host: &str,
+        host: Option<&str>,
         session: Timestamp,
         visible_since: Timestamp,
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
-        // A session that began long before belonged to another zone, or to a standby ovn-ic.
+        // A session that began long before was a standby, or could not be named.
         let time = match now.saturating_sub(session) {
             0..=MAX_INTERRUPTION => session,
             _ => now,
         };
+        let mut is_same = true;
         if !matches!(self.connection, Connection::Connected { .. }) {
-            let was_connected = self.announced == Some(true);
-            let interruption_began = self.lost.unwrap_or(0).max(visible_since);
-            let is_same =
-                was_connected && session <= interruption_began.saturating_add(MAX_INTERRUPTION);
+            let interruption_began = self.lost.unwrap_or(self.seen).max(visible_since);
+            is_same = self.announced == Some(true)
+                && session <= interruption_began.saturating_add(MAX_INTERRUPTION);
             if is_same && matches!(self.connection, Connection::Gone { .. }) {
                 self.interruptions += 1;
             }
-            if !is_same {
-                self.since = None;
-                self.host.clear();
-                // What began long before this server saw it is no news.
-                if session.saturating_add(MAX_INTERRUPTION) >= visible_since {
-                    report(time, PresenceChangeKind::Connected(host.to_owned()));
-                }
+        }
+        if let Some(host) = host {
+            // What began long before this server saw it is no news.
+            if !is_same && session.saturating_add(MAX_INTERRUPTION) >= visible_since {
+                report(time, PresenceChangeKind::Connected(host.to_owned()));
             }
+            if self.host() != Some(host) {
+                if let Some(from) = self.host().filter(|_| is_same) {
+                    let (from, to) = (from.to_owned(), host.to_owned());
+                    report(time, PresenceChangeKind::Moved(from, to));
+                }
+                self.hosts.retain(|former| former != host);
+                self.hosts.truncate(MAX_HOSTS - 1);
+                self.hosts.insert(0, host.to_owned());
+            }
+            self.counted_hosts.clear();
+            self.identified = now;
         }
-        if !self.host.is_empty() && self.host != host {
-            let from = self.host.clone();
-            report(time, PresenceChangeKind::Moved(from, host.to_owned()));
-        }
-        let since = self.since.map_or(session, |since| since.min(session));
-        self.since = Some(since);
-        self.lost = None;
+        let since = self.since.filter(|_| is_same);
+        let since = since.map_or(session, |since| since.min(session));
+        (self.since, self.lost, self.seen) = (Some(since), None, now);
         self.announced = Some(true);
         self.connection = Connection::Connected { since };
-        if self.host != host {
-            host.clone_into(&mut self.host);
-        }
     }
 
     fn disconnect(
         &mut self,
         now: Timestamp,
-        host: &str,
-        ended: Option<Timestamp>,
+        ended: Timestamp,
         visible_since: Timestamp,
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
-        if self.host.is_empty() {
-            host.clone_into(&mut self.host);
-        }
-        // The session that ended last may have written nothing.
-        let ended = ended.unwrap_or(visible_since).max(self.seen);
         let lost = *self.lost.get_or_insert(ended);
         let may_return = now < lost.max(visible_since).saturating_add(MAX_INTERRUPTION);
-        let was_seen = matches!(
-            self.connection,
-            Connection::Connected { .. } | Connection::Gone { .. }
-        );
-        if self.announced != Some(false) && may_return && !was_seen {
+        if !self.is_reported() && may_return && self.connection == Connection::Unknown {
             // After a start, zones need a moment to connect again.
             return;
         }

@@ -1,8 +1,7 @@
-//! Transactions that the southbound schema rejects again and again.
+//! Transactions that the southbound schema rejects again and again, while no session of an `ovn-ic` is known to send them.
 //!
-//! An `ovn-ic` repeats a rejected transaction whenever it wakes, which its probes cause every 5 s. One before OVN 22.12
-//! can write a route twice, which later schemas reject. A rejected transaction leaves no rows, so its zone is known by
-//! the rows that are missing.
+//! That is so if the client is another program, or at a member of an earlier version, which reports only a count. The
+//! zone is then known only by the rows that are missing. [`super::rejected_zones`] has the usual case.
 
 use std::collections::HashMap;
 
@@ -10,7 +9,7 @@ use super::zone_list::ZoneList;
 use crate::finding::Issue;
 use crate::input::MemberReport;
 use crate::text::Text;
-use crate::view::{Command, Connection, FindingKind, Severity, Timestamp, Zone};
+use crate::view::{Command, Connection, FindingKind, Platform, Severity, Timestamp, Zone};
 
 /// Rejections have ended after a pause of this length, in milliseconds.
 const MAX_PAUSE: u64 = 10_000;
@@ -40,6 +39,11 @@ impl Rejections {
         }
     }
 
+    /// Forgets the rejections so far, as they are explained otherwise.
+    pub fn forget_series(&mut self) {
+        self.series = None;
+    }
+
     fn current(&self, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
         self.series
             .filter(|(_, last)| now.saturating_sub(*last) <= MAX_PAUSE)
@@ -60,7 +64,7 @@ impl Rejections {
         });
         let mut issue = match (incomplete.next(), incomplete.next()) {
             (Some(zone), None) if is_attached(zone) => too_old(zone),
-            _ => of_unknown_zone(),
+            _ => of_unknown_zone(Platform::common(zones.iter().map(|zone| zone.platform))),
         };
         issue.since = Some(since);
         issues.retain(|other| {
@@ -70,7 +74,8 @@ impl Rejections {
     }
 }
 
-fn too_old(zone: &Zone) -> Issue {
+/// Returns the finding that the `ovn-ic` of a zone writes routes that the schema rejects.
+pub fn too_old(zone: &Zone) -> Issue {
     let what = Text::from("The ovn-ic of ")
         .name(&zone.name)
         .plain(" seems too old for the schema");
@@ -82,17 +87,18 @@ fn too_old(zone: &Zone) -> Issue {
         "The southbound database keeps rejecting transactions, and only this zone has no routes. An ovn-ic before \
          OVN 22.12 writes routes that newer schemas reject.",
     );
-    issue.commands = vec![
-        Command {
-            at: zone.name.clone(),
-            line: "ovn-ic --version".to_owned(),
-        },
-        log_command(&zone.name),
-    ];
+    let version = "ovn-ic --version";
+    let in_pod = format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {version}");
+    let (kube_ovn, other) = (
+        Command::new(&zone.name, in_pod),
+        Command::new(&zone.name, version),
+    );
+    issue.commands = zone.platform.commands([kube_ovn], [other]);
+    issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));
     issue
 }
 
-fn of_unknown_zone() -> Issue {
+fn of_unknown_zone(platform: Platform) -> Issue {
     let what = Text::from("The southbound database keeps rejecting writes");
     let remedy = Text::from(
         "Find the zone whose ovn-ic logs it. Upgrade an ovn-ic before OVN 22.12, which is too old for the schema, or \
@@ -107,13 +113,6 @@ fn of_unknown_zone() -> Issue {
     );
     issue.effect = Text::from("The changes of that zone are not learned.");
     issue.evidence = Text::from("Transactions violate a constraint of the schema again and again.");
-    issue.commands = vec![log_command("each zone")];
+    issue.commands = platform.ovn_ic_log("each zone");
     issue
-}
-
-fn log_command(at: &str) -> Command {
-    Command {
-        at: at.to_owned(),
-        line: "grep 'constraint violation' /var/log/ovn/ovn-ic.log".to_owned(),
-    }
 }

@@ -17,7 +17,7 @@ pub const MAX_ZONES: usize = 10_000;
 pub struct Remembered {
     /// The version of the format.
     pub version: u32,
-    /// The zones whose writers are known.
+    /// The zones that were seen to be connected or gone.
     pub zones: Vec<RememberedZone>,
     /// When the findings began.
     pub findings: Vec<FindingStart>,
@@ -38,8 +38,14 @@ impl Default for Remembered {
 #[serde(default)]
 pub struct RememberedZone {
     pub name: String,
-    /// The host of its `ovn-ic`.
+    /// The host of its `ovn-ic`. Empty if none is known.
     pub host: String,
+    /// The hosts that its `ovn-ic` has run on before, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_hosts: Vec<String>,
+    /// The hosts of the unnamed sessions that it was last counted with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub counted_hosts: Vec<String>,
     /// The last change of its rows.
     pub last_write: Timestamp,
     /// When its present or last connection began.

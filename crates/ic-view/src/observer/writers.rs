@@ -1,112 +1,126 @@
-//! The clients of this server that write the zones' rows.
+//! The sessions of `ovn-ic` at this server, and the zones that they write for.
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::input::{Origin, Session, Sighting};
+use crate::clients::{RejectedSession, Session, Side};
+use crate::input::{Origin, Sighting};
 use crate::view::Timestamp;
 
-/// Maximum number of sessions that are looked at. Beyond it, more zones are unknown.
-const MAX_SESSIONS: usize = 8192;
+/// Maximum number of sessions that are looked at, at both databases together. Zones of further ones are not connected.
+const MAX_SESSIONS: usize = 20_000;
 
-/// Maximum number of records for a zone. The one with the oldest write is dropped first.
+/// Maximum number of records for a zone. Those of other clients are dropped first, then the one with the oldest write.
 const MAX_RECORDS: usize = 8;
 
-/// A client's session is shorter than this if a person has typed a command, in milliseconds. What `ovn-ic` writes comes
-/// from a session that lasts.
-const MIN_SESSION: u64 = 3_000;
+/// A session that the rules of more zones name is reported as if none did, which bounds the size of a report.
+const MAX_RULE_ZONES: usize = 16;
 
 /// How long a session that has written may be missing in the list of sessions, in milliseconds: the list is older than
-/// the write.
+/// the write. After that, it is known to be of another program.
 const MAX_UNLISTED: u64 = 2_000;
 
-/// The sessions of this server that write the zones' rows, or monitor them.
+/// The sessions of `ovn-ic` at this server.
 #[derive(Debug, Default)]
 pub struct Writers {
-    sessions: HashMap<u64, Session>,
+    sessions: BTreeMap<u64, Session>,
     records: BTreeMap<String, Vec<Record>>,
+    /// Whether there has been a list of sessions. There is none for a view that is made from rows alone.
+    pub knows_sessions: bool,
 }
 
 /// What a session has written of a zone.
 #[derive(Debug)]
 struct Record {
     session: u64,
-    /// Whether the session has been in the list of those that monitor the zones' rows.
+    /// Whether the session has been in the list of those of `ovn-ic`.
     is_listed: bool,
-    began: Timestamp,
     sighting: Sighting,
 }
 
 impl Writers {
     /// Records a write of a zone's rows.
     pub fn record(&mut self, time: Timestamp, origin: &Origin, zone: &str) {
-        let session = self.sessions.get(&origin.session);
-        let records = match self.records.get_mut(zone) {
-            Some(records) => records,
-            None => self.records.entry(zone.to_owned()).or_default(),
-        };
-        if let Some(record) = records.iter_mut().find(|r| r.session == origin.session) {
-            let sighting = &mut record.sighting;
-            let seconds = (time / 1000).saturating_sub(sighting.last_write / 1000);
-            let shift = u32::try_from(seconds).unwrap_or(u32::MAX);
-            sighting.busy_seconds = sighting.busy_seconds.checked_shl(shift).unwrap_or(0) | 1;
-            sighting.last_write = sighting.last_write.max(time);
-            return;
+        let sighting = self.sighting_mut(origin.session, &origin.host, zone);
+        let seconds = (time / 1000).saturating_sub(sighting.last_write / 1000);
+        let shift = u32::try_from(seconds).unwrap_or(u32::MAX);
+        sighting.busy_seconds = sighting.busy_seconds.checked_shl(shift).unwrap_or(0) | 1;
+        sighting.last_write = sighting.last_write.max(time);
+    }
+
+    /// Returns what a session has written of a zone, which is nothing at first.
+    fn sighting_mut(&mut self, session: u64, host: &str, zone: &str) -> &mut Sighting {
+        let records = self.records.entry(zone.to_owned()).or_default();
+        if let Some(found) = records.iter().position(|it| it.session == session) {
+            return &mut records[found].sighting;
         }
         if records.len() >= MAX_RECORDS
             && let Some(oldest) = (0..records.len()).min_by_key(|&i| {
-                let sighting = &records[i].sighting;
-                (sighting.connected_since.is_some(), sighting.last_write)
+                let (is_listed, sighting) = (records[i].is_listed, &records[i].sighting);
+                let is_open = sighting.connected_since.is_some();
+                (is_listed, is_open, sighting.last_write)
             })
         {
             records.swap_remove(oldest);
         }
+        let since = self.sessions.get(&session).map(|session| session.since);
+        let place = records.len();
         records.push(Record {
-            session: origin.session,
-            is_listed: session.is_some(),
-            began: session.map_or(time, |session| session.since),
+            session,
+            is_listed: since.is_some(),
             sighting: Sighting {
                 zone: zone.to_owned(),
-                host: origin.host.clone(),
-                connected_since: session.map(|session| session.since),
-                last_write: time,
-                busy_seconds: 1,
+                host: host.to_owned(),
+                connected_since: since,
                 ..Sighting::default()
             },
         });
+        &mut records[place].sighting
     }
 
-    /// Takes the list of open sessions that monitor the zones' rows.
-    pub fn set_sessions(&mut self, now: Timestamp, sessions: Vec<Session>) {
+    /// Takes the list of open sessions of `ovn-ic`.
+    pub fn set_sessions(
+        &mut self,
+        now: Timestamp,
+        sessions: Vec<Session>,
+        is_registered: impl Fn(&str) -> bool,
+    ) {
+        self.knows_sessions = true;
         let former = std::mem::take(&mut self.sessions);
-        self.sessions = sessions
-            .into_iter()
-            .take(MAX_SESSIONS)
-            .map(|mut session| {
-                // A start that is derived from an age differs by some milliseconds each time.
-                if let Some(former) = former.get(&session.id) {
-                    session.since = former.since;
-                }
-                (session.id, session)
-            })
-            .collect();
+        // The zone that a session claims is surer than the owner of the rows that it writes.
+        let mut claims = HashMap::new();
+        for mut session in sessions.into_iter().take(MAX_SESSIONS) {
+            // A start that is derived from an age differs by some milliseconds each time.
+            if let Some(former) = former.get(&session.id) {
+                session.since = former.since;
+            }
+            let is_allowed =
+                |zone: &String| session.zones.is_empty() || session.zones.contains(zone);
+            if let Some(zone) = &session.claimed_zone
+                && session.side == Side::Southbound
+                && is_allowed(zone)
+                && is_registered(zone)
+            {
+                claims.insert(session.id, (zone.clone(), session.host.clone()));
+            }
+            self.sessions.insert(session.id, session);
+        }
+        for (&session, (zone, host)) in &claims {
+            self.sighting_mut(session, host, zone);
+        }
         let open = &self.sessions;
-        self.records.retain(|_, records| {
+        self.records.retain(|zone, records| {
             records.retain_mut(|record| {
                 let sighting = &mut record.sighting;
                 if let Some(session) = open.get(&record.session) {
                     record.is_listed = true;
-                    record.began = session.since;
                     sighting.connected_since = Some(session.since);
-                    return true;
-                }
-                if !record.is_listed {
-                    return now.saturating_sub(record.began) <= MAX_UNLISTED;
+                    let claim = claims.get(&record.session);
+                    return claim.is_none_or(|(claimed, _)| claimed == zone);
                 }
                 if sighting.connected_since.take().is_some() {
                     sighting.disconnected = Some(now);
                 }
-                let end = sighting.disconnected.unwrap_or(now);
-                end.saturating_sub(record.began) >= MIN_SESSION
+                record.is_listed || now.saturating_sub(sighting.last_write) <= MAX_UNLISTED
             });
             !records.is_empty()
         });
@@ -127,20 +141,65 @@ impl Writers {
         record.map(|record| record.session)
     }
 
-    /// Returns what is known of each session: one sighting for each zone that it has written, or one without a zone.
+    fn listed(&self) -> impl Iterator<Item = &Record> {
+        self.records.values().flatten().filter(|it| it.is_listed)
+    }
+
+    /// Returns the zone that each session has written for.
+    fn zones(&self) -> HashMap<u64, &String> {
+        let records = self.listed();
+        records.map(|it| (it.session, &it.sighting.zone)).collect()
+    }
+
+    /// Returns what is known of each session at the southbound database: one sighting for each zone that it has written
+    /// for, or one without a zone.
     pub fn sightings(&self) -> Vec<Sighting> {
-        let records = || self.records.values().flatten().filter(|r| r.is_listed);
-        let mut quiet = self.sessions.clone();
-        for record in records() {
-            quiet.remove(&record.session);
-        }
-        let mut quiet: Vec<Session> = quiet.into_values().collect();
-        quiet.sort_by_key(|session| session.id);
-        let quiet = quiet.into_iter().map(|session| Sighting {
-            host: session.host,
+        let named = self.zones();
+        let quiet = self.sessions.values().filter(|session| {
+            // A session that cannot register its zone is not that of any other.
+            let is_unregistered = session.claimed_zone.is_some()
+                && session.rejection.is_some()
+                && session.zones.is_empty();
+            session.side == Side::Southbound && !named.contains_key(&session.id) && !is_unregistered
+        });
+        let quiet = quiet.map(|session| Sighting {
+            host: session.host.clone(),
+            rule_zones: match session.zones.len() {
+                0..=MAX_RULE_ZONES => session.zones.clone(),
+                _ => Vec::new(),
+            },
             connected_since: Some(session.since),
             ..Sighting::default()
         });
-        records().map(|r| r.sighting.clone()).chain(quiet).collect()
+        let written = self.listed().map(|record| record.sighting.clone());
+        written.chain(quiet).collect()
+    }
+
+    /// Returns the host of each session at the northbound database.
+    pub fn northbound_hosts(&self) -> impl Iterator<Item = &str> {
+        let sessions = self.sessions.values();
+        let sessions = sessions.filter(|session| session.side == Side::Northbound);
+        sessions.map(|session| session.host.as_str())
+    }
+
+    /// Returns the sessions whose last transaction has failed, unless the guard has refused it: that has findings of its
+    /// own.
+    pub fn rejections(&self) -> Vec<RejectedSession> {
+        let named = std::cell::LazyCell::new(|| self.zones());
+        let rejected = self.sessions.values().filter_map(|session| {
+            let rejection = session.rejection.clone()?;
+            if rejection.error == "permission error" && !session.zones.is_empty() {
+                return None;
+            }
+            let zone = session.claimed_zone.as_ref();
+            let zone = zone.or_else(|| named.get(&session.id).copied());
+            Some(RejectedSession {
+                zone: zone.cloned().unwrap_or_default(),
+                host: session.host.clone(),
+                side: session.side,
+                rejection,
+            })
+        });
+        rejected.collect()
     }
 }

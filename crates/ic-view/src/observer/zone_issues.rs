@@ -1,16 +1,48 @@
-//! What is wrong with the `ovn-ic` of a zone.
+//! The findings about zones that are not connected.
 
+use super::connections::Shortage;
 use super::presence::{MAX_INTERRUPTION, ZonePresence};
-use super::zone_list::row_id;
+use super::wording;
+use super::zone_list::{ZoneList, row_id};
+use crate::clients::Side;
 use crate::finding::{Issue, key, key_name, shell_argument};
 use crate::format::age;
 use crate::text::Text;
-use crate::view::{Command, FindingKind, Severity, Subject, Timestamp, Zone};
+use crate::view::{Command, Connection, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
-/// Returns the finding that a zone is not connected any more.
-pub fn gone(now: Timestamp, since: Timestamp, zone: &Zone, presence: &ZonePresence) -> Issue {
+/// Maximum number of zones or hosts that a sentence names.
+const MAX_NAMES: usize = 3;
+
+/// What it means that a zone's `ovn-ic` is not connected.
+const EFFECT: &str = "The other zones keep their routes to it, and traffic may still flow. Its changes are not \
+                      learned, and it does not learn those of others.";
+
+/// What it means that a zone's `ovn-ic` does not reach the northbound database.
+const NORTHBOUND_EFFECT: &str = "It does not learn of new transit switches. An ovn-ic that was started like this \
+                                 neither advertises nor learns routes.";
+
+/// Returns the finding that a zone is not connected, or `None` if it may be. `is_northbound_only` is whether its
+/// host has a session at that database, and none at the other.
+pub fn not_connected(
+    now: Timestamp,
+    zone: &Zone,
+    presence: &ZonePresence,
+    is_northbound_only: bool,
+) -> Option<Issue> {
+    let Connection::Gone { since } = zone.connection else {
+        return None;
+    };
+    let mut issue = match presence.northbound_lost {
+        Some(_) => without_northbound(zone),
+        None => gone(&age(now, since), zone, presence, is_northbound_only),
+    };
+    issue.grace = MAX_INTERRUPTION;
+    issue.since = Some(since);
+    Some(issue)
+}
+
+fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: bool) -> Issue {
     let name = &zone.name;
-    let age = age(now, since);
     let what = Text::new().name(name);
     let what = what.plain(format!(" has not been connected for {age}"));
     let remedy = Text::from("See why its ")
@@ -18,28 +50,136 @@ pub fn gone(now: Timestamp, since: Timestamp, zone: &Zone, presence: &ZonePresen
         .plain(" does not connect. If ");
     let remedy = remedy.name(name).plain(" is gone permanently, remove it.");
     let mut issue = issue(FindingKind::ZoneGone, "gone", zone, what, remedy);
-    issue.effect = Text::from(
-        "The other zones keep their routes to it, and traffic may still flow. Its changes are not \
-                               learned, and it does not learn those of others.",
-    );
-    if !presence.host.is_empty() {
-        issue.evidence = Text::from("It last connected from ")
-            .address(&presence.host)
+    issue.effect = Text::from(EFFECT);
+    issue.evidence = match presence.host() {
+        Some(host) => Text::from("It last connected from ")
+            .address(host)
+            .plain("."),
+        None => Text::from("No session is known to be its, and it is not known where it runs."),
+    };
+    issue.commands = zone.platform.ovn_ic_log(name);
+    if !zone.possible_hosts.is_empty() {
+        let hosts = listed(&zone.possible_hosts, |host| Text::new().address(host), "or");
+        issue.remedy = Text::from("The ovn-ic at ")
+            .append(hosts)
+            .plain(" may be its, or another zone's: find out with ")
+            .code("doctor --roll-call")
+            .plain(". If ")
+            .name(name)
+            .plain(" runs and is too old to answer, use ")
+            .code("doctor accept")
             .plain(".");
+        let accept = format!("ovn-ic-db doctor accept {}", issue.key);
+        let first = [roll_call(), Command::new("", accept)];
+        issue.commands.splice(0..0, first);
+    } else if is_northbound_only {
+        let more = " An ovn-ic there reaches the northbound database, but not the southbound one.";
+        issue.evidence = issue.evidence.plain(more);
+        issue.remedy = reach_remedy(zone.platform, Side::Southbound);
     }
-    issue.commands = vec![
-        Command {
-            at: name.clone(),
-            line: "kubectl -n kube-system logs deployment/ovn-ic-controller".to_owned(),
-        },
-        Command {
-            at: String::new(),
-            line: format!("ovn-ic-db zone remove --dry-run {}", shell_argument(name)),
-        },
-    ];
-    issue.grace = MAX_INTERRUPTION;
-    issue.since = Some(since);
+    let remove = format!("ovn-ic-db zone remove --dry-run {}", shell_argument(name));
+    issue.commands.push(Command::new("", remove));
     issue
+}
+
+fn without_northbound(zone: &Zone) -> Issue {
+    let what = Text::new().name(&zone.name);
+    let what = what.plain(" does not reach the northbound database");
+    let remedy = reach_remedy(zone.platform, Side::Northbound);
+    let kind = FindingKind::NorthboundUnreached;
+    let mut issue = issue(kind, "northbound", zone, what, remedy);
+    issue.effect = Text::from(NORTHBOUND_EFFECT);
+    let hosts = listed(&zone.possible_hosts, |host| Text::new().address(host), "or");
+    issue.evidence = Text::from("Its ovn-ic at ")
+        .append(hosts)
+        .plain(" has a session at the southbound database only.");
+    issue.commands = zone.platform.ovn_ic_log(&zone.name);
+    issue
+}
+
+/// Returns how an `ovn-ic` that reaches only the other database gets to this one.
+fn reach_remedy(platform: Platform, side: Side) -> Text {
+    let (short, port) = match side {
+        Side::Northbound => ("nb", 6645),
+        Side::Southbound => ("sb", 6646),
+    };
+    let check = |setting: String, place: &str| Text::from("Check ").code(setting).plain(place);
+    let setting = platform.remedy(
+        check(
+            format!("ic-{short}-port"),
+            " in its ConfigMap ovn-ic-config.",
+        ),
+        check(format!("--ic-{short}-db"), " of its ovn-ic."),
+    );
+    let word = side.word();
+    let open = format!("Open the {word} port (by default {port}) of all members to it. ");
+    Text::new().plain(open).append(setting)
+}
+
+/// Returns the finding that some of several zones lack a session.
+pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
+    let is_one = shortage.missing == 1;
+    let mut what = Text::new().plain(format!("{} of ", shortage.missing));
+    what = match shortage.zones.len() {
+        count if count > MAX_NAMES => what.plain(format!("{count} zones")),
+        _ => what.append(listed(&shortage.zones, |it| Text::new().name(it), "and")),
+    };
+    let members = || zones.named(&shortage.zones);
+    if let Some(host) = shortage.hosts.first().filter(|_| shortage.has_common_host) {
+        what = what.plain(", which come from ").address(host).plain(",");
+    }
+    let platform = Platform::common(members().map(|zone| zone.platform));
+    let hosts = listed(&shortage.hosts, |host| Text::new().address(host), "and");
+    let sessions = shortage.zones.len().saturating_sub(shortage.missing);
+    // No zone is in two shortages of the southbound database, and the northbound has one at most.
+    let first = members().next();
+    let first = first.map(|zone| key_name(&zone.name, row_id(zone).unwrap_or_default()));
+    let (kind, key, what, effect, evidence) = match shortage.side {
+        Side::Southbound => (
+            FindingKind::SessionsMissing,
+            key("missing", first.as_slice()),
+            what.plain(if is_one { " is" } else { " are" })
+                .plain(" not connected"),
+            EFFECT,
+            Text::from("Sessions of ovn-ic that cannot be named come from ").append(hosts),
+        ),
+        Side::Northbound => (
+            FindingKind::NorthboundUnreached,
+            "northbound".to_owned(),
+            what.plain(if is_one { " does" } else { " do" })
+                .plain(" not reach the northbound database"),
+            NORTHBOUND_EFFECT,
+            Text::from("Too few sessions of ovn-ic at that database come from ").append(hosts),
+        ),
+    };
+    let remedy = Text::from("Find out which with ")
+        .code("doctor --roll-call")
+        .plain(", or in the log of each ")
+        .code("ovn-ic")
+        .plain(".");
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from(effect);
+    let all = shortage.zones.len();
+    issue.evidence = evidence.plain(format!(": {sessions} for {all} zones."));
+    issue.commands = vec![roll_call()];
+    issue.commands.extend(platform.ovn_ic_log("each zone"));
+    issue.details.push(shortage.missing.to_string());
+    issue.subjects = shortage.zones.iter().cloned().map(Subject::Zone).collect();
+    issue.grace = MAX_INTERRUPTION;
+    issue.since = Some(shortage.since);
+    issue
+}
+
+fn roll_call() -> Command {
+    Command::new("", "ovn-ic-db doctor --roll-call")
+}
+
+/// Returns the first items as a list: `a, b, c and 2 more`.
+pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) -> Text {
+    let shown = items.iter().take(MAX_NAMES).map(|item| text(item));
+    let hidden = items.len().saturating_sub(MAX_NAMES);
+    let more = (hidden > 0).then(|| Text::new().plain(format!("{hidden} more")));
+    wording::list(Text::new(), shown.chain(more), conjunction)
 }
 
 /// Returns a critical issue about one zone.

@@ -1,12 +1,12 @@
 //! The zones as they are shown: their rows, with what is known of their `ovn-ic`.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use super::contests::Contests;
-use super::presence::Presence;
+use super::presence::{Presence, ZonePresence};
 use crate::input::RowId;
-use crate::view::{Connection, Timestamp, Writer, Zone};
+use crate::view::{Evidence, Timestamp, Writer, Zone};
 
 /// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.
 const MAX_FULL_ZONES: usize = 100;
@@ -46,25 +46,21 @@ impl ZoneList {
                 false => rows.subnets.len().min(BRIEF_SUBNETS),
             };
             let presence = presence.get(&rows.name);
-            let connection = presence.map(|p| p.connection).unwrap_or_default();
+            let connection = presence.map(ZonePresence::shown_connection);
+            let connection = connection.unwrap_or_default();
+            let evidence = presence.and_then(|presence| presence.evidence);
+            let possible_hosts = presence.map_or(&[][..], |it| &it.possible_hosts);
             let writers = match contests.get(&rows.name) {
                 Some(contest) => contest.writers(),
-                None => presence
-                    .filter(|presence| !presence.host.is_empty())
-                    .map(|presence| Writer {
-                        host: presence.host.clone(),
-                        since: presence.since,
-                        connected: matches!(connection, Connection::Connected { .. }),
-                        ..Writer::default()
-                    })
-                    .into_iter()
-                    .collect(),
+                None => presence.and_then(writer).into_iter().collect(),
             };
             let changed = last_changes.get(&rows.name).copied();
             let former = former.remove(&rows.id).filter(|former| {
                 let shown = &former.shown;
                 Arc::ptr_eq(&former.rows, rows)
                     && shown.connection == connection
+                    && shown.evidence == evidence
+                    && shown.possible_hosts == possible_hosts
                     && shown.writers == writers
                     && shown.changed == changed
                     && shown.subnets.len() == subnets
@@ -72,6 +68,8 @@ impl ZoneList {
             self.zones.push(former.unwrap_or_else(|| {
                 let mut shown = Zone::clone(rows);
                 shown.connection = connection;
+                shown.evidence = evidence;
+                shown.possible_hosts = possible_hosts.to_vec();
                 shown.writers = writers;
                 shown.changed = changed;
                 shown.subnets.truncate(subnets);
@@ -85,6 +83,12 @@ impl ZoneList {
         self.zones.iter().map(|zone| &*zone.shown)
     }
 
+    /// Returns the zones with these names, in order.
+    pub fn named<'a>(&'a self, names: &'a [String]) -> impl Iterator<Item = &'a Zone> {
+        let names: HashSet<&String> = names.iter().collect();
+        self.iter().filter(move |zone| names.contains(&zone.name))
+    }
+
     /// Returns the zones in order, to be kept.
     pub fn to_vec(&self) -> Vec<Arc<Zone>> {
         self.zones
@@ -92,6 +96,16 @@ impl ZoneList {
             .map(|zone| Arc::clone(&zone.shown))
             .collect()
     }
+}
+
+/// Returns the host of a zone's `ovn-ic`, or `None` if none is known.
+fn writer(presence: &ZonePresence) -> Option<Writer> {
+    Some(Writer {
+        host: presence.host()?.to_owned(),
+        since: presence.since,
+        connected: presence.evidence.is_some_and(|it| it != Evidence::Count),
+        ..Writer::default()
+    })
 }
 
 /// Returns the UUID of a zone's row.
@@ -103,6 +117,8 @@ pub fn row_id(zone: &Zone) -> Option<RowId> {
 pub fn with_subnets(shown: &Zone, whole: Zone) -> Zone {
     Zone {
         connection: shown.connection,
+        evidence: shown.evidence,
+        possible_hosts: shown.possible_hosts.clone(),
         writers: shown.writers.clone(),
         changed: shown.changed,
         ..whole

@@ -27,7 +27,7 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
     let state = state(zone, view.time);
     let removal = match (done, zone.connection) {
         (true, _) => "It has been removed",
-        (false, Connection::Gone { .. }) => "It would be removed",
+        (false, Connection::Gone { .. }) if !zone.may_be_running() => "It would be removed",
         (false, _) => "--force would remove it",
     };
     let mut out = match rows.is_empty() {
@@ -101,6 +101,10 @@ fn state(zone: &Zone, now: Timestamp) -> String {
     match zone.connection {
         Connection::Connected { .. } => format!("{short} is connected"),
         Connection::Unknown => format!("It is not known whether {short} is connected"),
+        Connection::Gone { .. } if zone.may_be_running() => {
+            let hosts = ovsdb_util::text::line(&zone.possible_hosts.join(" or ")).into_owned();
+            format!("The ovn-ic at {hosts} may be that of {short}")
+        }
         Connection::Gone { since } => {
             format!("{short} has not been connected for {}", age(now, since))
         }

@@ -10,7 +10,7 @@ use super::wrap::{paragraph, write_paragraph};
 use super::zones::{finding_cell, finding_numbers};
 use crate::format::{age, counted};
 use crate::learning::learned;
-use crate::view::{Connection, Finding, Gateway, Port, Timestamp, View, Writer, Zone};
+use crate::view::{Connection, Evidence, Finding, Gateway, Port, Timestamp, View, Writer, Zone};
 
 /// Up to this number, each subnet has a line of its own.
 const MAX_SUBNET_LINES: usize = 8;
@@ -29,6 +29,11 @@ pub fn zone_show(view: &View, name: &str) -> String {
     let findings: Vec<&Finding> = findings.collect();
     let mut out = String::new();
     write_paragraph(&mut out, &summary(zone, findings.len(), view.time), BOLD);
+    if zone.evidence == Some(Evidence::Count) {
+        out += &paragraph(
+            "No session is known to be its, but there are enough of ovn-ic for all zones. To name them: ovn-ic-db doctor --roll-call",
+        );
+    }
     if !findings.is_empty() {
         out.push('\n');
         write_findings(&mut out, &findings, view.time, true);
@@ -44,6 +49,9 @@ pub fn zone_show(view: &View, name: &str) -> String {
 fn summary(zone: &Zone, findings: usize, now: Timestamp) -> String {
     let connection = match zone.connection {
         Connection::Unknown => "not known whether it is connected".to_owned(),
+        Connection::Connected { since } if zone.evidence == Some(Evidence::Count) => {
+            format!("connected for {} (by count)", age(now, since))
+        }
         Connection::Connected { since } => format!("connected for {}", age(now, since)),
         Connection::Gone { since } => format!("not connected for {}", age(now, since)),
     };
@@ -68,7 +76,7 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
     if let [] | [_] = zone.writers.as_slice() {
         let writer = match (zone.writers.first(), zone.connection) {
             (None, _) => "unknown".to_owned(),
-            (Some(writer), Connection::Connected { .. }) => line(&writer.host),
+            (Some(writer), Connection::Connected { .. }) if writer.connected => line(&writer.host),
             (Some(writer), _) => format!("last from {}", line(&writer.host)),
         };
         let subnets: Vec<String> = subnets(zone);

@@ -109,6 +109,20 @@ pub enum FindingKind {
     ZoneTwice,
     /// A zone has not been connected for some time.
     ZoneGone,
+    /// Several zones have fewer sessions than they need, and it is not known which of them lack one.
+    SessionsMissing,
+    /// A zone's `ovn-ic` reaches the southbound database, but not the northbound one.
+    NorthboundUnreached,
+    /// Clients keep leaving followers, and never connect to the leader.
+    FollowerOnly,
+    /// Clients keep leaving the leader, as they have seen newer data than it has.
+    StaleData,
+    /// A zone writes the same row many times a second.
+    WriteLoop,
+    /// A zone does not confirm the counter of `--wait=sb`.
+    WaitHeldUp,
+    /// Zones have passed the counter of `--wait=sb`, and count up without end.
+    CountersRunAway,
     /// A zone has no gateway.
     NoGateway,
     /// A zone has no port on any transit switch.
@@ -117,7 +131,7 @@ pub enum FindingKind {
     NoSubnet,
     /// A zone's `ovn-ic` is too old for the schema or for other zones, so that its routes are not learned.
     OvnIcTooOld,
-    /// The southbound database keeps rejecting transactions, and no zone is known to send them.
+    /// A database keeps rejecting transactions.
     WritesRejected,
     /// A route has a next hop that no port has.
     UnknownNextHop,
@@ -174,11 +188,18 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 29] = [
+    pub const ALL: [FindingKind; 36] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
         FindingKind::ZoneGone,
+        FindingKind::SessionsMissing,
+        FindingKind::NorthboundUnreached,
+        FindingKind::FollowerOnly,
+        FindingKind::StaleData,
+        FindingKind::WriteLoop,
+        FindingKind::WaitHeldUp,
+        FindingKind::CountersRunAway,
         FindingKind::NoGateway,
         FindingKind::NoPort,
         FindingKind::NoSubnet,

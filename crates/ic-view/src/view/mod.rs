@@ -3,6 +3,7 @@
 //! Times are milliseconds since 1970, UTC. Readers ignore members that they do not know, and later versions may add
 //! some, so every member has a default.
 
+mod evidence;
 mod findings;
 mod later_versions;
 mod platform;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
+pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
 pub use later_versions::KindName;
 pub use platform::Platform;
@@ -207,6 +209,10 @@ pub struct Zone {
     pub platform: Platform,
     /// Whether its `ovn-ic` is connected.
     pub connection: Connection,
+    /// How it is known that it is connected. `None` if it is not, or if that is unknown.
+    pub evidence: Option<Evidence>,
+    /// While it is not connected: the first hosts with a session of an `ovn-ic` that may be its.
+    pub possible_hosts: Vec<String>,
     /// The hosts that write its rows, the longest connected first. More than one are several clusters under one name.
     pub writers: Vec<Writer>,
     /// Its gateways, by host name.
@@ -225,7 +231,7 @@ pub struct Zone {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "lowercase")]
 pub enum Connection {
-    /// It was never seen since the zone's rows were written.
+    /// The sessions cannot be seen, the zone may still connect, or it is one of several of which some are missing.
     #[default]
     Unknown,
     Connected {

@@ -15,6 +15,9 @@ pub struct DoctorFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
+    /// First ask each ovn-ic to write its zone's row, which tells whose session it is (OVN 24.03 and newer answer)
+    #[arg(long)]
+    pub roll_call: bool,
 }
 
 /// The subcommands of `doctor`.

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
+use ovn_ic_db_tests::ovn_ic::MockOvnIc;
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 
@@ -23,14 +24,17 @@ fn client_from(address: &str, port: u16) -> Result<Client> {
     Ok(client)
 }
 
-/// Monitors the zones, and registers one with a gateway, a port and a route, as an `ovn-ic` does.
-fn register(client: &mut Client, number: u8) -> Result<()> {
-    let tables = json!({"Availability_Zone": [{"columns": ["name"]}]});
-    let id = json!(["monid", SOUTHBOUND]);
-    client.call("monitor_cond", json!([SOUTHBOUND, id, tables]))?;
+/// Connects to both databases as an `ovn-ic` does.
+pub fn ovn_ic_from(address: &str, program: &Program) -> Result<MockOvnIc> {
+    let client = |database| client_from(address, program.port(database)?);
+    MockOvnIc::new(client("nb")?, client("sb")?)
+}
+
+/// Registers a zone with a gateway, a port and a route.
+pub fn register(ovn_ic: &mut MockOvnIc, number: u8) -> Result<()> {
     let zone = json!(["named-uuid", "zone"]);
-    let results = client.transact(
-        SOUTHBOUND,
+    let results = ovn_ic.transact(
+        &format!("az{number}"),
         &[
             json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "zone",
                 "row": {"name": format!("az{number}")}}),
@@ -63,7 +67,7 @@ fn zone(view: &Value, name: &str) -> Option<(String, Vec<String>)> {
     Some((state.to_owned(), hosts.collect()))
 }
 
-fn view(program: &Program) -> Result<Value> {
+pub fn view(program: &Program) -> Result<Value> {
     program
         .client("sb")?
         .call("ovn_ic_db.interconnection", json!([]))
@@ -73,9 +77,8 @@ fn view(program: &Program) -> Result<Value> {
 fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
     let mut program = Program::new()?;
     program.start()?;
-    let port = program.port("sb")?;
-    let mut first = client_from("127.0.0.2", port)?;
-    let mut second = client_from("127.0.0.3", port)?;
+    let mut first = ovn_ic_from("127.0.0.2", &program)?;
+    let mut second = ovn_ic_from("127.0.0.3", &program)?;
     register(&mut first, 2)?;
     register(&mut second, 3)?;
     let connected = |host: &str| Some(("connected".to_owned(), vec![host.to_owned()]));
@@ -97,7 +100,9 @@ fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
     ensure!(report["disk_free"].as_u64() > Some(0), "{report}");
 
     // An event of an operator, in the log as well.
-    first.call("ovn_ic_db.record", json!(["restored\u{202e} a backup"]))?;
+    first
+        .southbound
+        .call("ovn_ic_db.record", json!(["restored\u{202e} a backup"]))?;
     let event = program.wait("the event", |program| {
         let events = program
             .client("sb")?

@@ -28,6 +28,7 @@ mod refusals;
 mod removed_files;
 mod repair;
 mod restore_keys;
+mod roll_call;
 mod schemas;
 mod secrets;
 mod server_command;

@@ -2,10 +2,12 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
+use std::ops::{Deref, DerefMut};
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
+use ovn_ic_db_tests::ovn_ic::MockOvnIc;
 use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source, require, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -83,18 +85,44 @@ fn insert_zone(client: &mut Client, name: &str, number: u8) -> Result<()> {
     Ok(())
 }
 
+/// A server whose zones stay connected, however long a test takes.
+pub struct WithZones {
+    program: Program,
+    _daemons: [MockOvnIc; 2],
+}
+
+impl Deref for WithZones {
+    type Target = Program;
+
+    fn deref(&self) -> &Program {
+        &self.program
+    }
+}
+
+impl DerefMut for WithZones {
+    fn deref_mut(&mut self) -> &mut Program {
+        &mut self.program
+    }
+}
+
 /// Starts a server with the zones az1 and az2 on the transit switch ts.
-pub fn with_two_zones() -> Result<Program> {
+pub fn with_two_zones() -> Result<WithZones> {
     let mut program = Program::new()?.set("TS_NAME", "ts");
     program.start()?;
-    let mut southbound = program.client("sb")?;
-    insert_zone(&mut southbound, "az1", 1)?;
-    insert_zone(&mut southbound, "az2", 2)?;
+    let daemon = |name, number| {
+        let mut daemon = MockOvnIc::new(program.client("nb")?, program.client("sb")?)?;
+        insert_zone(&mut daemon.southbound, name, number)?;
+        // The comment names the session, even if the server does not see whose the commit was.
+        let nothing = json!({"op": "delete", "table": "Route", "where": [false]});
+        daemon.transact(name, &[nothing])?;
+        anyhow::Ok(daemon)
+    };
+    let _daemons = [daemon("az1", 1)?, daemon("az2", 2)?];
     program.wait("both zones in the view", |program| {
         let (_, shown) = run(program, "zone list")?;
         Ok((shown.contains("\naz1 ") && shown.contains("\naz2 ")).then_some(()))
     })?;
-    Ok(program)
+    Ok(WithZones { program, _daemons })
 }
 
 #[test]
@@ -107,7 +135,7 @@ fn zones_are_shown_and_removed() -> Result<()> {
             &["az1", "10.1.0.0/16", "Southbound  standalone"][..],
         ),
         ("status --all", 0, &["OVN_IC_Northbound  schema", "ts-az1"]),
-        ("zone list", 0, &["unknown", "ts .1"]),
+        ("zone list", 0, &["CONNECTED", "ts .1"]),
         (
             "zone show az1",
             0,

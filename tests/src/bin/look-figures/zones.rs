@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use ovn_ic_db_tests::client::Client;
+use ovn_ic_db_tests::ovn_ic::MockOvnIc;
 use ovn_ic_db_tests::world::Side;
 use serde_json::{Value, json};
 
@@ -10,9 +11,9 @@ use crate::server::MeasuredServer;
 /// Number of routes of each zone.
 pub const ROUTES: usize = 200;
 
-/// The session of a zone, with a monitor and a lock.
+/// The sessions of a zone.
 pub struct ZoneClient {
-    client: Client,
+    ovn_ic: MockOvnIc,
     /// The UUID of the route that changes.
     route: Value,
     changes: u8,
@@ -36,12 +37,8 @@ impl ZoneClient {
     /// Connects, and writes a zone with its gateway, port and routes.
     pub fn register(server: &MeasuredServer, number: u16) -> Result<ZoneClient> {
         let side = Side::Southbound;
-        let mut client = server.client(side)?;
+        let mut ovn_ic = MockOvnIc::new(server.client(Side::Northbound)?, server.client(side)?)?;
         let name = format!("az{number}");
-        // With monitors of the routes, the updates for all zones would hide the cost of the looks.
-        let tables = json!({"Availability_Zone": [{"where": [["name", "==", name]]}]});
-        client.call("monitor_cond", json!([side.database(), 0, tables]))?;
-        client.call("lock", json!([name]))?;
         let [high, low] = number.to_be_bytes();
         let (zone, address) = (
             json!(["named-uuid", "zone"]),
@@ -65,9 +62,9 @@ impl ZoneClient {
                 "origin": "connected", "ip_prefix": format!("{}.{low}.{route}.1/24", 10 + high)});
             rows.push(insert("Route", &format!("route{route}"), row));
         }
-        let route = transact(&mut client, side, &rows)?["uuid"].take();
+        let route = transact(&mut ovn_ic.southbound, side, &rows)?["uuid"].take();
         Ok(ZoneClient {
-            client,
+            ovn_ic,
             route,
             changes: 0,
         })
@@ -78,7 +75,7 @@ impl ZoneClient {
         self.changes = self.changes.wrapping_add(1);
         let update = json!({"op": "update", "table": "Route", "where": [["_uuid", "==", self.route]],
             "row": {"ip_prefix": format!("192.168.{}.1/24", self.changes)}});
-        let result = transact(&mut self.client, Side::Southbound, &[update])?;
+        let result = transact(&mut self.ovn_ic.southbound, Side::Southbound, &[update])?;
         ensure!(result["count"] == 1, "{result}");
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Runs the scripts of `testdata/observer/`. Their lines without indentation are what happens; the others are what
 //! servers report then. With `UPDATE_TESTDATA=1`, the files are written instead of compared.
 
+mod client_script;
 mod operator;
 mod script;
 mod world;
@@ -82,7 +83,7 @@ fn reports_with_extreme_times_are_harmless() {
         zone_since: Some(time),
         last_write: time,
         busy_seconds: u64::MAX,
-        written: None,
+        ..Sighting::default()
     };
     for now in [0, 1, u64::MAX / 2, u64::MAX] {
         for time in [0, u64::MAX] {

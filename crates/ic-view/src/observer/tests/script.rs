@@ -5,10 +5,10 @@ use std::fmt::Write as _;
 use super::world::World;
 use crate::format::{age, utc};
 use crate::input::Row;
-use crate::view::{Connection, Timestamp, View, Zone};
+use crate::view::{Connection, Evidence, Timestamp, View, Zone};
 
 /// 2026-12-18, the day of all scripts.
-const DAY: Timestamp = 1_797_552_000_000;
+pub const DAY: Timestamp = 1_797_552_000_000;
 
 /// Runs a script, and returns it with what the first server reports. Lines that begin with a space are replaced.
 pub fn run(script: &str) -> String {
@@ -42,14 +42,14 @@ pub fn run(script: &str) -> String {
     out
 }
 
-fn read_time(text: &str) -> Timestamp {
+pub fn read_time(text: &str) -> Timestamp {
     let parts = text
         .split(':')
         .map(|part| part.parse::<u64>().expect("a time"));
     parts.fold(0, |time, part| time * 60 + part) * 1000
 }
 
-fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
+pub fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
     while world.now < time {
         world.now += 1000;
         // Scripts show findings and gateways themselves. Other tests have these events.
@@ -68,7 +68,7 @@ fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
     }
 }
 
-fn execute(world: &mut World, command: &[&str], out: &mut String) {
+pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
     let now = world.now;
     match command {
         ["show"] => {
@@ -76,6 +76,7 @@ fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 .servers
                 .iter()
                 .filter(|server| server.is_up && !server.program.ends_with("without-reports"))
+                .filter(|server| !server.program.ends_with("earlier"))
                 .map(|server| show(&server.observer.view(now)))
                 .collect();
             out.push_str(&views[0]);
@@ -149,7 +150,7 @@ fn execute(world: &mut World, command: &[&str], out: &mut String) {
             let end = DAY + read_time(end);
             overwrite(world, [one, other], zone, end, out);
         }
-        _ => panic!("unknown command: {command:?}"),
+        _ => super::client_script::execute(world, command, out),
     }
 }
 
@@ -300,8 +301,16 @@ fn show(view: &View) -> String {
             Connection::Connected { since } => format!("connected for {}", age(view.time, since)),
             Connection::Gone { since } => format!("not for {}", age(view.time, since)),
         };
+        let state = match zone.evidence {
+            Some(Evidence::Count) => state + " by count",
+            Some(Evidence::Rule) => state + " by rule",
+            _ => state,
+        };
         let writers: Vec<&str> = zone.writers.iter().map(|writer| &*writer.host).collect();
-        let writers = writers.join(" and ");
+        let writers = match writers.is_empty() {
+            true => "no known host".to_owned(),
+            false => writers.join(" and "),
+        };
         writeln!(out, "  {}: {state}, ovn-ic at {writers}", zone.name).expect("a line");
     }
     for finding in &view.findings {

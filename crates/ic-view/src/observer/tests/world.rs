@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::clients::{Counters, Session, Side};
 use crate::input::{
     Commit, DatabaseReport, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange, RowId,
-    Session,
 };
 use crate::observer::{History, Observer};
 use crate::view::{Role, Timestamp};
@@ -17,7 +17,8 @@ pub struct World {
     pub now: Timestamp,
     pub servers: Vec<Server>,
     pub leader: Option<usize>,
-    clients: BTreeMap<String, Client>,
+    pub clients: BTreeMap<String, Client>,
+    pub counters: Counters,
     rows: BTreeMap<RowId, (String, Row)>,
     last_id: u64,
 }
@@ -37,11 +38,28 @@ pub struct Server {
     pub silent_since: Timestamp,
 }
 
-/// A client with an open session.
+/// An `ovn-ic` with its session at the southbound database.
 #[derive(Clone)]
-struct Client {
+pub struct Client {
     server: usize,
-    session: Session,
+    pub session: Session,
+    /// The host of its session at the northbound database. `None` if it has none.
+    pub northbound: Option<String>,
+    /// Whether its session at the southbound database is open.
+    pub has_southbound: bool,
+}
+
+impl Client {
+    fn sessions(&self) -> impl Iterator<Item = Session> {
+        let northbound = self.northbound.clone().map(|host| Session {
+            id: self.session.id + (1 << 32),
+            side: Side::Northbound,
+            host,
+            ..Session::default()
+        });
+        let southbound = self.has_southbound.then(|| self.session.clone());
+        southbound.into_iter().chain(northbound)
+    }
 }
 
 impl World {
@@ -64,6 +82,7 @@ impl World {
             servers: servers.collect(),
             leader: (hosts.len() > 1).then_some(0),
             clients: BTreeMap::new(),
+            counters: Counters::default(),
             rows: BTreeMap::new(),
             last_id: 0,
         }
@@ -86,10 +105,15 @@ impl World {
             id: self.next_id(),
             host: host.to_owned(),
             since: self.now,
+            ..Session::default()
         };
-        let server = server.or(self.leader).unwrap_or(0);
-        let client = (client.to_owned(), Client { server, session });
-        self.clients.extend([client]);
+        let connected = Client {
+            server: server.or(self.leader).unwrap_or(0),
+            session,
+            northbound: Some(host.to_owned()),
+            has_southbound: true,
+        };
+        self.clients.insert(client.to_owned(), connected);
     }
 
     pub fn disconnect(&mut self, client: &str) {
@@ -119,8 +143,10 @@ impl World {
             session: Session {
                 id: self.next_id(),
                 host: "local socket".to_owned(),
-                since: self.now,
+                ..Session::default()
             },
+            northbound: None,
+            has_southbound: false,
         });
         for (i, server) in self.servers.iter_mut().enumerate() {
             let origin = (i == client.server).then(|| Origin {
@@ -145,6 +171,27 @@ impl World {
     pub fn row(&self, key: &str) -> Option<&Row> {
         let mut rows = self.rows.values();
         rows.find(|(found, _)| found == key).map(|(_, row)| row)
+    }
+
+    pub fn row_id(&self, key: &str) -> Option<RowId> {
+        let mut rows = self.rows.iter();
+        rows.find(|(_, (found, _))| found == key).map(|(id, _)| *id)
+    }
+
+    /// Gives a gateway a tunnel.
+    pub fn add_tunnel(&mut self, zone: &str, gateway: &str, address: &str) {
+        let (kind, key) = ("geneve".to_owned(), format!("{zone} tunnel {address}"));
+        let address = address.to_owned();
+        self.write(
+            "program",
+            vec![(key.clone(), Some(Row::Tunnel { kind, address }))],
+        );
+        let gateway = format!("{zone} gateway {gateway}");
+        let mut row = self.row(&gateway).cloned();
+        if let Some(Row::Gateway { tunnels, .. }) = &mut row {
+            tunnels.extend(self.row_id(&key));
+        }
+        self.write("program", vec![(gateway, row)]);
     }
 
     /// Gives the rows of a zone the keys of another name.
@@ -213,7 +260,10 @@ impl World {
         let mut events = Vec::new();
         for i in 0..self.servers.len() {
             let sessions = self.clients.values().filter(|client| client.server == i);
-            let sessions = sessions.map(|client| client.session.clone()).collect();
+            let sessions = sessions.flat_map(Client::sessions).collect();
+            self.servers[i]
+                .observer
+                .counters(now, self.counters.clone());
             self.servers[i].observer.sessions(now, sessions);
         }
         if now.is_multiple_of(REPORT_INTERVAL) {
@@ -306,6 +356,8 @@ impl World {
             ports: (6645..=6648).collect(),
             open_files: Some((58, 1024)),
             sightings: server.observer.sightings(),
+            clients: (!server.program.ends_with("earlier"))
+                .then(|| server.observer.client_report()),
             findings: server.observer.finding_starts(),
             ..MemberReport::default()
         }

@@ -2,6 +2,7 @@
 
 mod acceptance;
 mod keys;
+mod roll_call;
 mod store;
 
 use std::process::ExitCode;
@@ -10,6 +11,7 @@ use ic_view::terminal;
 use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
+use self::roll_call::RollCall;
 use crate::client::view_query::ViewQuery;
 use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
@@ -20,7 +22,10 @@ const WARNINGS_ONLY: u8 = 3;
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &DoctorFlags) -> ExitCode {
     let outcome = match &flags.command {
-        None => Ok(show(&flags.query)),
+        None if flags.roll_call => {
+            roll_call::run(&flags.query).map(|roll_call| show(&flags.query, Some(&roll_call)))
+        }
+        None => Ok(show(&flags.query, None)),
         Some(DoctorCommand::Accept(flags)) => acceptance::accept(flags),
         Some(DoctorCommand::Revoke(flags)) => acceptance::revoke(flags),
     };
@@ -28,16 +33,19 @@ pub fn main(flags: &DoctorFlags) -> ExitCode {
 }
 
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
-fn show(flags: &QueryFlags) -> ExitCode {
+fn show(flags: &QueryFlags, roll_call: Option<&RollCall>) -> ExitCode {
     let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
         Ok(reply) => reply.view,
         Err(status) => return status,
     };
     match flags.format {
-        OutputFormat::Text => print_screen(&terminal::doctor(&view)),
+        OutputFormat::Text => {
+            let answers = roll_call.map(RollCall::text).unwrap_or_default();
+            print_screen(&(answers + &terminal::doctor(&view)))
+        }
         OutputFormat::Json => print_json(&json!({
             "findings": view.findings, "accepted": view.accepted, "checks": view.checks,
-            "notes": view.notes
+            "notes": view.notes, "roll_call": roll_call
         })),
     };
     exit_status(&view.findings)

@@ -7,7 +7,7 @@ use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
 use ic_view::format::short_name;
 use ic_view::terminal;
-use ic_view::view::{Connection, View};
+use ic_view::view::View;
 use ovsdb_daemon::program;
 use serde_json::json;
 use tokio::time::sleep;
@@ -100,7 +100,7 @@ async fn remove(
             *view = query.view(Some(name)).await?.view;
         }
         let zone = find_zone(view, name).map_err(anyhow::Error::msg)?;
-        if !flags.force && !matches!(zone.connection, Connection::Gone { .. }) {
+        if !flags.force && zone.may_be_running() {
             return Ok(Removal::Refused);
         }
         let id = zone.id.clone();

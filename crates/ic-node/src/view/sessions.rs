@@ -1,0 +1,153 @@
+//! Finds the sessions of `ovn-ic` among those of all clients, and the clients that have left at once.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use ic_schemas::IcDatabase;
+use ic_view::clients::{Rejection, Session, Side, Visit};
+use ic_view::view::Timestamp;
+use ovsdb_server::report::behavior::Behavior;
+use ovsdb_server::server_database;
+use ovsdb_server::service::{ClientSession, Service};
+
+use super::follow::session_number;
+use super::milliseconds;
+use crate::observed_server::ObservedServer;
+
+/// The tables that each release of `ovn-ic` monitors.
+const NORTHBOUND_TABLES: &[&str] = &["Transit_Switch"];
+const SOUTHBOUND_TABLES: &[&str] = &["Availability_Zone", "Gateway", "Port_Binding", "Route"];
+
+/// Errors of a transaction that has only lost a race.
+const RACES: &[&str] = &["timed out", "aborted", "not owner"];
+
+/// Reads the sessions of both databases.
+pub struct SessionReader {
+    /// Each database's service, and the end of the last session that was read.
+    services: Vec<(IcDatabase, Arc<Service>, Instant)>,
+}
+
+impl SessionReader {
+    pub fn new(servers: &[(IcDatabase, Arc<ObservedServer>)]) -> SessionReader {
+        let (servers, now) = (servers.iter(), Instant::now());
+        let services = servers.map(|(database, it)| (*database, Arc::clone(&it.service), now));
+        SessionReader {
+            services: services.collect(),
+        }
+    }
+
+    /// Returns the open sessions of `ovn-ic`.
+    pub fn open(&self, now: Timestamp) -> Vec<Session> {
+        let mut sessions = Vec::new();
+        for (database, service, _) in &self.services {
+            let open = service.open_sessions().into_iter();
+            let open = open.filter(|session| is_ovn_ic(*database, &session.behavior));
+            sessions.extend(open.map(|session| describe(now, *database, session)));
+        }
+        sessions
+    }
+
+    /// Returns the visits that have ended since the last call.
+    pub fn visits(&mut self, now: Timestamp) -> Vec<Visit> {
+        let mut visits = Vec::new();
+        for (database, service, read) in &mut self.services {
+            for (end, session) in service.sessions_ended_after(*read) {
+                *read = end.max(*read);
+                if session.behavior.monitor(server_database::NAME).is_some() {
+                    visits.push(Visit {
+                        side: side(*database),
+                        has_stayed: session.behavior.monitor(database.database()).is_some(),
+                        host: session.host,
+                        time: time_of(now, end),
+                    });
+                }
+            }
+        }
+        visits
+    }
+}
+
+fn side(database: IcDatabase) -> Side {
+    match database {
+        IcDatabase::Northbound => Side::Northbound,
+        IcDatabase::Southbound => Side::Southbound,
+    }
+}
+
+fn time_of(now: Timestamp, instant: Instant) -> Timestamp {
+    now.saturating_sub(milliseconds(instant.elapsed()))
+}
+
+/// Returns whether a session is the one that each `ovn-ic` has at a database.
+///
+/// `ovsdb-client` and the libraries for Go and Python choose other monitor IDs, a relay lists no columns, and
+/// `ovn-ic-sbctl` is not change-aware. The newest releases of `ovn-ic` have a second session at the southbound database,
+/// which asks for a lock. It would count twice.
+fn is_ovn_ic(database: IcDatabase, behavior: &Behavior) -> bool {
+    let needed = match database {
+        IcDatabase::Northbound => NORTHBOUND_TABLES,
+        IcDatabase::Southbound => SOUTHBOUND_TABLES,
+    };
+    let has_tables = behavior.monitor(database.database()).is_some_and(|it| {
+        let has = |table: &&str| it.tables.iter().any(|other| other == table);
+        needed.iter().all(has)
+    });
+    has_tables && behavior.is_change_aware && !behavior.has_requested_lock
+}
+
+fn describe(now: Timestamp, database: IcDatabase, session: ClientSession) -> Session {
+    let behavior = &session.behavior;
+    // Each transaction of an ovn-ic has a comment with such a line.
+    let mut lines = behavior.comment.lines();
+    let claimed_zone = lines.find_map(|line| line.strip_prefix("AZ "));
+    let rejection = behavior.rejection.as_ref();
+    let rejection = rejection.filter(|it| !RACES.contains(&it.error.as_str()));
+    Session {
+        id: session_number(database, session.id),
+        side: side(database),
+        since: now.saturating_sub(milliseconds(session.age)),
+        zones: Vec::new(),
+        claimed_zone: claimed_zone.map(str::to_owned),
+        rejection: rejection.map(|rejection| Rejection {
+            error: rejection.error.clone(),
+            details: rejection.details.clone(),
+            count: rejection.count,
+            first: time_of(now, rejection.first),
+            last: time_of(now, rejection.last),
+        }),
+        host: session.host,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ovsdb_server::report::behavior::LibraryMonitor;
+
+    use super::*;
+
+    #[test]
+    fn tools_and_second_sessions_are_not_counted() {
+        let database = IcDatabase::Southbound;
+        let daemon = Behavior {
+            monitors: vec![LibraryMonitor {
+                database: database.database().to_owned(),
+                tables: SOUTHBOUND_TABLES.iter().map(|&it| it.to_owned()).collect(),
+            }],
+            is_change_aware: true,
+            ..Behavior::default()
+        };
+        assert!(is_ovn_ic(database, &daemon));
+        assert!(!is_ovn_ic(IcDatabase::Northbound, &daemon));
+        let changes: [fn(&mut Behavior); 4] = [
+            |ovsdb_client| ovsdb_client.monitors.clear(),
+            |relay| relay.monitors[0].tables.clear(),
+            |sbctl| sbctl.is_change_aware = false,
+            |second| second.has_requested_lock = true,
+        ];
+        for change in changes {
+            let mut other = daemon.clone();
+            change(&mut other);
+            assert!(!is_ovn_ic(database, &other), "{other:?}");
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! What the clients of a server show beside their commits: sessions, rejections, short visits, and the counters that
+//! `ovn-ic` answers.
+
+use serde::{Deserialize, Serialize};
+
+use crate::view::Timestamp;
+
+/// One of the two databases.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Side {
+    Northbound,
+    #[default]
+    Southbound,
+}
+
+impl Side {
+    pub const BOTH: [Side; 2] = [Side::Northbound, Side::Southbound];
+
+    /// Returns `northbound` or `southbound`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Side::Northbound => "northbound",
+            Side::Southbound => "southbound",
+        }
+    }
+
+    /// Returns whether this is the database with a name.
+    pub fn is_named(self, database: &str) -> bool {
+        database.to_ascii_lowercase().ends_with(self.word())
+    }
+}
+
+/// An open session of an `ovn-ic` at this server. Each `ovn-ic` has one at each database.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Session {
+    /// Its number, unique while the server runs.
+    pub id: u64,
+    pub side: Side,
+    /// See [`crate::input::Origin::host`].
+    pub host: String,
+    pub since: Timestamp,
+    /// The zones whose rules of the guard name its address or certificate. Empty if no rule does.
+    pub zones: Vec<String>,
+    /// The zone in the comment of its last transaction, committed or not. `None` if it has sent none.
+    pub claimed_zone: Option<String>,
+    /// Why its last transaction has failed. `None` if it has not.
+    pub rejection: Option<Rejection>,
+}
+
+/// The last of a session's transactions that have failed in a row.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rejection {
+    /// The error string, such as `constraint violation`.
+    pub error: String,
+    pub details: String,
+    /// Number of transactions that have failed in a row.
+    pub count: u64,
+    /// When the first of them failed.
+    pub first: Timestamp,
+    /// When the last of them failed.
+    pub last: Timestamp,
+}
+
+/// A session that has ended, of a client that checks the server's role and log index before it reads any rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Visit {
+    pub side: Side,
+    pub host: String,
+    /// When it ended.
+    pub time: Timestamp,
+    /// Whether the client accepted the server, and went on to monitor the database.
+    pub has_stayed: bool,
+}
+
+/// The counters of `ovn-ic-nbctl --wait=sb`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Counters {
+    /// `IC_NB_Global.nb_ic_cfg`: what the zones are asked to reach.
+    pub requested: i64,
+    /// `IC_SB_Global.nb_ic_cfg`: what all zones have reached.
+    pub reached: i64,
+    /// Whether `requested` was set by a roll call.
+    pub is_roll_call: bool,
+    /// Each zone's name and `nb_ic_cfg`. Empty if the other two counters are equal, as no zone counts then.
+    pub zones: Vec<(String, i64)>,
+}
+
+/// What a member reports of its clients, beside its sightings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClientReport {
+    /// The host of each session of an `ovn-ic` at the northbound database.
+    pub northbound: Vec<String>,
+    pub rejections: Vec<RejectedSession>,
+    pub visits: Vec<HostVisits>,
+}
+
+/// A session of an `ovn-ic` whose last transaction has failed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RejectedSession {
+    /// Its zone. Empty if that is unknown.
+    pub zone: String,
+    pub host: String,
+    pub side: Side,
+    pub rejection: Rejection,
+}
+
+/// The recent visits of a host at one database of a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostVisits {
+    pub side: Side,
+    pub host: String,
+    /// Whether the member is the database's leader.
+    pub is_at_leader: bool,
+    /// Number of sessions in the latest series that left without reading rows.
+    pub departures: u64,
+    /// When the first of them ended.
+    pub first: Timestamp,
+    /// When the last of them ended.
+    pub last: Timestamp,
+    /// When the last session ended that had stayed. `None` if there was none lately.
+    pub stayed: Option<Timestamp>,
+}

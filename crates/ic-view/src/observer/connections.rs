@@ -1,0 +1,232 @@
+//! Draws the conclusions from the sessions of all members: which zones are connected, and how many are missing.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use super::Observer;
+use super::location::{Census, KnownZone, Location, locate};
+use super::northbound::{Unreached, unreached};
+use super::presence::{Observation, Presence, PresenceChange, ZonePresence};
+use super::zone_issues::listed;
+use crate::clients::{ClientReport, Side};
+use crate::input::Sighting;
+use crate::text::Text;
+use crate::view::{Evidence, Timestamp, Zone};
+
+/// Zones that have fewer sessions at a database than they need, while it is not known which of them lack one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shortage {
+    pub side: Side,
+    pub zones: Vec<String>,
+    /// Number of zones that lack a session.
+    pub missing: usize,
+    /// The first hosts of the sessions that they have at the southbound database.
+    pub hosts: Vec<String>,
+    /// Whether there is one such host, and all of the zones are known or were counted there.
+    pub has_common_host: bool,
+    pub since: Timestamp,
+}
+
+/// What the sightings of a zone tell of its past.
+#[derive(Default)]
+struct Past<'a> {
+    last_writer: Option<&'a Sighting>,
+    /// Since when a member knows it to be connected.
+    since: Option<Timestamp>,
+}
+
+impl Observer {
+    /// Returns what this server reports of its clients, beside its sightings.
+    pub fn client_report(&self) -> ClientReport {
+        ClientReport {
+            northbound: self.writers.northbound_hosts().map(str::to_owned).collect(),
+            rejections: self.writers.rejections(),
+            visits: self.visits.report(),
+        }
+    }
+
+    /// Returns the number of sessions that each host has at the northbound database of any member.
+    pub(super) fn northbound_sessions(&self) -> HashMap<&str, usize> {
+        let others = self.peers.clients().flat_map(|report| &report.northbound);
+        let own = self.writers.northbound_hosts();
+        let mut sessions = HashMap::new();
+        for host in own.chain(others.map(String::as_str)) {
+            *sessions.entry(host).or_default() += 1;
+        }
+        sessions
+    }
+
+    /// Returns the line of `doctor` about zones that are only counted, or `None` if there are none.
+    pub(super) fn count_note(&self) -> Option<Text> {
+        let zones = self.zones.iter();
+        let counted = zones.filter(|zone| zone.evidence == Some(Evidence::Count));
+        let names: Vec<String> = counted.map(|zone| zone.name.clone()).collect();
+        let verb = match names.len() {
+            0 => return None,
+            1 => " is",
+            _ => " are",
+        };
+        let text = listed(&names, |name| Text::new().name(name), "and").plain(verb);
+        let text = text.plain(" connected by count, so a standby ovn-ic could hide one that has exited. To name the sessions: ");
+        Some(text.code("ovn-ic-db doctor --roll-call"))
+    }
+
+    /// Returns whether a database is served, by a server that reports all of its clients.
+    pub(super) fn sees_clients(&self, now: Timestamp, side: Side) -> bool {
+        let databases = self.members.databases(now);
+        let database = databases.iter().find(|it| side.is_named(&it.name));
+        database.is_some_and(|database| {
+            let leader = database.leader.as_deref();
+            let reports = |leader| leader == self.host || self.peers.reports_clients(leader);
+            database.served && leader.is_none_or(reports)
+        })
+    }
+
+    /// Brings the connections of the zones up to date, and returns what has changed.
+    pub(super) fn update_connections(
+        &mut self,
+        now: Timestamp,
+        zones: &[Arc<Zone>],
+        sightings: &[Sighting],
+    ) -> Vec<PresenceChange> {
+        let former = std::mem::take(&mut self.shortages);
+        if !self.writers.knows_sessions || !self.members.sees_sessions(now) {
+            self.presence.set_invisible();
+            return Vec::new();
+        }
+        let known = known_zones(zones, &self.presence);
+        let census = locate(now, &known, sightings);
+        let unreached = match self.sees_clients(now, Side::Northbound) {
+            true => unreached(&known, &census, sightings, &self.northbound_sessions()),
+            false => Unreached::default(),
+        };
+        self.shortages = shortages(now, &known, &census, &unreached, &former);
+        let missed = identified_as_missing(zones, &census, &former);
+        let pasts = pasts(sightings);
+        let counted = census.counted.iter();
+        let counted: Vec<_> = counted.map(|it| (it.hosts(), it.since())).collect();
+        let observations = zones.iter().zip(census.locations).enumerate();
+        let observations = observations.map(|(index, (zone, location))| {
+            let name = zone.name.as_str();
+            let past = pasts.get(name);
+            let first = past.and_then(|past| past.since).unwrap_or(Timestamp::MAX);
+            let connected = |evidence, hosts, since: Timestamp| Observation::Connected {
+                evidence,
+                hosts,
+                since: since.min(first),
+                lacks_northbound: unreached.zones.contains(&index),
+            };
+            let observation = match location {
+                Location::Open {
+                    host,
+                    since,
+                    evidence,
+                } => connected(evidence, vec![host], since),
+                Location::Counted(group) => {
+                    let (hosts, since) = counted[group].clone();
+                    connected(Evidence::Count, hosts, since)
+                }
+                Location::Ambiguous => Observation::Ambiguous,
+                Location::Ended { possible_hosts } => {
+                    let writer = past.and_then(|past| past.last_writer);
+                    Observation::Ended {
+                        host: writer.map(|writer| writer.host.as_str()),
+                        at: writer.and_then(|writer| writer.disconnected),
+                        missed_since: missed.get(name).copied(),
+                        possible_hosts,
+                    }
+                }
+            };
+            (name, observation)
+        });
+        self.presence.update(now, observations)
+    }
+}
+
+fn known_zones<'a>(zones: &'a [Arc<Zone>], presence: &'a Presence) -> Vec<KnownZone<'a>> {
+    let known = |rows: &'a Arc<Zone>| {
+        let presence = presence.get(&rows.name);
+        KnownZone {
+            rows,
+            hosts: presence.map_or(&[], |it| &it.hosts),
+            counted_hosts: presence.map_or(&[], |it| &it.counted_hosts),
+            identified: presence.map_or(0, |it| it.identified),
+            is_reported: presence.is_some_and(ZonePresence::is_reported),
+        }
+    };
+    zones.iter().map(known).collect()
+}
+
+fn pasts(sightings: &[Sighting]) -> HashMap<&str, Past<'_>> {
+    let mut pasts: HashMap<&str, Past> = HashMap::new();
+    for sighting in sightings.iter().filter(|it| !it.zone.is_empty()) {
+        let past = pasts.entry(&sighting.zone).or_default();
+        past.since = past.since.into_iter().chain(sighting.zone_since).min();
+        let writers = past.last_writer.into_iter().chain([sighting]);
+        past.last_writer = writers.max_by_key(|it| (it.disconnected, it.last_write));
+    }
+    pasts
+}
+
+/// Returns the shortages at both databases. One that has a zone in common with a former one continues it.
+fn shortages(
+    now: Timestamp,
+    zones: &[KnownZone],
+    census: &Census,
+    unreached: &Unreached,
+    former: &[Shortage],
+) -> Vec<Shortage> {
+    let starts = former.iter().flat_map(|shortage| {
+        let zones = shortage.zones.iter();
+        zones.map(|zone| ((shortage.side, zone.as_str()), shortage.since))
+    });
+    let starts: BTreeMap<_, _> = starts.collect();
+    let shortage = |side, indexes: &BTreeSet<usize>, missing, hosts: &[&str]| {
+        let names = indexes.iter().map(|&index| zones[index].rows.name.as_str());
+        let is_at_host = |&index: &usize| {
+            let zone = &zones[index];
+            let own = zone.hosts.first().map(String::as_str);
+            own == hosts.first().copied() || zone.counted_hosts == hosts
+        };
+        let known = names.clone().filter_map(|name| starts.get(&(side, name)));
+        Shortage {
+            side,
+            since: known.copied().min().unwrap_or(now),
+            zones: names.map(str::to_owned).collect(),
+            missing,
+            has_common_host: hosts.len() == 1 && indexes.iter().all(is_at_host),
+            hosts: hosts.iter().map(|&host| host.to_owned()).collect(),
+        }
+    };
+    let groups = census.shortages.iter();
+    let mut shortages: Vec<Shortage> = groups
+        .map(|it| shortage(Side::Southbound, &it.zones, it.missing(), &it.hosts()))
+        .collect();
+    if unreached.missing > 0 {
+        let (candidates, missing) = (&unreached.candidates, unreached.missing);
+        let hosts = &unreached.hosts;
+        shortages.push(shortage(Side::Northbound, candidates, missing, hosts));
+    }
+    shortages
+}
+
+/// Returns the zones that have turned out to be the missing ones of a shortage, each with its start. If more zones lack
+/// a session now than did then, it is still not known which of them have lacked it so long.
+fn identified_as_missing<'a>(
+    zones: &[Arc<Zone>],
+    census: &Census,
+    former: &'a [Shortage],
+) -> HashMap<&'a str, Timestamp> {
+    let located = zones.iter().zip(&census.locations);
+    let ended = located.filter(|(_, location)| matches!(location, Location::Ended { .. }));
+    let ended: BTreeSet<&str> = ended.map(|(zone, _)| zone.name.as_str()).collect();
+    let mut missed = HashMap::new();
+    for shortage in former.iter().filter(|it| it.side == Side::Southbound) {
+        let names = shortage.zones.iter().map(String::as_str);
+        let names: Vec<&str> = names.filter(|name| ended.contains(name)).collect();
+        if names.len() <= shortage.missing {
+            missed.extend(names.into_iter().map(|name| (name, shortage.since)));
+        }
+    }
+    missed
+}

@@ -1,0 +1,125 @@
+//! The counters of `ovn-ic-nbctl --wait=sb`: zones that do not reach them, and zones that count past them.
+//!
+//! While the counters of the two databases differ, each `ovn-ic` from OVN 24.03 on adds 1 to its zone's counter until
+//! that equals the northbound's. The last zone to arrive makes the two equal.
+
+use std::collections::HashMap;
+
+use super::zone_issues::listed;
+use super::zone_list::ZoneList;
+use crate::clients::Counters;
+use crate::finding::Issue;
+use crate::text::Text;
+use crate::view::{Command, FindingKind, Platform, Severity, Subject, Timestamp};
+
+/// A zone whose counter has not changed for this time does not count any more, in milliseconds.
+const MAX_PAUSE: u64 = 5_000;
+
+/// How long zones must count past the northbound's counter before that is a finding, in milliseconds.
+const RUNAWAY_GRACE: u64 = 5_000;
+
+/// How long a zone may be late, in milliseconds.
+const LATE_GRACE: u64 = 15_000;
+
+/// The counters, and when each zone's has changed.
+#[derive(Debug, Default)]
+pub struct CounterWatch {
+    counters: Counters,
+    /// The last change of each zone's counter that was seen.
+    changes: HashMap<String, Timestamp>,
+}
+
+impl CounterWatch {
+    /// Takes the present counters.
+    pub fn update(&mut self, now: Timestamp, counters: Counters) {
+        let former = std::mem::replace(&mut self.counters, counters);
+        let former: HashMap<String, i64> = former.zones.into_iter().collect();
+        self.changes
+            .retain(|_, time| now.saturating_sub(*time) <= MAX_PAUSE);
+        for (zone, value) in &self.counters.zones {
+            if former.get(zone).is_some_and(|former| former < value) {
+                self.changes.insert(zone.clone(), now);
+            }
+        }
+    }
+
+    /// Returns what is wrong with the counters, or `None` if nothing is.
+    pub fn issue(&self, zones: &ZoneList) -> Option<Issue> {
+        let counters = &self.counters;
+        if counters.requested == counters.reached {
+            return None;
+        }
+        let (mut ahead, mut late) = (Vec::new(), Vec::new());
+        for (zone, value) in &counters.zones {
+            match self.changes.contains_key(zone) {
+                true if *value > counters.requested => ahead.push(zone.clone()),
+                false if *value != counters.requested => late.push(zone.clone()),
+                _ => {}
+            }
+        }
+        let is_waited_for = counters.requested > counters.reached && !counters.is_roll_call;
+        let (mut issue, names) = match (ahead.is_empty(), late.is_empty()) {
+            (false, _) => (runaway(counters, &ahead), ahead),
+            (true, false) if is_waited_for => (held_up(counters, &late, zones), late),
+            _ => return None,
+        };
+        issue.subjects = names.into_iter().map(Subject::Zone).collect();
+        Some(issue)
+    }
+}
+
+fn names(zones: &[String], singular: &str, plural: &str) -> Text {
+    let verb = if zones.len() == 1 { singular } else { plural };
+    listed(zones, |zone| Text::new().name(zone), "and").plain(verb)
+}
+
+fn runaway(counters: &Counters, zones: &[String]) -> Issue {
+    let (requested, reached) = (counters.requested, counters.reached);
+    let what = names(zones, " counts up ", " count up ").code("nb_ic_cfg");
+    let what = what.plain(" without end");
+    // The zones' own counters are no target: they have moved on before a command is typed.
+    let remedy = Text::new().plain(format!(
+        "Set the northbound's counter to {reached}, as the southbound has it."
+    ));
+    let (kind, key) = (FindingKind::CountersRunAway, "counters".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect =
+        Text::from("Each step is a transaction, which the databases and all zones must process.");
+    issue.evidence = Text::new().plain(format!(
+        "The northbound database asks for {requested}, which they have passed already. That happens if it alone was \
+         lost, or replaced by an older backup."
+    ));
+    let set = format!("ovn-ic-nbctl set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
+    issue.commands = vec![Command::new("", set)];
+    issue.grace = RUNAWAY_GRACE;
+    issue
+}
+
+fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
+    let what = names(late, " holds up ", " hold up ").code("--wait=sb");
+    let remedy = Text::from("See that each ")
+        .code("ovn-ic")
+        .plain(" runs, is not paused and is from OVN 24.03 or newer. Remove a zone that is gone.");
+    let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from("A command that waits for all zones does not return.");
+    issue.evidence = Text::new().plain(format!(
+        "The northbound database asks for nb_ic_cfg {}, which ",
+        counters.requested
+    ));
+    issue.evidence = issue.evidence.append(names(late, " has", " have"));
+    issue.evidence = issue.evidence.plain(" not confirmed.");
+    let platform = Platform::common(zones.named(late).map(|zone| zone.platform));
+    let at = match late {
+        [zone] => zone,
+        _ => "each zone",
+    };
+    let lines = ["ovn-ic --version", "ovn-appctl -t ovn-ic status"];
+    let in_pod = |line| format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {line}");
+    issue.commands = platform.commands(
+        lines.map(|line| Command::new(at, in_pod(line))),
+        lines.map(|line| Command::new(at, line)),
+    );
+    issue.grace = LATE_GRACE;
+    issue
+}

@@ -1,0 +1,249 @@
+//! Zones whose transactions keep being rejected, with the value that another row has.
+//!
+//! An `ovn-ic` sends all its changes in one transaction. So one row that cannot be written holds back all others, and a
+//! transaction that succeeds shows that the trouble is over.
+
+use super::zone_issues;
+use super::zone_list::ZoneList;
+use crate::clients::{RejectedSession, Rejection};
+use crate::contents::Contents;
+use crate::finding::{Issue, shell_argument};
+use crate::input::RowId;
+use crate::text::Text;
+use crate::view::{Command, Connection, FindingKind, Severity, Timestamp, Zone};
+
+/// Rejections count when the first one is this old, in milliseconds. Zones that race for a tunnel key succeed sooner.
+const MIN_AGE: u64 = 8_000;
+
+/// Rejections count only if the transaction was repeated for this time, in milliseconds.
+const MIN_DURATION: u64 = 2_000;
+
+/// Limits of the pause after which an `ovn-ic` has nothing to write any more, in milliseconds. It repeats a transaction
+/// whenever it wakes, which its probes cause every 5 s unless they are set otherwise.
+const MIN_PAUSE: u64 = 15_000;
+const MAX_PAUSE: u64 = 150_000;
+
+/// Maximum number of characters of an error's text in a finding.
+const MAX_DETAILS: usize = 300;
+
+/// Two rows that a unique index does not allow, as the error's details describe them.
+#[derive(Debug, PartialEq, Eq)]
+struct Duplicate<'a> {
+    table: &'a str,
+    /// The values as a list in English: `geneve and "192.0.2.1"`.
+    values: &'a str,
+    /// The columns, likewise.
+    columns: &'a str,
+    /// The row that has the values already. `None` if the transaction inserts both.
+    holder: Option<RowId>,
+}
+
+impl Duplicate<'_> {
+    /// Reads the text that this server and `ovsdb-server` write. Returns `None` for any other.
+    fn parse(details: &str) -> Option<Duplicate<'_>> {
+        let rest = details.strip_prefix("Transaction causes multiple rows in \"")?;
+        let (table, rest) = rest.split_once("\" table to have identical values (")?;
+        // The values may contain anything, and what follows them does not.
+        let (values, rest) = rest.rsplit_once(") for index on column")?;
+        let (columns, rows) = rest.split_once(".  ")?;
+        let holder = rows.split(" row, with UUID ").find_map(|row| {
+            let (uuid, _) = row.split_once(", existed in the database")?;
+            RowId::from_str_radix(&uuid.replace('-', ""), 16).ok()
+        });
+        Some(Duplicate {
+            table,
+            values,
+            columns: columns.trim_start_matches('s').trim(),
+            holder,
+        })
+    }
+
+    /// Returns the last of the values, without quotes.
+    fn last_value(&self) -> &str {
+        let last = self.values.rsplit(" and ").next();
+        last.unwrap_or(self.values).trim_matches('"')
+    }
+}
+
+/// Returns whether the client still repeats its transaction.
+pub fn is_current(now: Timestamp, rejection: &Rejection) -> bool {
+    let duration = rejection.last.saturating_sub(rejection.first);
+    let usual = duration / rejection.count.saturating_sub(1).max(1);
+    let pause = usual.saturating_mul(3).clamp(MIN_PAUSE, MAX_PAUSE);
+    now.saturating_sub(rejection.last) <= pause
+}
+
+/// Returns the finding about a session whose transactions are rejected, or `None` if that has not lasted yet.
+pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -> Option<Issue> {
+    let rejection = &session.rejection;
+    if rejection.last.saturating_sub(rejection.first) < MIN_DURATION {
+        return None;
+    }
+    let zone = zones.iter().find(|zone| zone.name == session.zone);
+    let duplicate = Duplicate::parse(&rejection.details);
+    let mut issue = match (zone, &duplicate) {
+        (Some(zone), Some(duplicate)) if duplicate.table == "Route" => too_old(zone, duplicate),
+        _ => rejected(session, zone),
+    };
+    if let Some(duplicate) = duplicate.filter(|_| issue.kind == FindingKind::WritesRejected) {
+        explain(&mut issue, session, &duplicate, zones, contents);
+    }
+    issue.grace = MIN_AGE;
+    issue.since = Some(rejection.first);
+    Some(issue)
+}
+
+fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
+    let what = Text::new().plain(format!("The {} database rejects ", session.side.word()));
+    let what = match session.zone.as_str() {
+        "" => what.plain("the writes of ").address(&session.host),
+        name => what.plain("the writes of ").name(name),
+    };
+    let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
+    super::wording::shorten(&mut error, MAX_DETAILS);
+    let remedy = Text::from("Remove the cause of this error, which its ")
+        .code("ovn-ic")
+        .plain(" logs too: ")
+        .name(error);
+    let kind = FindingKind::WritesRejected;
+    let mut issue = match zone {
+        Some(zone) => zone_issues::issue(kind, "rejected", zone, what, remedy),
+        None => {
+            // An IPv6 address has colons, which a key must not have.
+            let host = session
+                .host
+                .replace(|c: char| !c.is_ascii_alphanumeric(), ".");
+            let key = format!("rejected-from-{host}");
+            Issue::new(kind, Severity::Critical, key, what, remedy)
+        }
+    };
+    issue.effect = Text::from("None of its changes reaches the other zones.");
+    issue.evidence = Text::from("Each transaction of the ovn-ic at ")
+        .address(&session.host)
+        .plain(" fails.");
+    let at = match session.zone.as_str() {
+        "" => &session.host,
+        name => name,
+    };
+    let platform = zone.map(|zone| zone.platform).unwrap_or_default();
+    issue.commands = platform.ovn_ic_log(at);
+    issue
+}
+
+/// Adds to a finding which value is used twice, which row has it, and what to change.
+fn explain(
+    issue: &mut Issue,
+    session: &RejectedSession,
+    duplicate: &Duplicate,
+    zones: &ZoneList,
+    contents: &Contents,
+) {
+    let value = duplicate.last_value();
+    let (holder, gateway) = holder(duplicate, zones, contents);
+    let (noun, advice) = match (duplicate.table, duplicate.columns) {
+        ("Encap", _) => (
+            Some(": the tunnel address "),
+            "Give its gateway a tunnel address that no other has, or make another node its gateway.",
+        ),
+        ("Gateway", _) => (
+            Some(": the chassis name "),
+            "Give its gateway a system-id that no other has.",
+        ),
+        ("Port_Binding", "\"logical_port\"") => (
+            Some(": the port name "),
+            "Give its port on the transit switch a name that no other zone uses.",
+        ),
+        _ => (None, "Change one of the two."),
+    };
+    issue.details.push(duplicate.values.to_owned());
+    if let Some(noun) = noun {
+        let what = issue.what.clone().plain(noun).name(value);
+        issue.what = what.plain(" is taken");
+    }
+    let rule = Text::from("The table ")
+        .name(duplicate.table)
+        .plain(" allows ")
+        .name(duplicate.values)
+        .plain(" only once in ")
+        .name(duplicate.columns);
+    let rule = match (holder, gateway, duplicate.holder) {
+        (Some(zone), Some(gateway), _) => {
+            let text = rule.plain(", and the gateway ").name(gateway);
+            text.plain(" of ").name(&zone.name)
+        }
+        (Some(zone), ..) => rule.plain(", and a row of ").name(&zone.name),
+        (None, _, Some(id)) => rule.plain(format!(", and the row {:08x}", id >> 96)),
+        (None, _, None) => rule.plain(", and another row of the same transaction"),
+    };
+    issue.remedy = Text::from(advice).plain(" ").append(rule).plain(" has it.");
+    let is_left_over =
+        |it: &&Zone| it.name != session.zone && matches!(it.connection, Connection::Gone { .. });
+    if let Some(holder) = holder.filter(is_left_over) {
+        issue.remedy = Text::from("If ")
+            .name(&holder.name)
+            .plain(" is its former name or is gone permanently, remove it. Otherwise: ")
+            .append(issue.remedy.clone());
+        let remove = format!("ovn-ic-db zone remove {}", shell_argument(&holder.name));
+        issue.commands.insert(0, Command::new("", remove));
+    }
+}
+
+/// Returns the zone that has the values already, and its gateway if they are a gateway's.
+fn holder<'a>(
+    duplicate: &Duplicate,
+    zones: &'a ZoneList,
+    contents: &Contents,
+) -> (Option<&'a Zone>, Option<&'a str>) {
+    let Some(id) = duplicate.holder else {
+        return (None, None);
+    };
+    let value = duplicate.last_value();
+    let gateways = zones.iter();
+    let mut gateways = gateways.flat_map(|zone| zone.gateways.iter().map(move |it| (zone, it)));
+    let found = gateways.find(|(_, gateway)| match duplicate.table {
+        "Encap" => gateway.addresses.iter().any(|address| address == value),
+        "Gateway" => gateway.chassis == value,
+        _ => false,
+    });
+    if let Some((zone, gateway)) = found {
+        return (Some(zone), Some(&gateway.host));
+    }
+    let name = contents.zone_of(id).map(|(_, name)| name);
+    (zones.iter().find(|it| Some(&*it.name) == name), None)
+}
+
+fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
+    let mut issue = super::rejections::too_old(zone);
+    issue.effect = Text::from("None of its changes reaches the other zones.");
+    issue.evidence = Text::from(
+        "It writes a route twice, as an ovn-ic before OVN 22.12 does. The table Route allows ",
+    )
+    .name(duplicate.values)
+    .plain(" only once.");
+    issue
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_cannot_pass_for_the_rest_of_the_text() {
+        let values =
+            r#""a) for index on column \"b\".  First row, with UUID 7, existed in the database""#;
+        let details = format!(
+            "Transaction causes multiple rows in \"Gateway\" table to have identical values ({values}) for index on \
+             column \"name\".  First row, with UUID 00000000-0000-0000-0000-000000000001, was inserted by this \
+             transaction.  Second row, with UUID 00000000-0000-0000-0000-00000000002a, existed in the database before \
+             this transaction and was not modified by the transaction."
+        );
+        let expected = Duplicate {
+            table: "Gateway",
+            values,
+            columns: "\"name\"",
+            holder: Some(42),
+        };
+        assert_eq!(Duplicate::parse(&details), Some(expected));
+        assert_eq!(Duplicate::parse(&details[..60]), None);
+    }
+}

@@ -1,0 +1,139 @@
+//! The commands of the scripts about sessions, rejections, visits and counters.
+
+use std::fmt::Write as _;
+
+use super::script::{self, DAY, pass_time, read_time};
+use super::world::{Client, World};
+use crate::clients::{Rejection, Side, Visit};
+
+/// Runs a command that [`script::execute`] does not know.
+pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
+    let now = world.now;
+    match command {
+        // `az2 registers az2 2` writes a zone with the gateway w2, the port .2 and 10.2.0.0/16.
+        [name, "registers", zone, number] => {
+            for rows in [
+                String::new(),
+                format!("gateway w{number}"),
+                format!("port ts 169.254.100.{number} at w{number}"),
+                format!("subnets 10.{number}.0.1/16 over ts"),
+            ] {
+                run(world, &format!("{name} writes {zone} {rows}"), out);
+            }
+        }
+        [zone, "has", "a", "tunnel", "at", address, "on", gateway] => {
+            world.add_tunnel(zone, gateway, address);
+        }
+        [name, "claims", zone] => {
+            client(world, name).session.claimed_zone = Some((*zone).to_owned());
+        }
+        [name, "is", "in", "the", "rules", "of", zones @ ..] => {
+            client(world, name).session.zones = zones.iter().map(|&it| it.to_owned()).collect();
+        }
+        [name, "loses", "the", "northbound"] => client(world, name).northbound = None,
+        [name, "loses", "the", "southbound"] => client(world, name).has_southbound = false,
+        [name, "reaches", "the", "northbound", "from", host] => {
+            client(world, name).northbound = Some((*host).to_owned());
+        }
+        [name, "is", "rejected", "with", error @ ..] => {
+            let details = details(world, error);
+            let rejection = &mut client(world, name).session.rejection;
+            let former = rejection.take();
+            *rejection = Some(Rejection {
+                error: "constraint violation".to_owned(),
+                details,
+                count: former.as_ref().map_or(1, |former| former.count + 1),
+                first: former.map_or(now, |former| former.first),
+                last: now,
+            });
+        }
+        [name, "succeeds"] => client(world, name).session.rejection = None,
+        [host, verb @ ("leaves" | "stays_at"), server] => {
+            let server = world.server(server);
+            world.servers[server].observer.visits(vec![Visit {
+                side: Side::Southbound,
+                host: (*host).to_owned(),
+                time: now,
+                has_stayed: *verb == "stays_at",
+            }]);
+        }
+        [
+            kind @ ("wait" | "roll_call"),
+            "for",
+            number,
+            "after",
+            reached,
+        ] => {
+            world.counters.requested = number.parse().expect("a number");
+            world.counters.reached = reached.parse().expect("a number");
+            world.counters.is_roll_call = *kind == "roll_call";
+        }
+        [zone, "counts", step] => {
+            let (zones, step) = (&mut world.counters.zones, step.parse().expect("a number"));
+            match zones.iter_mut().find(|(name, _)| name == zone) {
+                Some((_, counter)) => *counter += step,
+                None => zones.push(((*zone).to_owned(), step)),
+            }
+        }
+        // `until END every SECONDS times N: COMMAND ; COMMAND`. `$` is the number of the run.
+        [
+            "until",
+            end,
+            "every",
+            seconds,
+            "times",
+            times,
+            commands @ ..,
+        ] => {
+            let times: u64 = times.trim_end_matches(':').parse().expect("a number");
+            let mut runs = 0..;
+            while world.now < DAY + read_time(end) {
+                for number in runs.by_ref().take(times as usize) {
+                    let number = format!("{}.{}", number / 256, number % 256);
+                    for command in commands.split(|word| *word == ";") {
+                        run(world, &command.join(" ").replace('$', &number), out);
+                    }
+                }
+                pass_time(world, world.now + read_time(seconds), out);
+            }
+        }
+        ["show", "notes"] => {
+            for note in world.servers[0].observer.view(now).notes {
+                writeln!(out, "  {note}").expect("a line");
+            }
+        }
+        ["show", "commands"] => {
+            for finding in world.servers[0].observer.view(now).findings {
+                for command in finding.commands {
+                    let (key, at, line) = (&finding.key, command.at, command.line);
+                    writeln!(out, "  {key}: {at}$ {line}").expect("a line");
+                }
+            }
+        }
+        _ => panic!("unknown command: {command:?}"),
+    }
+}
+
+fn run(world: &mut World, command: &str, out: &mut String) {
+    script::execute(world, &command.split_whitespace().collect::<Vec<_>>(), out);
+}
+
+fn client<'a>(world: &'a mut World, name: &str) -> &'a mut Client {
+    world.clients.get_mut(name).expect("a client")
+}
+
+/// Returns the details of an error: `duplicate TABLE COLUMN VALUE KEY...`, with the key of the row that has the value, or
+/// any other text.
+fn details(world: &World, error: &[&str]) -> String {
+    let ["duplicate", table, column, value, key @ ..] = error else {
+        return error.join(" ");
+    };
+    let second = match world.row_id(&key.join(" ")) {
+        Some(id) => format!("{id:032x}, existed in the database before this transaction"),
+        None => "2, was inserted by this transaction".to_owned(),
+    };
+    format!(
+        "Transaction causes multiple rows in \"{table}\" table to have identical values (\"{value}\") for index on \
+         column \"{column}\".  First row, with UUID 1, was inserted by this transaction.  Second row, with UUID {second}."
+    )
+}

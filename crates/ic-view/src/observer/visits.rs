@@ -1,0 +1,250 @@
+//! Clients that connect and leave at once, again and again.
+//!
+//! OVN's programs read a member's role and log index first. They leave a follower to look for the leader. They leave the
+//! leader only if they have seen a higher index before, which means that its data is older than theirs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::zone_issues::listed;
+use super::zone_list::ZoneList;
+use crate::clients::{HostVisits, Side, Visit};
+use crate::finding::Issue;
+use crate::text::Text;
+use crate::view::{Command, Database, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
+
+/// Maximum number of hosts whose visits are kept, for both databases together. Further ones are ignored.
+pub const MAX_HOSTS: usize = 4_096;
+
+/// The longest pause of OVN's programs between two attempts, in milliseconds. They try one member after the other.
+const BACKOFF: u64 = 8_000;
+
+/// Visits in this time after a change of leader are ignored, in milliseconds: the roles were others when they began.
+const SETTLE_TIME: u64 = 3_000;
+
+/// A host has stopped trying after this time without a departure at any member, in milliseconds.
+const MAX_PAUSE: u64 = 20_000;
+
+/// Minimum number of departures at all members together.
+const MIN_DEPARTURES: u64 = 3;
+
+/// Departures that include the leader count when they have gone on for this time, in milliseconds.
+const MIN_STALE_TIME: u64 = 12_000;
+
+/// The recent visits at this member.
+#[derive(Debug, Default)]
+pub struct Visits {
+    /// Visits since the last tick.
+    new: Vec<Visit>,
+    hosts: BTreeMap<(Side, String), HostVisits>,
+    /// The leader of each database that has one, and since when.
+    leaders: BTreeMap<Side, (String, Timestamp)>,
+}
+
+/// Why the clients of a host do not stay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Cause {
+    StaleData,
+    FollowerOnly,
+}
+
+/// Returns the time in which a client has tried each member once, with some margin.
+fn round(database: &Database) -> u64 {
+    BACKOFF * u64::from(database.voters) + BACKOFF * 3 / 4
+}
+
+impl Visits {
+    /// Takes the sessions that have ended.
+    pub fn add(&mut self, visits: Vec<Visit>) {
+        let room = MAX_HOSTS.saturating_sub(self.new.len());
+        self.new.extend(visits.into_iter().take(room));
+    }
+
+    /// Counts the new visits, by the role that this member has now.
+    pub fn tick(&mut self, now: Timestamp, own: &str, databases: &[Database]) {
+        let mut new = std::mem::take(&mut self.new);
+        new.sort_by_key(|visit| visit.time);
+        for side in Side::BOTH {
+            let database = databases.iter().find(|it| side.is_named(&it.name));
+            let database = database.filter(|database| database.served);
+            let leader = database.and_then(|database| database.leader.as_ref());
+            if self.leaders.get(&side).map(|(leader, _)| leader) != leader {
+                self.hosts.retain(|(other, _), _| *other != side);
+                self.leaders.remove(&side);
+                self.leaders
+                    .extend(leader.map(|it| (side, (it.clone(), now))));
+            }
+            let (Some(database), Some((leader, since))) = (database, self.leaders.get(&side))
+            else {
+                continue;
+            };
+            let (is_at_leader, settled) = (leader == own, since.saturating_add(SETTLE_TIME));
+            let memory = 2 * round(database);
+            for visit in new
+                .iter()
+                .filter(|it| it.side == side && it.time >= settled)
+            {
+                self.count(visit, is_at_leader, memory);
+            }
+            self.hosts.retain(|(other, _), visits| {
+                let last = visits.last.max(visits.stayed.unwrap_or(0));
+                *other != side || now.saturating_sub(last) <= memory
+            });
+        }
+    }
+
+    fn count(&mut self, visit: &Visit, is_at_leader: bool, memory: u64) {
+        let key = (visit.side, visit.host.clone());
+        if self.hosts.len() >= MAX_HOSTS && !self.hosts.contains_key(&key) {
+            return;
+        }
+        let visits = self.hosts.entry(key).or_insert_with(|| HostVisits {
+            side: visit.side,
+            host: visit.host.clone(),
+            is_at_leader,
+            ..HostVisits::default()
+        });
+        if visit.has_stayed {
+            visits.stayed = Some(visit.time);
+            return;
+        }
+        if visits.departures == 0 || visit.time.saturating_sub(visits.last) > memory {
+            (visits.departures, visits.first) = (0, visit.time);
+        }
+        visits.departures += 1;
+        visits.last = visit.time;
+    }
+
+    /// Returns the recent visits of each host.
+    pub fn report(&self) -> Vec<HostVisits> {
+        self.hosts.values().cloned().collect()
+    }
+}
+
+/// Returns the findings about hosts whose clients do not stay. `visits` are those at all members, and `databases` are
+/// those whose leaders report theirs.
+pub fn issues<'a>(
+    now: Timestamp,
+    visits: impl Iterator<Item = &'a HostVisits>,
+    databases: &[(Side, Database)],
+    members: &[String],
+    zones: &ZoneList,
+) -> Vec<Issue> {
+    let mut hosts: BTreeMap<(Side, &str), Vec<&HostVisits>> = BTreeMap::new();
+    for visits in visits {
+        let key = (visits.side, visits.host.as_str());
+        hosts.entry(key).or_default().push(visits);
+    }
+    let mut causes: BTreeMap<Cause, (BTreeSet<&str>, BTreeSet<Side>)> = BTreeMap::new();
+    for ((side, host), visits) in hosts {
+        if let Some((_, database)) = databases.iter().find(|(other, _)| *other == side)
+            && let Some(cause) = cause(now, &visits, round(database))
+        {
+            let (hosts, sides) = causes.entry(cause).or_default();
+            hosts.insert(host);
+            sides.insert(side);
+        }
+    }
+    let issue = |(cause, (hosts, sides)): (Cause, (BTreeSet<&str>, BTreeSet<Side>))| {
+        let zones: Vec<&Zone> = zones.iter().filter(|zone| runs_at(zone, &hosts)).collect();
+        let hosts: Vec<String> = hosts.into_iter().map(str::to_owned).collect();
+        let clients = Text::from("Clients at ");
+        let clients = clients.append(listed(&hosts, |it| Text::new().address(it), "and"));
+        let databases = match sides.first() {
+            Some(side) if sides.len() == 1 => format!("the {} database", side.word()),
+            _ => "both databases".to_owned(),
+        };
+        let platform = Platform::common(zones.iter().map(|zone| zone.platform));
+        let mut issue = match cause {
+            Cause::StaleData => stale_data(clients, &databases, platform),
+            Cause::FollowerOnly => follower_only(clients, &databases, platform, members),
+        };
+        let names = zones.iter().map(|zone| Subject::Zone(zone.name.clone()));
+        issue.subjects = names.collect();
+        issue
+    };
+    causes.into_iter().map(issue).collect()
+}
+
+fn runs_at(zone: &Zone, hosts: &BTreeSet<&str>) -> bool {
+    let tunnels = zone.gateways.iter().flat_map(|gateway| &gateway.addresses);
+    let mut own = zone.writers.iter().map(|it| &it.host).chain(tunnels);
+    zone.evidence.is_none() && own.any(|host| hosts.contains(host.as_str()))
+}
+
+/// Returns why a host does not stay, from its visits at all members. `None` if it does, or if that is not certain yet.
+fn cause(now: Timestamp, visits: &[&HostVisits], round: u64) -> Option<Cause> {
+    let left = || visits.iter().filter(|visits| visits.departures > 0);
+    let first = left().map(|visits| visits.first).min()?;
+    let last = left().map(|visits| visits.last).max()?;
+    let departures = left().fold(0, |sum, it| it.departures.saturating_add(sum));
+    if departures < MIN_DEPARTURES || now.saturating_sub(last) > MAX_PAUSE {
+        return None;
+    }
+    let duration = last.saturating_sub(first);
+    // Commands such as `ovn-ic-nbctl` pass the followers too, and then stay at the leader. A session that has ended
+    // before the departures began is the one that the host has lost.
+    let since = first.saturating_add(SETTLE_TIME);
+    let has_stayed = visits.iter().any(|visits| visits.stayed > Some(since));
+    match left().find(|visits| visits.is_at_leader) {
+        // Among many commands, a single one may have been interrupted.
+        Some(leader) => (duration >= MIN_STALE_TIME
+            && now.saturating_sub(leader.last) <= round + BACKOFF
+            && (leader.departures > 1 || !has_stayed))
+            .then_some(Cause::StaleData),
+        None => (duration >= round && !has_stayed).then_some(Cause::FollowerOnly),
+    }
+}
+
+fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
+    let what = clients.plain(" refuse this cluster's data as stale");
+    let remedy = Text::from(
+        "If the databases were rebuilt, first restore a backup or create the transit switches: ",
+    )
+    .plain("a zone drops the switches that it does not find here. Then restart each ")
+    .code("ovn-ic")
+    .plain(".");
+    let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from("Their zones keep the routes that they have, and learn no changes.");
+    issue.evidence = Text::new().plain(format!(
+        "They leave the leader of {databases} as soon as they have read its log index, again and again. They have \
+         seen a higher one."
+    ));
+    let restart = "kubectl -n kube-system rollout restart deploy/ovn-ic-controller";
+    issue.commands = platform.commands(
+        [Command::new("each zone", restart)],
+        [Command::new("each zone", "systemctl restart ovn-ic")],
+    );
+    issue
+}
+
+fn follower_only(clients: Text, databases: &str, platform: Platform, members: &[String]) -> Issue {
+    let what = clients.plain(" reach only followers, not the leader");
+    let setting = platform.remedy(
+        Text::from("Set ")
+            .code(format!("ic-db-host: \"{}\"", members.join(",")))
+            .plain(" in the ConfigMap ovn-ic-config."),
+        Text::from("List all members in ")
+            .code("--ic-nb-db")
+            .plain(" and ")
+            .code("--ic-sb-db")
+            .plain(" of ovn-ic."),
+    );
+    let remedy = Text::from("Give them the addresses of all members, and open the ports to them. ");
+    let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy.append(setting));
+    issue.effect =
+        Text::from("An ovn-ic works only with the leader, so its zone learns no changes.");
+    issue.evidence = Text::new().plain(format!(
+        "They leave followers of {databases} as soon as they have read their role, again and again, and never \
+         connect to the leader."
+    ));
+    let edit = "kubectl -n kube-system edit cm ovn-ic-config  # ic-db-host";
+    let show = "ps -o args= -C ovn-ic  # the addresses that it has";
+    let (kube_ovn, other) = (
+        Command::new("the zone", edit),
+        Command::new("the zone", show),
+    );
+    issue.commands = platform.commands([kube_ovn], [other]);
+    issue
+}

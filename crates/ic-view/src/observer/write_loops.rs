@@ -1,0 +1,176 @@
+//! Zones whose `ovn-ic` writes the same row again and again.
+//!
+//! A burst writes many rows once each, and a loop writes one row many times. Every member sees the commits, so no
+//! reports are needed.
+
+use std::collections::BTreeMap;
+
+use super::zone_issues;
+use crate::finding::Issue;
+use crate::format::count;
+use crate::input::{Row, RowChange};
+use crate::text::Text;
+use crate::view::{FindingKind, Timestamp, Zone};
+
+/// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
+const MAX_ROWS: usize = 8;
+
+/// A row that was not written for this time is not in a loop, in milliseconds.
+const MAX_PAUSE: u64 = 5_000;
+
+/// Writes count as a loop when they have gone on for this time, in milliseconds. It is longer than it takes to notice
+/// two clusters under one name.
+const MIN_DURATION: u64 = 15_000;
+
+/// Minimum number of writes per second. A loop makes hundreds, but few over a long link or on a busy machine.
+const MIN_RATE: u64 = 2;
+
+/// What stays the same when a row is deleted and inserted again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Identity<T> {
+    Route { prefix: T, switch: T },
+    Port(T),
+    Gateway(T),
+}
+
+/// The row that stands for a commit.
+#[derive(Debug, PartialEq, Eq)]
+pub struct WrittenRow(Identity<String>);
+
+/// The rows that each zone has written lately.
+#[derive(Debug, Default)]
+pub struct WriteLoops {
+    zones: BTreeMap<String, Vec<Series>>,
+}
+
+#[derive(Debug)]
+struct Series {
+    row: WrittenRow,
+    first: Timestamp,
+    last: Timestamp,
+    /// Writes since `counted_since`.
+    writes: u64,
+    counted_since: Timestamp,
+    /// Writes per second in the last whole period. 0 in the first one.
+    rate: u64,
+}
+
+/// Returns the row that stands for a commit, which is the same for each commit with the same rows. `None` if the commit
+/// only deletes.
+pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
+    let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
+        Row::Route { prefix, switch, .. } => Some(Identity::Route { prefix, switch }),
+        Row::Port { name, .. } => Some(Identity::Port(name)),
+        Row::Gateway { chassis, .. } => Some(Identity::Gateway(chassis)),
+        _ => None,
+    });
+    Some(WrittenRow(match identities.min()? {
+        Identity::Route { prefix, switch } => Identity::Route {
+            prefix: prefix.clone(),
+            switch: switch.clone(),
+        },
+        Identity::Port(name) => Identity::Port(name.clone()),
+        Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
+    }))
+}
+
+impl WriteLoops {
+    /// Records a commit of a zone's rows.
+    pub fn add(&mut self, time: Timestamp, zone: &str, row: WrittenRow) {
+        let all = match self.zones.get_mut(zone) {
+            Some(all) => all,
+            None => self.zones.entry(zone.to_owned()).or_default(),
+        };
+        if let Some(series) = all.iter_mut().find(|series| series.row == row) {
+            series.writes += 1;
+            series.last = series.last.max(time);
+            return;
+        }
+        if all.len() >= MAX_ROWS
+            && let Some(oldest) = (0..all.len()).min_by_key(|&i| (all[i].last, all[i].writes))
+        {
+            all.swap_remove(oldest);
+        }
+        all.push(Series {
+            row,
+            first: time,
+            last: time,
+            writes: 1,
+            counted_since: time,
+            rate: 0,
+        });
+    }
+
+    /// Computes the rates, and forgets the rows that are written rarely or not any more.
+    pub fn tick(&mut self, now: Timestamp) {
+        self.zones.retain(|_, all| {
+            all.retain_mut(|series| {
+                let period = now.saturating_sub(series.counted_since);
+                if period >= MAX_PAUSE {
+                    series.rate = series.writes.saturating_mul(1000) / period;
+                    (series.writes, series.counted_since) = (0, now);
+                    return series.rate >= MIN_RATE;
+                }
+                true
+            });
+            !all.is_empty()
+        });
+    }
+
+    /// Returns the finding that a zone is in a loop, or `None` if it is not.
+    pub fn issue(&self, zone: &Zone) -> Option<Issue> {
+        let all = self.zones.get(&zone.name)?.iter();
+        let series = all
+            .filter(|series| series.last.saturating_sub(series.first) >= MIN_DURATION)
+            .min_by_key(|series| (series.first, &series.row.0))?;
+        let what = Text::new().name(&zone.name).plain(" rewrites its ");
+        let what = match &series.row.0 {
+            Identity::Route { prefix, .. } => what.plain("route ").address(prefix),
+            Identity::Port(name) => what.plain("port ").name(name),
+            Identity::Gateway(chassis) => what.plain("gateway ").name(chassis),
+        };
+        let (what, remedy) = (what.plain(" without end"), remedy(zone, &series.row));
+        let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
+        issue.effect = Text::from(
+            "The other zones may not learn it. The databases and each ovn-ic must process all these changes.",
+        );
+        let rate = count(series.rate);
+        issue.evidence =
+            Text::new().plain(format!("It is written at least {rate} times a second."));
+        issue.commands = zone.platform.ovn_ic_log(&zone.name);
+        issue.since = Some(series.first);
+        Some(issue)
+    }
+}
+
+fn remedy(zone: &Zone, row: &WrittenRow) -> Text {
+    let unknown = Text::from("See the log of its ")
+        .code("ovn-ic")
+        .plain(", and whether another program writes this row.");
+    let Identity::Route { prefix, switch } = &row.0 else {
+        return unknown;
+    };
+    let is_ipv6 = prefix.contains(':');
+    let ports = zone.ports.iter().filter(|port| port.switch == *switch);
+    let mut addresses = ports.flat_map(|port| &port.addresses);
+    if addresses.any(|address| address.contains(':') == is_ipv6) {
+        return unknown;
+    }
+    let family = if is_ipv6 { "IPv6" } else { "IPv4" };
+    let exclude = zone.platform.remedy(
+        Text::from("Set ")
+            .code("disableInterConnection: true")
+            .plain(" on the subnet."),
+        Text::from("Add it to ")
+            .code("ic-route-denylist")
+            .plain(" (before OVN 24.09: ")
+            .code("ic-route-blacklist")
+            .plain(") in the options of NB_Global."),
+    );
+    Text::from("Its port on ")
+        .name(switch)
+        .plain(format!(
+            " has no {family} address. Give it one, or do not advertise the subnet. "
+        ))
+        .append(exclude)
+}

@@ -1,0 +1,205 @@
+//! `ovn-ic-db doctor --roll-call`: raises the counter of `--wait=sb`, which makes each `ovn-ic` from OVN 24.03 on write
+//! its zone's row. The write names its session.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::{Context, bail, ensure};
+use ic_node::view::ROLL_CALL_KEY;
+use ic_schemas::IcDatabase;
+use ic_view::format::{counted, sentence_list, short_name};
+use ic_view::terminal;
+use ic_view::view::{Evidence, View};
+use ovsdb_daemon::program;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::client::view_query::{ViewQuery, record};
+use crate::client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
+use crate::command_line::QueryFlags;
+
+const COUNTER: &str = "nb_ic_cfg";
+
+/// Pause between two readings of the zones' counters.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Maximum step of the northbound's counter. Each zone needs a transaction for each unit.
+const MAX_STEP: i64 = 1_000;
+
+/// Maximum number of zones that the text names.
+const MAX_NAMES: usize = 20;
+
+/// The zones by whether they have answered, each in order.
+#[derive(Debug, Default, Serialize)]
+pub struct RollCall {
+    answered: Vec<String>,
+    silent: Vec<String>,
+}
+
+/// Calls the roll, and waits for the answers until the timeout. If that fails, prints why and returns the exit status.
+pub fn run(flags: &QueryFlags) -> Result<RollCall, ExitCode> {
+    let query = ViewQuery::for_change(flags)?;
+    let result = program::block_on(call(&query)).map_err(anyhow::Error::from);
+    let fail = |error| program::fail(&format!("roll call failed: {error:#}"), ExitCode::FAILURE);
+    result.flatten().map_err(fail)
+}
+
+impl RollCall {
+    /// Returns the paragraph for people.
+    pub fn text(&self) -> String {
+        let all = counted(self.answered.len() + self.silent.len(), "zone");
+        let mut text = format!("Roll call: {} of {all} answered.", self.answered.len());
+        if !self.silent.is_empty() {
+            let names = self.silent.iter().take(MAX_NAMES);
+            let mut names: Vec<String> = names.map(|name| short_name(name)).collect();
+            if self.silent.len() > MAX_NAMES {
+                names.push(counted(self.silent.len() - MAX_NAMES, "other zone"));
+            }
+            text += &format!(
+                " No answer from {}. An ovn-ic does not answer if it is older than OVN 24.03, is paused, or does not \
+                 reach both databases.",
+                sentence_list(&names)
+            );
+        }
+        terminal::paragraph(&text) + "\n"
+    }
+}
+
+/// A connection to a server that takes a database's writes.
+struct Writer {
+    server: ServerConnection,
+    limit: Duration,
+}
+
+impl Writer {
+    async fn connect(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<Writer> {
+        let (servers, limit) = (query.servers.of(database), query.limit);
+        let requirement = LeaderRequirement::Leader;
+        let server =
+            ServerConnection::find(servers, database.database(), requirement, limit).await?;
+        let has_counter = server
+            .schema
+            .all_tables()
+            .any(|(_, table)| table.find(COUNTER).is_some());
+        ensure!(
+            has_counter,
+            "the schema of {} has no {COUNTER}: it needs that of OVN 24.03 or newer",
+            database.database()
+        );
+        Ok(Writer { server, limit })
+    }
+
+    async fn transact(&mut self, operations: Vec<Value>) -> anyhow::Result<Vec<Value>> {
+        Ok(self.server.transact(operations, self.limit).await?)
+    }
+
+    /// Returns a column and the counter of each row of a table.
+    async fn counters(&mut self, table: &str, column: &str) -> anyhow::Result<Vec<(String, i64)>> {
+        let select =
+            json!({"op": "select", "table": table, "where": [], "columns": [column, COUNTER]});
+        let results = self.transact(vec![select]).await?;
+        let rows = results.first().and_then(|result| result["rows"].as_array());
+        let rows = rows.with_context(|| format!("cannot read {table}"))?.iter();
+        let read = |row: &Value| {
+            let name = row[column].as_str().unwrap_or_default().to_owned();
+            (name, row[COUNTER].as_i64().unwrap_or(0))
+        };
+        Ok(rows.map(read).collect())
+    }
+}
+
+async fn call(query: &ViewQuery) -> anyhow::Result<RollCall> {
+    let mut northbound = Writer::connect(query, IcDatabase::Northbound).await?;
+    let mut southbound = Writer::connect(query, IcDatabase::Southbound).await?;
+    let requested = northbound.counters("IC_NB_Global", "_uuid").await?.pop();
+    let requested = requested.map(|(_, counter)| counter);
+    let reached = southbound.counters("IC_SB_Global", "_uuid").await?.pop();
+    let zones = southbound.counters("Availability_Zone", "name").await?;
+    if zones.is_empty() {
+        return Ok(RollCall::default());
+    }
+    let current = requested.unwrap_or(0).max(reached.map_or(0, |it| it.1));
+    let target = target(current, &zones)?;
+    match read_results(&northbound.transact(raise(requested, target)).await?, 1) {
+        TransactionOutcome::Done => record(&query.servers, "called the roll").await,
+        TransactionOutcome::Changed => bail!("another client has changed {COUNTER}: try again"),
+        TransactionOutcome::Rejected(why) => bail!("{}: {why}", northbound.server.remote),
+    }
+
+    let deadline = Instant::now() + query.limit;
+    let roll_call = loop {
+        let mut now = southbound.counters("Availability_Zone", "name").await?;
+        now.sort();
+        let mut roll_call = RollCall::default();
+        for (name, counter) in now {
+            // A zone that is far behind counts up one by one, and its first step is an answer.
+            let has_answered = counter >= target || !zones.contains(&(name.clone(), counter));
+            match has_answered {
+                true => roll_call.answered.push(name),
+                false => roll_call.silent.push(name),
+            }
+        }
+        if roll_call.silent.is_empty() || Instant::now() >= deadline {
+            break roll_call;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    let shows_answers = |view: &View| {
+        let zones = view.zones.iter();
+        let mut zones = zones.filter(|zone| roll_call.answered.binary_search(&zone.name).is_ok());
+        zones.all(|zone| zone.evidence == Some(Evidence::Write))
+    };
+    query.wait(shows_answers).await;
+    Ok(roll_call)
+}
+
+/// Returns the counter to ask for. It is above those of all zones, as a zone that is past it would count up for ever.
+fn target(current: i64, zones: &[(String, i64)]) -> anyhow::Result<i64> {
+    let mut highest = current;
+    for (zone, counter) in zones {
+        ensure!(
+            counter.saturating_sub(current) < MAX_STEP,
+            "the {COUNTER} of {} is {counter}, far past {current}: run doctor, or remove the zone if it is gone",
+            short_name(zone)
+        );
+        highest = highest.max(*counter);
+    }
+    let target = highest.checked_add(1);
+    target.with_context(|| format!("{COUNTER} is at its maximum: set it to 0"))
+}
+
+/// Returns the operations that set the northbound's counter and mark it as a roll call's, unless it has changed.
+fn raise(requested: Option<i64>, target: i64) -> Vec<Value> {
+    let table = "IC_NB_Global";
+    let rows: Vec<Value> = requested.iter().map(|it| json!({COUNTER: it})).collect();
+    let mark = json!(["map", [[ROLL_CALL_KEY, target.to_string()]]]);
+    let mut operations = vec![
+        json!({"op": "wait", "table": table, "timeout": 0, "where": [],
+        "columns": [COUNTER], "until": "==", "rows": rows}),
+    ];
+    if requested.is_none() {
+        operations.push(json!({"op": "insert", "table": table, "row": {}}));
+    }
+    operations.extend([
+        json!({"op": "update", "table": table, "where": [], "row": {COUNTER: target}}),
+        json!({"op": "mutate", "table": table, "where": [], "mutations": [
+            ["external_ids", "delete", ["set", [ROLL_CALL_KEY]]], ["external_ids", "insert", mark]]}),
+    ]);
+    operations
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn target_is_above_all_counters_and_near() {
+        let target = |current, zone| target(current, &[("az1".to_owned(), zone)]).ok();
+        assert_eq!(target(0, 0), Some(1));
+        assert_eq!(target(7, 0), Some(8));
+        assert_eq!(target(1, 5), Some(6));
+        assert_eq!(target(1, 5_000), None);
+        assert_eq!(target(i64::MAX, i64::MIN), None);
+    }
+}
