@@ -61,6 +61,7 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     issue.effect = Text::new().plain(format!(
         "It is served with schema {from}, and has all its data."
     ));
+    issue.details = vec![to.clone(), reason];
     issue.evidence = Text::from("Server ")
         .address(&report.host)
         .plain(" has tried it.");
