@@ -113,6 +113,7 @@ tests:
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="no_port", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="sessions_missing", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="write_loop", severity="critical"}', values: "0x4 1x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="no_path", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="unknown_next_hop", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_key_twice", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_address_twice", severity="critical"}', values: "0x4 1x20" }
@@ -128,6 +129,7 @@ tests:
           - { labels: '{alertname="OvnIcDbAddressTwice", kind="address_twice"}', value: 1 }
           - { labels: '{alertname="OvnIcDbNoGateway", kind="no_gateway"}', value: 1 }
           - { labels: '{alertname="OvnIcDbNoPort", kind="no_port"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbNoPath", kind="no_path"}', value: 1 }
           - { labels: '{alertname="OvnIcDbUnknownNextHop", kind="unknown_next_hop"}', value: 1 }
           - { labels: '{alertname="OvnIcDbTunnelConflict", kind="tunnel_key_twice"}', value: 1 }
           - { labels: '{alertname="OvnIcDbTunnelConflict", kind="tunnel_address_twice"}', value: 1 }

@@ -101,7 +101,16 @@ groups:
           severity: critical
         annotations:
           summary: "A zone has no port on any transit switch"
-          description: "No zone reaches it. See the log of its kube-ovn-controller. `ovn-ic-db doctor` names the zone."
+          description: "No zone reaches it. See the log of its ovn-ic-controller. `ovn-ic-db doctor` names the zone."
+
+      - alert: OvnIcDbNoPath
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_path|no_subnet|tunnel_mismatch", severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A link of the path between zones is missing"
+          description: "Traffic between them is lost. `ovn-ic-db doctor` names the zone and the link."
 
       - alert: OvnIcDbUnknownNextHop
         expr: max by (job, kind) (ovn_ic_db_findings{kind="unknown_next_hop", severity="critical"}) > 0

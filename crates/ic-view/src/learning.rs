@@ -14,16 +14,20 @@ pub struct Learned<'a> {
 }
 
 /// Returns what a zone learns from each other zone. A zone learns what is advertised over the transit switches that it
-/// has a port on.
+/// has a port on, and IPv6 subnets only if both ports have IPv6 addresses.
 pub fn learned<'a>(view: &'a View, zone: &Zone) -> Vec<Learned<'a>> {
-    let is_on = |switch: &String| zone.ports.iter().any(|port| port.switch == *switch);
     let others = view.zones.iter().filter(|other| other.name != zone.name);
     others
         .filter_map(|from| {
+            let is_learned = |subnet: &&Subnet| {
+                let mut switches = subnet.switches.iter();
+                switches.any(|switch| match subnet.network.contains(':') {
+                    true => has_ipv6_on(zone, switch) && has_ipv6_on(from, switch),
+                    false => zone.ports.iter().any(|port| port.switch == *switch),
+                })
+            };
             let subnets = from.subnets.iter();
-            let subnets: Vec<&Subnet> = subnets
-                .filter(|subnet| subnet.switches.iter().any(is_on))
-                .collect();
+            let subnets: Vec<&Subnet> = subnets.filter(is_learned).collect();
             (!subnets.is_empty()).then(|| Learned {
                 from,
                 subnets,
@@ -31,6 +35,12 @@ pub fn learned<'a>(view: &'a View, zone: &Zone) -> Vec<Learned<'a>> {
             })
         })
         .collect()
+}
+
+fn has_ipv6_on(zone: &Zone, switch: &str) -> bool {
+    let ports = zone.ports.iter().filter(|port| port.switch == switch);
+    let mut addresses = ports.flat_map(|port| &port.addresses);
+    addresses.any(|address| address.contains(':'))
 }
 
 #[cfg(test)]
@@ -56,5 +66,10 @@ mod tests {
         }
         view.zones[0] = az1.into();
         assert_eq!(names(&view), ["az2"]);
+        let mut az2 = Zone::clone(&view.zones[1]);
+        az2.subnets.truncate(1);
+        az2.subnets[0].network = "fd00::/64".to_owned();
+        view.zones[1] = az2.into();
+        assert!(names(&view).is_empty(), "the ports have no IPv6 address");
     }
 }

@@ -35,9 +35,9 @@ impl Text {
         Text::default()
     }
 
-    /// Returns whether the text has no parts.
+    /// Returns whether the text has no characters.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.0.iter().all(|span| span.text().is_empty())
     }
 
     /// Appends words of this program.

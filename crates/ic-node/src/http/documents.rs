@@ -41,6 +41,56 @@ impl CachedPage {
     }
 }
 
+/// The ends of a trace, as they were typed.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TraceRequest {
+    from: String,
+    to: String,
+}
+
+impl TraceRequest {
+    /// Reads a query. `None` if it has neither end.
+    pub fn parse(query: &str) -> Option<TraceRequest> {
+        let (from, to) = (parameter(query, "from"), parameter(query, "to"));
+        (from.is_some() || to.is_some()).then(|| TraceRequest {
+            from: from.unwrap_or_default(),
+            to: to.unwrap_or_default(),
+        })
+    }
+
+    /// Returns a page with the trace in it.
+    ///
+    /// # Errors
+    /// If it cannot be made.
+    pub async fn add_to(
+        self,
+        html: Bytes,
+        handle: &InterconnectionHandle,
+    ) -> Result<Bytes, String> {
+        let (TraceRequest { from, to }, handle) = (self, handle.clone());
+        let made = spawn_blocking_work(move || {
+            let result = handle.trace(&from, &to);
+            let query = page::TraceQuery { from, to, result };
+            page::with_trace(&String::from_utf8_lossy(&html), &query).into()
+        });
+        made.await.map_err(|error| error.to_string())
+    }
+}
+
+fn parameter(query: &str, wanted: &str) -> Option<String> {
+    let mut parameters = form_urlencoded::parse(query.as_bytes());
+    let found = parameters.find(|(name, _)| name == wanted);
+    found.map(|(_, value)| value.into_owned())
+}
+
+/// What a program gets.
+pub enum ApiAnswer {
+    Json(Bytes),
+    NoZone,
+    /// Why the request is not valid.
+    Invalid(String),
+}
+
 /// What a program asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ApiRequest {
@@ -50,16 +100,14 @@ pub enum ApiRequest {
     Zone(String),
     /// The events with higher numbers.
     Events(u64),
+    /// The paths between two ends.
+    Trace(TraceRequest),
 }
 
 impl ApiRequest {
     /// Reads a path and its query. Returns `None` for another path. Unknown parameters are ignored.
     pub fn parse(path: &str, query: &str) -> Option<Result<ApiRequest, String>> {
-        let parameter = |wanted: &str| {
-            let mut parameters = form_urlencoded::parse(query.as_bytes());
-            let found = parameters.find(|(name, _)| name == wanted);
-            found.map(|(_, value)| value.into_owned())
-        };
+        let parameter = |wanted| parameter(query, wanted);
         match path {
             "/api/v1/interconnection" => Some(Ok(match parameter("zone") {
                 None => ApiRequest::View,
@@ -72,20 +120,33 @@ impl ApiRequest {
                     Err(_) => Err("after must be the number of an event".to_owned()),
                 },
             }),
+            "/api/v1/trace" => {
+                let request = TraceRequest::parse(query).map(ApiRequest::Trace);
+                Some(request.ok_or_else(|| "from and to are needed".to_owned()))
+            }
             _ => None,
         }
     }
 
-    /// Returns the answer as JSON text, or `None` if there is no such zone.
+    /// Returns the answer.
     ///
     /// # Errors
     /// If it cannot be made.
-    pub async fn answer(self, handle: &InterconnectionHandle) -> Result<Option<Bytes>, String> {
+    pub async fn answer(self, handle: &InterconnectionHandle) -> Result<ApiAnswer, String> {
         let handle = handle.clone();
         let made = spawn_blocking_work(move || match self {
-            ApiRequest::View => handle.json().map(Some),
-            ApiRequest::Zone(name) => handle.zone(&name).map(|view| json(&view)).transpose(),
-            ApiRequest::Events(after) => json(&handle.events_after(after)).map(Some),
+            ApiRequest::View => handle.json().map(ApiAnswer::Json),
+            ApiRequest::Zone(name) => match handle.zone(&name) {
+                Some(view) => json(&view).map(ApiAnswer::Json),
+                None => Ok(ApiAnswer::NoZone),
+            },
+            ApiRequest::Events(after) => json(&handle.events_after(after)).map(ApiAnswer::Json),
+            ApiRequest::Trace(TraceRequest { from, to }) => match handle.trace(&from, &to) {
+                Ok(trace) => json(&trace).map(ApiAnswer::Json),
+                Err(why) => Ok(ApiAnswer::Invalid(
+                    ovsdb_util::text::line(&why.to_string()).into_owned(),
+                )),
+            },
         });
         made.await.map_err(|error| error.to_string())?
     }
@@ -115,6 +176,13 @@ mod tests {
         ] {
             assert!(matches!(parse(events, wrong), Some(Err(_))), "{wrong}");
         }
+        let (from, to) = ("[fd00::1]".to_owned(), String::new());
+        let trace = ApiRequest::Trace(TraceRequest { from, to });
+        assert_eq!(
+            parse("/api/v1/trace", "from=%5Bfd00::1%5D"),
+            Some(Ok(trace))
+        );
+        assert!(matches!(parse("/api/v1/trace", ""), Some(Err(_))));
         assert_eq!(parse("/api/v1/", ""), None);
         assert_eq!(parse("/api/v1/events/", ""), None);
     }

@@ -16,7 +16,7 @@ use hyper::{Method, Response, StatusCode};
 use ic_view::page;
 use prometheus::TEXT_FORMAT;
 
-use super::documents::ApiRequest;
+use super::documents::{ApiAnswer, ApiRequest, TraceRequest};
 use super::{HttpState, metrics, readiness};
 use crate::view::InterconnectionHandle;
 
@@ -58,7 +58,8 @@ async fn respond_to_reader(
     state: &HttpState,
     handle: &InterconnectionHandle,
 ) -> Response<Body> {
-    let api = ApiRequest::parse(path, request.uri.query().unwrap_or_default());
+    let query = request.uri.query().unwrap_or_default();
+    let api = ApiRequest::parse(path, query);
     if api.is_none() && path != "/" && path != "/live" {
         return not_found();
     }
@@ -73,8 +74,11 @@ async fn respond_to_reader(
     }
     match api {
         Some(Ok(api)) => match api.answer(handle).await {
-            Ok(Some(json)) => text_response(StatusCode::OK, JSON, json),
-            Ok(None) => text_response(StatusCode::NOT_FOUND, PLAIN, "no such zone\n"),
+            Ok(ApiAnswer::Json(json)) => text_response(StatusCode::OK, JSON, json),
+            Ok(ApiAnswer::Invalid(why)) => {
+                text_response(StatusCode::BAD_REQUEST, PLAIN, format!("{why}\n"))
+            }
+            Ok(ApiAnswer::NoZone) => text_response(StatusCode::NOT_FOUND, PLAIN, "no such zone\n"),
             Err(error) => internal_error(&error),
         },
         Some(Err(error)) => text_response(StatusCode::BAD_REQUEST, PLAIN, format!("{error}\n")),
@@ -86,7 +90,7 @@ async fn respond_to_reader(
             }
             response
         }
-        None => match state.page.get(state.updates.current(), handle).await {
+        None => match page(query, state, handle).await {
             Ok(html) => {
                 let response = text_response(StatusCode::OK, HTML, html);
                 let response = with_header(response, REFERRER_POLICY, "no-referrer");
@@ -94,6 +98,19 @@ async fn respond_to_reader(
             }
             Err(error) => internal_error(&error),
         },
+    }
+}
+
+/// Returns the page, with the trace that the query asks for.
+async fn page(
+    query: &str,
+    state: &HttpState,
+    handle: &InterconnectionHandle,
+) -> Result<Bytes, String> {
+    let html = state.page.get(state.updates.current(), handle).await?;
+    match TraceRequest::parse(query) {
+        Some(trace) => trace.add_to(html, handle).await,
+        None => Ok(html),
     }
 }
 
@@ -112,7 +129,7 @@ fn probe_response(databases: Vec<readiness::Readiness>) -> Response<Body> {
 }
 
 fn not_found() -> Response<Body> {
-    let text = "not found; available: /, /metrics, /healthz, /readyz, /api/v1/interconnection and /api/v1/events\n";
+    let text = "not found; available: /, /metrics, /healthz, /readyz, /api/v1/interconnection, /api/v1/trace and /api/v1/events\n";
     text_response(StatusCode::NOT_FOUND, PLAIN, text)
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ic_view::input::MemberReport;
 use ic_view::observer::Observer;
 use ic_view::text::Text;
-use ic_view::view::{Event, View};
+use ic_view::view::{Event, Trace, View};
 use ovsdb_util::blocking;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -58,6 +58,14 @@ impl InterconnectionHandle {
     /// Returns a view with everything that belongs to one zone, or `None` if there is no zone of that name.
     pub fn zone(&self, name: &str) -> Option<View> {
         self.observer().zone(timestamp(), name)
+    }
+
+    /// Returns the paths between two addresses, subnets or zones.
+    ///
+    /// # Errors
+    /// A sentence that says why the two cannot be traced.
+    pub fn trace(&self, from: &str, to: &str) -> Result<Trace, Text> {
+        self.observer().trace(timestamp(), from, to)
     }
 
     /// Returns the events with higher numbers, oldest first.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ic_view::text::Text;
+use ic_view::view::Trace;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
 use serde::{Deserialize, Serialize};
@@ -19,8 +20,10 @@ pub const EVENTS: &str = "ovn_ic_db.events";
 pub const REPORT: &str = "ovn_ic_db.report";
 /// Adds an event with a text, for commands of operators.
 pub const RECORD: &str = "ovn_ic_db.record";
+/// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
+pub const TRACE: &str = "ovn_ic_db.trace";
 /// All methods.
-pub const NAMES: &[&str] = &[INTERCONNECTION, EVENTS, REPORT, RECORD];
+pub const NAMES: &[&str] = &[INTERCONNECTION, TRACE, EVENTS, REPORT, RECORD];
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.
 pub const MAX_TEXT: usize = 200;
@@ -39,6 +42,35 @@ struct ZoneParameter {
 #[serde(deny_unknown_fields)]
 struct EventsParameter {
     after: u64,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct TraceParameter {
+    from: String,
+    to: String,
+}
+
+/// The result of [`TRACE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum TraceReply {
+    /// An end is not an address, a subnet or the name of a zone.
+    Invalid {
+        /// A sentence that says so.
+        invalid: Text,
+    },
+    /// The paths, or why there are none.
+    Trace(Box<Trace>),
+}
+
+impl From<Result<Trace, Text>> for TraceReply {
+    fn from(result: Result<Trace, Text>) -> TraceReply {
+        match result {
+            Ok(trace) => TraceReply::Trace(Box::new(trace)),
+            Err(invalid) => TraceReply::Invalid { invalid },
+        }
+    }
 }
 
 /// Returns the function that answers the methods.
@@ -60,6 +92,13 @@ fn answer(
                 None => Err(format!("no zone {zone}")),
             },
         },
+        TRACE => {
+            let ends = parameter::<TraceParameter>(call, r#"{"from": END, "to": END}"#)?;
+            let ends = ends.ok_or_else(|| format!("{TRACE} needs both ends"))?;
+            json(&TraceReply::from(
+                interconnection.trace(&ends.from, &ends.to),
+            ))
+        }
         EVENTS => {
             let after = parameter::<EventsParameter>(call, r#"{"after": NUMBER}"#)?;
             json(&interconnection.events_after(after.map_or(0, |parameter| parameter.after)))
@@ -142,6 +181,8 @@ mod tests {
                 "[7]",
                 r#"error: ovn_ic_db.interconnection request params must be [] or [{"zone": NAME}]"#,
             ),
+            (TRACE, "[]", "error: ovn_ic_db.trace needs both ends"),
+            (TRACE, r#"[{"from":"az1","to":""}]"#, "{\"invalid\":"),
             (EVENTS, "[]", "[]"),
             (EVENTS, r#"[{"after":-1}]"#, "error: ovn_ic_db.events"),
             (EVENTS, r#"[{"after":1},{}]"#, "error: ovn_ic_db.events"),

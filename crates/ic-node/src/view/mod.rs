@@ -45,7 +45,7 @@ use crate::schemas::Schemas;
 
 pub use self::counters::ROLL_CALL_KEY;
 pub use self::handle::InterconnectionHandle;
-pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, json};
+pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, TRACE, TraceReply, json};
 pub use self::rows::RowReader;
 
 /// Time between two reports of this server, in milliseconds.

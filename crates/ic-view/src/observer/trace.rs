@@ -2,7 +2,7 @@
 
 use super::Observer;
 use crate::text::Text;
-use crate::view::{Connection, Timestamp, Trace};
+use crate::view::{Connection, Finding, FindingKind, Timestamp, Trace};
 
 impl Observer {
     /// Returns the paths between two addresses, subnets or zones, as of the last commit.
@@ -10,10 +10,13 @@ impl Observer {
     /// # Errors
     /// A sentence that says why the two cannot be traced.
     pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
-        let mut trace = self.contents.trace(from, to)?;
-        trace.time = now;
-        let mut findings = self.tracker.findings().iter();
-        let finding = findings.find(|finding| Some(&finding.key) == trace.finding.as_ref());
+        let mut trace = self.contents.trace(now, from, to)?;
+        let finding = self.finding_of(&trace);
+        if let Some(finding) = finding {
+            trace.finding = Some(finding.key.clone());
+            trace.remedy = finding.remedy.clone();
+            trace.commands.clone_from(&finding.commands);
+        }
         let legs = trace.ways.iter_mut().flat_map(|way| &mut way.legs);
         if let Some(link) = legs.flat_map(|leg| &mut leg.links).find(|it| it.is_missing) {
             link.since = finding.map(|finding| finding.since);
@@ -29,5 +32,22 @@ impl Observer {
             }
         }
         Ok(trace)
+    }
+
+    /// Returns the finding about the missing link of a trace. If that link only follows from rejected writes or from two
+    /// clusters under one name, it is the finding about these.
+    fn finding_of(&self, trace: &Trace) -> Option<&Finding> {
+        let (key, findings) = (trace.finding.as_ref()?, self.tracker.findings());
+        let causes = [
+            FindingKind::WritesRejected,
+            FindingKind::TunnelAddressTwice,
+            FindingKind::ZoneTwice,
+        ];
+        let is_cause = |finding: &&Finding| {
+            let mut zones = trace.ways.iter().flat_map(|way| [&way.from, &way.to]);
+            causes.contains(&finding.kind) && zones.any(|zone| finding.is_about(zone))
+        };
+        let own = findings.iter().find(|finding| finding.key == *key);
+        own.or_else(|| findings.iter().find(is_cause))
     }
 }

@@ -6,7 +6,7 @@ use super::elements::{age, name, text, visible};
 use super::marks::{self, MAX_LISTED};
 use super::overlap;
 use crate::format;
-use crate::view::{Command, Finding, Severity, View};
+use crate::view::{Finding, Severity, View};
 
 /// Returns the list. Nothing without findings.
 pub fn findings(view: &View) -> Markup {
@@ -65,7 +65,7 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                 div.more {
                     (overlap::picture(finding))
                     @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
-                    @for line in &finding.commands { (command(line)) }
+                    @for line in &finding.commands { (command(&line.at, &line.line)) }
                     p { "If it is intended: " code { "ovn-ic-db doctor accept " (visible(&finding.key)) } }
                 }
             }
@@ -73,11 +73,12 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
     }
 }
 
-fn command(command: &Command) -> Markup {
+/// Returns a command after where it is typed.
+pub fn command(at: &str, line: &str) -> Markup {
     html! {
         code.cmd {
-            span.at { (name(&command.at)) "$ " }
-            (visible(&command.line))
+            span.at { (name(at)) "$ " }
+            (visible(line))
         }
     }
 }

@@ -11,6 +11,7 @@ mod overlap;
 mod picture;
 mod policy;
 mod switch_groups;
+mod trace;
 mod verdict;
 mod zone_words;
 mod zones;
@@ -27,6 +28,7 @@ use self::switch_groups::{Advertised, SwitchGroups, SwitchSet};
 use crate::view::{View, Zone};
 
 pub use self::policy::content_policy;
+pub use self::trace::{TraceQuery, with_trace};
 
 /// The sign of the page: a transit switch with two lines.
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Cpath \
@@ -125,6 +127,7 @@ pub fn render(view: &View) -> String {
                         (picture::picture(&page))
                     }
                     (acceptances::acceptances(view))
+                    (trace::form(view))
                     (zones::ZoneTable(&page))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {
@@ -142,6 +145,7 @@ pub fn render(view: &View) -> String {
 fn header(page: &Page) -> Markup {
     let view = page.view;
     let sections = [
+        ("trace", "Trace", !view.zones.is_empty()),
         ("zones", "Zones", !view.zones.is_empty()),
         ("databases", "Databases", true),
         ("events", "Events", !view.events.is_empty()),

@@ -16,7 +16,7 @@ static POLICY: LazyLock<String> = LazyLock::new(|| {
     let (style, script) = (hash(STYLE), hash(SCRIPT));
     format!(
         "default-src 'none'; style-src 'sha256-{style}'; script-src 'sha256-{script}'; connect-src 'self'; \
-         img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+         img-src data:; base-uri 'none'; form-action 'self'; frame-ancestors 'none'"
     )
 });
 

@@ -21,7 +21,7 @@ const stale = is => document.body.classList.toggle('stale', is);
 const failed = () => { stale(true); setTimeout(() => document.hidden || changed(), 5000) };
 const load = async () => {
   try {
-    const answer = await fetch(location.pathname);
+    const answer = await fetch(location.pathname + location.search);
     if (!answer.ok) return failed();
     const next = new DOMParser().parseFromString(await answer.text(), 'text/html');
     const focus = document.activeElement;

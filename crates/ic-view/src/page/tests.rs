@@ -71,6 +71,23 @@ fn check(view: &View) -> String {
 }
 
 #[test]
+fn trace_takes_the_place_of_the_form_and_stays_text() {
+    let typed = "\"><script>x";
+    let mut contents = crate::contents::Contents::new();
+    let query = super::TraceQuery {
+        from: typed.to_owned(),
+        to: "az2".to_owned(),
+        result: contents.trace(0, typed, "az2"),
+    };
+    for view in [crate::examples::healthy(), View::default()] {
+        let page = super::with_trace(&super::render(&view), &query);
+        assert_eq!(page.matches("id=\"trace\"").count(), 1);
+        assert!(page.contains("value=\"az2\"") && page.contains("is not an address"));
+        assert!(!page.contains(typed));
+    }
+}
+
+#[test]
 fn title_is_the_verdict_and_findings_are_in_order() {
     for view in [healthy(), findings(), many(), no_quorum(), View::default()] {
         let html = check(&view);

@@ -4,9 +4,15 @@ use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::names::sentence;
 use super::style::{BOLD, DIM};
+use super::trace::write_checks;
 use super::wrap::{write_item, write_paragraph};
 use crate::format::counted;
+use crate::unseen;
 use crate::view::{Finding, Severity, View};
+
+/// The sentence before the commands that show what the rows cannot.
+const UNSEEN: &str = "These databases do not show a zone's options and filters, a firewall, a host that is down, or the \
+    MTU. If packets are lost, check, for example:";
 
 /// Returns the screen of `doctor`: all findings with the commands that help, and what was found in order.
 pub fn doctor(view: &View) -> String {
@@ -38,6 +44,7 @@ pub fn doctor(view: &View) -> String {
         out.push('\n');
         write_item(&mut out, "", &sentence(note, &[]));
     }
+    write_checks(&mut out, UNSEEN, &unseen::checks(view));
     out
 }
 

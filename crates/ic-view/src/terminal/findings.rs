@@ -36,17 +36,18 @@ pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, c
             continue;
         }
         for command in &finding.commands {
-            // Commands are not wrapped, so that they can be copied.
-            let at = match command.at.as_str() {
-                "" => "$ ".to_owned(),
-                at => format!("{}$ ", name(at)),
-            };
-            let line = ovsdb_util::text::line(&command.line);
-            let _ = writeln!(out, "{:indent$}{}{line}", "", paint(&at, DIM));
+            write_command(out, indent, &command.at, &command.line);
         }
         let key = format!("key: {}", ovsdb_util::text::line(&finding.key));
         let _ = writeln!(out, "{:indent$}{}", "", paint(&key, DIM));
     }
+}
+
+/// Appends a command after where it is typed. It is not wrapped, so that it can be copied.
+pub fn write_command(out: &mut String, indent: usize, at: &str, line: &str) {
+    let at = format!("{}$ ", name(at));
+    let line = ovsdb_util::text::line(line);
+    let _ = writeln!(out, "{:indent$}{}{line}", "", paint(&at, DIM));
 }
 
 /// Appends the lines that say what is wrong, with the severity and the age.

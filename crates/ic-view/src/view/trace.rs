@@ -45,6 +45,17 @@ pub struct Way {
     pub notes: Vec<Text>,
 }
 
+impl Way {
+    /// Returns the word and the zone that stand before a leg. `None` if it is an equal-cost path to the one before.
+    pub fn leg_label(&self, place: usize) -> Option<(&'static str, &str)> {
+        let Some(before) = place.checked_sub(1).and_then(|it| self.legs.get(it)) else {
+            return Some(("To", &self.to));
+        };
+        let from = &self.legs.get(place)?.from;
+        (before.from != *from).then_some(("from", from))
+    }
+}
+
 /// The way from one zone to the next one.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -16,7 +16,9 @@ pub use cluster::{
     TransferLeaderFlags,
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
-pub use view::{EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, ZoneCommand};
+pub use view::{
+    EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
+};
 
 /// An example in the help text of `run`.
 const RUN_EXAMPLE: &str = "\
@@ -64,6 +66,10 @@ pub enum Command {
     /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only. Accepted
     /// findings do not count.
     Doctor(DoctorFlags),
+    /// Show the path between two addresses, subnets or zones, and where it breaks
+    ///
+    /// Exit status: 0 with a path both ways, 1 without one or without an answer, 2 for invalid arguments.
+    Trace(TraceFlags),
     /// Back up the databases of running servers to files
     Backup(BackupFlags),
     /// Restore backups to running servers or to new files

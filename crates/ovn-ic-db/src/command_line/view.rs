@@ -76,6 +76,28 @@ pub struct RemoveZoneFlags {
     pub query: QueryFlags,
 }
 
+/// The flags of `trace`.
+#[derive(Debug, Clone, Args)]
+pub struct TraceFlags {
+    /// Source: an address, a subnet or the name of a zone
+    #[arg(value_name = "FROM", value_parser = parse_end)]
+    pub from: String,
+    /// Destination: an address, a subnet or the name of a zone
+    #[arg(value_name = "TO", value_parser = parse_end)]
+    pub to: String,
+    /// The servers and the format.
+    #[command(flatten)]
+    pub query: QueryFlags,
+}
+
+/// Rejects an empty end of a trace. Only a server can tell whether any other text is the name of a zone.
+fn parse_end(text: &str) -> Result<String, String> {
+    match text.trim().is_empty() {
+        true => Err("must be an address, a subnet or the name of a zone".to_owned()),
+        false => Ok(text.to_owned()),
+    }
+}
+
 /// The flags of `events`.
 #[derive(Debug, Clone, Args)]
 pub struct EventsFlags {

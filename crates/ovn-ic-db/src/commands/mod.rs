@@ -14,6 +14,7 @@ mod repair;
 mod restore;
 mod run;
 mod status;
+mod trace;
 mod zone;
 
 use std::process::ExitCode;
@@ -31,6 +32,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Zone(command)) => zone::main(&command),
         Some(Command::Events(flags)) => events::main(&flags),
         Some(Command::Doctor(flags)) => doctor::main(&flags),
+        Some(Command::Trace(flags)) => trace::main(&flags),
         Some(Command::Backup(flags)) => backup::main(&flags),
         Some(Command::Restore(flags)) => restore::main(&flags),
         Some(Command::Compact(flags)) => compact::main(&flags),

@@ -39,4 +39,5 @@ mod switches;
 mod takeover;
 mod terminal;
 mod tls;
+mod trace;
 mod view_commands;

@@ -16,7 +16,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use server::{LOOKS, MeasuredServer};
 use zones::{ROUTES, ZoneClient};
 
-const USAGE: &str = "[ZONES: 1 to 8000] [PAIRS: at least 1]";
+const USAGE: &str = "[ZONES: 2 to 8000] [PAIRS: at least 1]";
 /// Length of a turn. The lookers make each kind of look once in it, as the server renders once a second.
 const TURN: Duration = Duration::from_secs(1);
 /// Number of event streams that are open in a turn with lookers.
@@ -32,7 +32,7 @@ fn main() -> Result<()> {
             .context(USAGE)
     };
     let (count, pairs) = (argument(1, 1000)?, argument(2, 12)?);
-    ensure!((1..=8000).contains(&count) && pairs > 0, USAGE);
+    ensure!((2..=8000).contains(&count) && pairs > 0, USAGE);
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files)?;
@@ -59,8 +59,8 @@ fn print_costs(server: &MeasuredServer, writer: &mut ZoneClient) -> Result<()> {
     let mut idle = Vec::new();
     for _ in 0..SAMPLES {
         for (place, (look, costs)) in LOOKS.iter().zip(&mut costs).enumerate() {
-            // The first two share their JSON text until the next view.
-            if place < 2 {
+            // These share their JSON text until the next view: a command fetches the view to choose its server.
+            if place < 2 || !look.starts_with('/') {
                 writer.change_route()?;
                 let pause = TURN.mul_f64(1.1);
                 idle.push(
@@ -128,7 +128,7 @@ fn turn(server: &MeasuredServer, writer: &mut ZoneClient, has_lookers: bool) -> 
     scope(|scope| {
         let lookers = scope.spawn(|| {
             looks.iter().try_for_each(|look| {
-                sleep(TURN / 7);
+                sleep(TURN / 9);
                 server.look(look)
             })
         });

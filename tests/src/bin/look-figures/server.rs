@@ -16,13 +16,15 @@ use ovn_ic_db_tests::world::{Interconnect, Side};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// The kinds of looks: a command, and paths of the HTTP address.
-pub const LOOKS: [&str; 5] = [
+/// The kinds of looks: commands, and paths of the HTTP address.
+pub const LOOKS: [&str; 7] = [
     "status",
     "/api/v1/interconnection",
     "/",
     "/api/v1/events",
     "/metrics",
+    "trace az0 az1",
+    "/api/v1/trace?from=az0&to=az1",
 ];
 
 /// A standalone server, which ends when this is dropped.
@@ -78,7 +80,8 @@ impl MeasuredServer {
         }
         let [northbound, southbound] = Side::BOTH.map(|side| self.server.remotes(side));
         let status = Command::new(executable(Program::OvnIcDb)?)
-            .args([look, "--nb", &northbound, "--sb", &southbound])
+            .args(look.split(' '))
+            .args(["--nb", &northbound, "--sb", &southbound])
             .stdout(Stdio::null())
             .status()?;
         ensure!(status.success(), "{look}: {status}");

@@ -160,8 +160,33 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
             )],
             [zones[0].command("ovn-ic --version")],
         );
+        issue.commands.extend(add_router(contents, &zones[0]));
         issue
     })
+}
+
+/// Returns the command that names the router in all routes of a zone. `None` unless it has exactly one.
+fn add_router(contents: &Contents, zone: &NamedZone) -> Option<Command> {
+    let routers: BTreeSet<&String> = contents
+        .topology
+        .routed(zone.id)
+        .map(|port| &port.router)
+        .collect();
+    let router = routers
+        .first()
+        .filter(|it| routers.len() == 1 && !it.is_empty())?;
+    let find = format!(
+        "ovn-ic-sbctl --bare --columns=_uuid find Route availability_zone={}",
+        uuid(zone.id)
+    );
+    let set = format!(
+        "ovn-ic-sbctl set Route $route external_ids:lr-id={}",
+        shell_word(router)
+    );
+    Some(Command::new(
+        "",
+        format!("for route in $({find}); do {set}; done"),
+    ))
 }
 
 /// Returns an issue for each zone that is not registered and has rows.

@@ -9,7 +9,7 @@ use crate::contents::Contents;
 use crate::contents::overlaps::Repetition;
 use crate::finding::Issue;
 use crate::input::RowId;
-use crate::view::Severity;
+use crate::view::{FindingKind, Severity};
 
 /// Maximum number of classes of zones that are compared in pairs. With more, and without a switch that serves all,
 /// less is claimed.
@@ -52,6 +52,10 @@ impl Contents {
         }
         if self.routes.is_empty() {
             return Reach::NoRoutes;
+        }
+        // Whether such routes are learned depends on versions that the rows do not show.
+        if issues.iter().any(|it| it.kind == FindingKind::OvnIcTooOld) {
+            return Reach::Unproven;
         }
         if self.is_full_mesh() {
             return Reach::All;

@@ -14,7 +14,7 @@ use crate::contents::network::Address;
 use crate::contents::routes::{Entrance, Origin, Route};
 use crate::input::RowId;
 use crate::text::Text;
-use crate::view::Trace;
+use crate::view::{Timestamp, Trace};
 
 /// Maximum number of routers that are tried as the source, and of zones from which the way back is followed.
 const MAX_SITES: usize = 8;
@@ -62,7 +62,7 @@ impl Contents {
     ///
     /// # Errors
     /// A sentence that says why the two cannot be traced.
-    pub fn trace(&mut self, from: &str, to: &str) -> Result<Trace, Text> {
+    pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
         let endpoints = (self.endpoint(from)?, self.endpoint(to)?);
         if let (Endpoint::Network(from), Endpoint::Network(to)) = endpoints
             && from.addr().is_ipv6() != to.addr().is_ipv6()
@@ -84,13 +84,14 @@ impl Contents {
             (are_zones && outcome != Outcome::Broken, outcome)
         });
         let journey = journey.filter(|it| local.is_empty() || it.outcome() != Outcome::Unrouted);
-        Ok(match (journey, local.first()) {
+        let trace = match (journey, local.first()) {
             (None, Some(site)) => self.describe_local(&from, &to, site.zone),
             (Some(journey), _) if !to.owners.is_empty() => {
                 self.describe(&from, &to, &journey, &issues)
             }
             _ => self.describe_unadvertised(&from, &to),
-        })
+        };
+        Ok(Trace { time: now, ..trace })
     }
 
     fn end(&self, endpoint: Endpoint) -> End<'_> {

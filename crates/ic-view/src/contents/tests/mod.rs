@@ -1,6 +1,8 @@
 //! Tests with rows and what they show, both as text.
 
 mod issues;
+mod pairs;
+mod paths;
 mod random_changes;
 pub(crate) mod rows;
 mod summaries;

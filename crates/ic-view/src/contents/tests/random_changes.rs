@@ -53,7 +53,7 @@ fn describe(contents: &mut Contents) -> String {
     let whole = ["a", "b", "c"].map(|name| contents.zone(name));
     let (zones, switches, issues) = (contents.zones(), contents.switches(), contents.issues());
     let traces =
-        [("a", "b"), ("10.64.1.200", "11.0.0.0/8")].map(|(from, to)| contents.trace(from, to));
+        [("a", "b"), ("10.64.1.200", "11.0.0.0/8")].map(|(from, to)| contents.trace(0, from, to));
     let reach = contents.reach();
     format!("{zones:?}\n{whole:?}\n{switches:?}\n{issues:?}\n{traces:?}\n{reach:?}")
 }

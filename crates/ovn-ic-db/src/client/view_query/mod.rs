@@ -4,6 +4,7 @@ mod choice;
 mod failure;
 mod reports;
 pub mod rows;
+mod trace;
 
 use std::process::ExitCode;
 use std::time::Duration;

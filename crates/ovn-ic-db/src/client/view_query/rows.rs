@@ -80,6 +80,11 @@ async fn read_server(server: &Address, database: &str) -> anyhow::Result<Vec<Row
     Ok(rows)
 }
 
+/// Returns the current time.
+pub(super) fn now() -> Timestamp {
+    Timestamp::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0)
+}
+
 /// Makes the view from rows. It contains all subnets of `zone`.
 ///
 /// # Errors
@@ -96,7 +101,7 @@ pub fn make_view(
         Ok(northbound) => rows.extend(northbound.rows),
         Err(_) => observer.set_northbound_unknown(),
     }
-    let now = Timestamp::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0);
+    let now = now();
     let start = now.saturating_sub(ROW_AGE);
     observer.commit(Commit {
         time: start,

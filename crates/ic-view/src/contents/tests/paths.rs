@@ -1,0 +1,67 @@
+//! Set-ups with what the model says of them, in `testdata/paths`. `UPDATE_TESTDATA=1` records the output.
+//!
+//! A line is a row (see `rows.rs`), a comment, `new` for empty databases with the switch `ts`, `findings`, or
+//! `trace FROM TO`. Indented lines are the output of the line before them.
+
+use std::path::Path;
+
+use super::{changes, contents, describe};
+use crate::contents::Contents;
+use crate::terminal;
+
+fn output(contents: &mut Contents, line: &str) -> String {
+    match line.split(' ').collect::<Vec<_>>()[..] {
+        ["findings"] => {
+            let issues: String = contents.issues().iter().map(describe).collect();
+            format!("{issues}paths: {:?}", contents.reach())
+        }
+        ["trace", from, to] => match contents.trace(0, from, to) {
+            Ok(trace) => {
+                let screen = anstream::adapter::strip_str(&terminal::trace(&trace)).to_string();
+                // The checks are alike in most traces.
+                match line.contains("10.16.0.2 10.17.0.2") {
+                    true => screen,
+                    false => screen
+                        .split("\nIf packets are lost")
+                        .next()
+                        .unwrap_or_default()
+                        .to_owned(),
+                }
+            }
+            Err(why) => format!("invalid: {why}"),
+        },
+        ["new"] => {
+            *contents = self::contents("switch ts 169.254.100.0/24\ndatapath ts 1");
+            String::new()
+        }
+        ["#", ..] => String::new(),
+        _ => {
+            contents.apply(changes(line));
+            String::new()
+        }
+    }
+}
+
+#[test]
+fn set_ups_are_as_expected() {
+    for name in ["healthy", "mistakes"] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/paths/{name}.txt"));
+        let expected = std::fs::read_to_string(&path).expect("a script");
+        let mut contents = Contents::new();
+        let mut found = String::new();
+        for line in expected.lines().filter(|line| !line.starts_with(' ')) {
+            found += &format!("{line}\n");
+            for line in output(&mut contents, line)
+                .lines()
+                .filter(|line| !line.is_empty())
+            {
+                found += &format!("  {line}\n");
+            }
+        }
+        if std::env::var_os("UPDATE_TESTDATA").is_some() {
+            std::fs::write(&path, &found).expect("a script is written");
+        } else {
+            assert!(found == expected, "{name}:\n{found}");
+        }
+    }
+}

@@ -1,0 +1,40 @@
+//! `ovn-ic-db trace`: shows the path between two addresses, subnets or zones.
+
+use std::process::ExitCode;
+
+use ic_node::view::TraceReply;
+use ic_view::terminal;
+use ovsdb_daemon::program;
+
+use crate::client::view_query::ViewQuery;
+use crate::command_line::{OutputFormat, TraceFlags};
+use crate::screen_output::{print_json, print_screen};
+
+/// Exit status for an end that is no address, subnet or zone. Invalid flags have it too.
+const INVALID: u8 = 2;
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &TraceFlags) -> ExitCode {
+    let query = match ViewQuery::from_flags(&flags.query) {
+        Ok(query) => query,
+        Err(status) => return status,
+    };
+    let trace = match program::block_on(query.trace(&flags.from, &flags.to)) {
+        Ok(Ok(TraceReply::Trace(trace))) => trace,
+        Ok(Ok(TraceReply::Invalid { invalid })) => {
+            let why = invalid.to_string();
+            return program::fail(&ovsdb_util::text::line(&why), ExitCode::from(INVALID));
+        }
+        Ok(Err(failure)) => return failure.print(),
+        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
+    };
+    let printed = match flags.query.format {
+        OutputFormat::Text => print_screen(&terminal::trace(&trace)),
+        OutputFormat::Json => print_json(&trace),
+    };
+    if trace.has_path {
+        printed
+    } else {
+        ExitCode::FAILURE
+    }
+}

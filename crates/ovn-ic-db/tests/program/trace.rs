@@ -1,0 +1,56 @@
+//! Tests of `trace`.
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use crate::view_commands::{SOUTHBOUND, run, with_two_zones};
+
+#[test]
+fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
+    let mut program = with_two_zones()?;
+    let mut southbound = program.client("sb")?;
+    let datapath = json!({"transit_switch": "ts", "tunnel_key": 7});
+    southbound.transact(
+        SOUTHBOUND,
+        &[json!({"op": "insert", "table": "Datapath_Binding", "row": datapath})],
+    )?;
+    let shown = program.wait("the path", |program| {
+        let (status, shown) = run(program, "trace [10.1.0.2]/16 az2")?;
+        Ok((status == 0).then_some(shown))
+    })?;
+    ensure!(
+        shown.starts_with("There is a path from az1 to az2, and back.\n"),
+        "{shown}"
+    );
+    for (line, expected, words) in [
+        ("trace az1 10.9.0.1", 1, "no zone advertises"),
+        (
+            "trace az1 10.2.0.256",
+            2,
+            "\"10.2.0.256\" is not an address",
+        ),
+        ("trace az1", 2, "<TO>"),
+    ] {
+        let (status, shown) = run(&program, line)?;
+        ensure!(
+            status == expected && shown.contains(words),
+            "{line}: {status}: {shown}"
+        );
+    }
+
+    let port = json!([["logical_port", "==", "ts-az2"]]);
+    let unbind =
+        json!({"op": "update", "table": "Port_Binding", "where": port, "row": {"gateway": ""}});
+    southbound.transact(SOUTHBOUND, &[unbind])?;
+    let shown = program.wait("the missing link", |program| {
+        let (status, shown) = run(program, "trace az1 10.2.0.2 --format json")?;
+        Ok((status == 1).then_some(shown))
+    })?;
+    let trace: Value = serde_json::from_str(&shown)?;
+    let link = &trace["ways"][0]["legs"][0]["links"][2];
+    ensure!(
+        trace["finding"] == "unbound-az2" && link["kind"] == "tunnel" && link["is_missing"] == true,
+        "{shown}"
+    );
+    Ok(())
+}
