@@ -1,4 +1,6 @@
 //! The guard, which protects zones from each other's mistakes. This crate has no I/O.
 
+#[cfg(feature = "judge")]
+pub mod judge;
 pub mod mark;
 pub mod rules;

@@ -6,6 +6,7 @@
 
 pub mod backup;
 pub mod directories;
+pub mod guard;
 pub mod hints;
 pub mod http;
 pub mod inspection;

@@ -7,6 +7,8 @@ use ovsdb_server::database_handles::Databases;
 use ovsdb_server::local_members::LocalMembers;
 use ovsdb_server::service::Service;
 
+use crate::guard::Guard;
+
 /// The server of one database.
 pub struct ObservedServer {
     /// Its sessions and data.
@@ -17,4 +19,5 @@ pub struct ObservedServer {
     pub members: Arc<LocalMembers>,
     /// Whether it accepts clients.
     pub accepts: Arc<AtomicBool>,
+    pub guard: Arc<Guard>,
 }

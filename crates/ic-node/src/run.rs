@@ -11,7 +11,7 @@ use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::pid_file::PidFile;
 use ovsdb_daemon::shutdown::{ShutdownSignal, Signals};
 use ovsdb_daemon::tls_sources::TlsSources;
-use ovsdb_net::client::keys;
+use ovsdb_net::client::{keys, source};
 use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
@@ -22,6 +22,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use crate::directories::Directories;
+use crate::guard::Guard;
 use crate::hints;
 use crate::http::{HttpContext, HttpServer};
 use crate::member::file;
@@ -63,6 +64,10 @@ pub async fn run(
         tracing::info!("TLS is on: {}", tls.current());
         keys::share(tls);
         tokio::spawn(Arc::clone(tls).watch());
+    }
+    if let Some(cluster) = &settings.cluster {
+        // The guards of the other nodes know this one by that address.
+        source::share(cluster.nodes.own);
     }
     let mut running = RunningServers::default();
     let outcome = tokio::select! {
@@ -166,7 +171,8 @@ async fn serve(
         servers.push(server);
     }
     let databases = IcDatabase::BOTH.into_iter().zip(servers.iter());
-    let databases = databases.map(|(database, server)| (database, observed(server)));
+    let databases =
+        databases.map(|(database, server)| (database, observe(database, server, settings)));
     let databases: Vec<_> = databases.collect();
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
@@ -426,12 +432,21 @@ fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
     HttpServer::open(address, has_tls).map_err(|error| hints::with_http_hint(error, address))
 }
 
-fn observed(server: &DatabaseServer) -> Arc<ObservedServer> {
+/// Gives a server its guard, and returns the parts that are observed.
+fn observe(
+    database: IcDatabase,
+    server: &DatabaseServer,
+    settings: &Settings,
+) -> Arc<ObservedServer> {
     let context = server.context();
+    let nodes = settings.cluster.iter().flat_map(|it| &it.nodes.all);
+    let guard = Guard::install(database, context, &nodes.copied().collect::<Vec<_>>());
+    tokio::spawn(Arc::clone(&guard).keep_up());
     Arc::new(ObservedServer {
         service: Arc::clone(&context.service),
         databases: Arc::clone(&context.databases),
         members: Arc::clone(&context.members),
         accepts: Arc::clone(&context.accepts),
+        guard,
     })
 }

@@ -12,25 +12,38 @@ pub(crate) fn commit(
     draft: Draft,
     new_uuid: &mut dyn FnMut() -> Uuid,
 ) -> Result<(Version, Changes), Error> {
-    finish(draft, Some(new_uuid))
+    commit_reviewed(draft, new_uuid, &|_| Ok(()))
+}
+
+/// Like [`commit`], with one more step between the checks of references and of indexes.
+pub(crate) fn commit_reviewed(
+    draft: Draft,
+    new_uuid: &mut dyn FnMut() -> Uuid,
+    review: &dyn Fn(&mut Draft) -> Result<(), Error>,
+) -> Result<(Version, Changes), Error> {
+    finish(draft, Some(new_uuid), review)
 }
 
 /// Like [`commit`], but keeps the rows' `_version`s, which another server has generated.
 pub(crate) fn commit_as_given(draft: Draft) -> Result<(Version, Changes), Error> {
-    finish(draft, None)
+    finish(draft, None, &|_| Ok(()))
 }
 
 fn finish(
     mut draft: Draft,
     mut new_uuid: Option<&mut dyn FnMut() -> Uuid>,
+    review: &dyn Fn(&mut Draft) -> Result<(), Error>,
 ) -> Result<(Version, Changes), Error> {
     let schema = draft.version.schema().clone();
     draft.drop_unchanged();
+    if !draft.touched.is_empty() {
+        references::check_references(&mut draft)?;
+        draft.drop_unchanged();
+    }
+    review(&mut draft)?;
     if draft.touched.is_empty() {
         return Ok((draft.version, Changes::none(schema)));
     }
-    references::check_references(&mut draft)?;
-    draft.drop_unchanged();
     unique::check_indexes(&draft)?;
     let Draft {
         mut version,

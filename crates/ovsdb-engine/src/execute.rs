@@ -8,7 +8,7 @@ use ovsdb::json::write::{self, ObjectWriter};
 use ovsdb::{ColumnId, Condition, Datum, Error, Mutation, TableId, Tag, Uuid};
 
 use crate::changes::Changes;
-use crate::commit::commit;
+use crate::commit::commit_reviewed;
 use crate::draft::Draft;
 use crate::meter::{Demand, Meter, large_text_size};
 use crate::operation::{Operation, Values};
@@ -17,6 +17,7 @@ use crate::record;
 use crate::reply::Reply;
 use crate::roles::RowAction;
 use crate::row::Row;
+use crate::supervision::{RowFilter, Supervision, review_draft};
 use crate::transaction::{ExecutionContext, Outcome, Transaction};
 use crate::version::Version;
 
@@ -38,6 +39,7 @@ struct Execution<'a, 'b, 'c> {
     draft: Draft,
     context: &'a mut ExecutionContext<'b>,
     meter: &'a mut Meter<'c>,
+    filter: Option<&'a RowFilter>,
     /// Size of the parsed transaction in bytes.
     request_size: usize,
     reply: Reply,
@@ -58,11 +60,23 @@ impl Transaction {
         context: &mut ExecutionContext<'_>,
         meter: &mut Meter<'_>,
     ) -> Outcome {
+        self.execute_supervised(version, context, meter, Supervision::default())
+    }
+
+    /// Like [`Transaction::execute_within`]. The error of a review is reported as that of the commit.
+    pub fn execute_supervised(
+        &self,
+        version: &Version,
+        context: &mut ExecutionContext<'_>,
+        meter: &mut Meter<'_>,
+        supervision: Supervision<'_>,
+    ) -> Outcome {
         debug_assert!(Arc::ptr_eq(version.schema(), &self.schema));
         let mut execution = Execution {
             draft: Draft::new(version.clone()),
             context,
             meter,
+            filter: supervision.filter,
             request_size: self.size(),
             reply: Reply::new(),
             durable: false,
@@ -106,7 +120,11 @@ impl Transaction {
             reply.fill(self.count);
             return unchanged(reply, error);
         }
-        match commit(draft, context.new_uuid) {
+        let review = |draft: &mut Draft| match supervision.review {
+            Some(review) => review_draft(review, self, version, draft),
+            None => Ok(()),
+        };
+        match commit_reviewed(draft, context.new_uuid, &review) {
             Ok((version, changes)) => Outcome::Done {
                 comment: (!changes.is_empty()).then(|| self.comment()).flatten(),
                 version,
@@ -122,7 +140,8 @@ impl Transaction {
         }
     }
 
-    fn comments(&self) -> impl Iterator<Item = &str> {
+    /// Returns the texts of the `comment` operations.
+    pub fn comments(&self) -> impl Iterator<Item = &str> {
         self.operations
             .iter()
             .filter_map(|operation| match operation {
@@ -203,6 +222,15 @@ impl Execution<'_, '_, '_> {
         }
         self.check_writable(operation)?;
         Ok(self.require(0)?)
+    }
+
+    /// Returns the rows that satisfy a condition and that the client may see.
+    fn find_rows(&self, table: TableId, condition: &Condition) -> Vec<Arc<Row>> {
+        let mut rows = query::find_rows(&self.draft, table, condition);
+        if let Some(filter) = self.filter {
+            rows.retain(|row| filter.shows(table, row));
+        }
+        rows
     }
 
     /// Returns the memory of the changes and results so far.
@@ -306,7 +334,7 @@ impl Execution<'_, '_, '_> {
     ) -> Result<(), Error> {
         let schema = self.draft.version.schema().clone();
         let table_schema = schema.table(table);
-        let mut rows = query::find_rows(&self.draft, table, condition);
+        let mut rows = self.find_rows(table, condition);
         if !columns.contains(&ColumnId::UUID) {
             self.require(projections_size(rows.len(), columns))?;
             let mut seen = HashSet::new();
@@ -349,7 +377,7 @@ impl Execution<'_, '_, '_> {
         condition: &Condition,
         values: &Values,
     ) -> Result<(), Error> {
-        let rows = query::find_rows(&self.draft, table, condition);
+        let rows = self.find_rows(table, condition);
         let columns = values.iter().map(|(column, _)| *column);
         self.check_role(RowAction::Update, table, &rows, columns)?;
         for row in &rows {
@@ -371,7 +399,7 @@ impl Execution<'_, '_, '_> {
     ) -> Result<(), Error> {
         let schema = self.draft.version.schema().clone();
         let table_schema = schema.table(table);
-        let rows = query::find_rows(&self.draft, table, condition);
+        let rows = self.find_rows(table, condition);
         if !mutations.is_empty() {
             let columns = mutations.iter().map(|mutation| mutation.column);
             self.check_role(RowAction::Mutate, table, &rows, columns)?;
@@ -392,7 +420,7 @@ impl Execution<'_, '_, '_> {
     }
 
     fn delete(&mut self, table: TableId, condition: &Condition) -> Result<(), Error> {
-        let rows = query::find_rows(&self.draft, table, condition);
+        let rows = self.find_rows(table, condition);
         self.check_role(RowAction::Delete, table, &rows, std::iter::empty())?;
         for row in &rows {
             self.draft.delete(table, &row.uuid());
@@ -424,7 +452,7 @@ impl Execution<'_, '_, '_> {
         columns: &[ColumnId],
         rows: &[Values],
     ) -> Result<bool, Error> {
-        let actual = query::find_rows(&self.draft, table, condition);
+        let actual = self.find_rows(table, condition);
         self.require(projections_size(actual.len() + rows.len(), columns))?;
         let table_schema = self.draft.version.schema().table(table);
         let row = |values| Row::with_defaults(table_schema, Uuid::nil()).with_values(values);

@@ -110,7 +110,7 @@ impl Table {
     }
 
     /// Returns the changes from this table to a newer version of it, sorted by UUID.
-    pub(crate) fn changes_to(&self, new: &Table) -> Vec<RowChange> {
+    pub fn changes_to(&self, new: &Table) -> Vec<RowChange> {
         let change = |item| match item {
             DiffItem::Add(uuid, new) => (*uuid, None, Some(Arc::clone(new))),
             DiffItem::Update { old, new } => {

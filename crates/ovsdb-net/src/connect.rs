@@ -1,11 +1,13 @@
 //! Opening a single connection.
 
 use std::io;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::net::{TcpStream, UnixStream};
+use nix::sys::socket::{setsockopt, sockopt};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
@@ -69,6 +71,21 @@ pub async fn connect(
     tls: Option<&Arc<Tls>>,
     timeouts: ConnectTimeouts,
 ) -> Result<RawConnection, ConnectError> {
+    connect_from(None, address, base_dir, tls, timeouts).await
+}
+
+/// Connects like [`connect`], from the address `source`. The system chooses the source instead if this host does not
+/// have that address, or if the destination is not an IP address that can be reached from it.
+///
+/// # Errors
+/// As for [`connect`].
+pub async fn connect_from(
+    source: Option<IpAddr>,
+    address: &Address,
+    base_dir: &Path,
+    tls: Option<&Arc<Tls>>,
+    timeouts: ConnectTimeouts,
+) -> Result<RawConnection, ConnectError> {
     let (transport, host, port) = match address {
         Address::Unix(path) => {
             return Ok(RawConnection::Unix(unix::connect(&base_dir.join(path))?));
@@ -80,7 +97,13 @@ pub async fn connect(
         } => (transport, host, port),
     };
     let host = host.to_resolve();
-    let connect = TcpStream::connect((host.as_str(), *port));
+    let connect = async {
+        let ends = source.zip(host.parse().ok());
+        match ends.and_then(|(from, to)| Some((bound_socket(from, to)?, to))) {
+            Some((socket, to)) => socket.connect(SocketAddr::new(to, *port)).await,
+            None => TcpStream::connect((host.as_str(), *port)).await,
+        }
+    };
     let stream = timeout(timeouts.connect, connect)
         .await
         .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
@@ -103,4 +126,20 @@ pub async fn connect(
             error: error.into_io(),
         }),
     }
+}
+
+/// Returns a socket with a source address, or `None` if it could not connect to the destination.
+fn bound_socket(source: IpAddr, destination: IpAddr) -> Option<TcpSocket> {
+    if source.is_loopback() != destination.is_loopback() {
+        return None;
+    }
+    let socket = match (source, destination) {
+        (IpAddr::V4(_), IpAddr::V4(_)) => TcpSocket::new_v4().ok()?,
+        (IpAddr::V6(_), IpAddr::V6(_)) => TcpSocket::new_v6().ok()?,
+        _ => return None,
+    };
+    // The port is then chosen as for an unbound socket, and is not one that a listener is about to use.
+    let _ = setsockopt(&socket, sockopt::IpBindAddressNoPort, &true);
+    socket.bind(SocketAddr::new(source, 0)).ok()?;
+    Some(socket)
 }

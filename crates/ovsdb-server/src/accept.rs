@@ -13,6 +13,7 @@ use crate::admission::MAX_PENDING_CONNECTIONS;
 use crate::listener::Listener;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
+use crate::policy::Peer;
 use crate::remote_context::{RemoteContext, RemoteLookup};
 use crate::service::Service;
 use crate::session;
@@ -76,7 +77,11 @@ impl Service {
         descriptor: Option<ClientDescriptor>,
     ) -> (SessionId, JoinHandle<()>) {
         let mailbox = Mailbox::new(&self.memory, &connection.peer, &self.span);
-        let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone());
+        let peer = self
+            .policy()
+            .and_then(|_| Peer::of(&connection))
+            .map(Arc::new);
+        let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone(), peer);
         let remote = Arc::clone(remote);
         let service = self.clone();
         let is_moved = overflow_runtime.is_some();

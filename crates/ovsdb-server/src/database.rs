@@ -9,14 +9,15 @@ mod replicated;
 
 pub use leadership::{CommitOutcome, ExecutedTransaction};
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{self, AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use ovsdb::Error;
-use ovsdb_engine::{Changes, Commit, History, Version};
+use ovsdb_engine::{Changes, Commit, History, RowFilter, Version};
+use ovsdb_util::blocking::block_if_many_rows;
 use parking_lot::Mutex;
 
 use self::blocked::Blocked;
@@ -26,6 +27,7 @@ use crate::counters::TransactionCounters;
 use crate::job::{Job, JobKey};
 use crate::locks::SessionId;
 use crate::memory::SharedReservation;
+use crate::policy::Policy;
 use crate::report::{Rate, Recent};
 use crate::table_log::TableLog;
 
@@ -39,12 +41,26 @@ pub struct Committed {
     pub version: Version,
     /// Memory that only this version holds, since it is no longer the newest.
     memory: OnceLock<Arc<SharedReservation>>,
+    private_owners: OnceLock<BTreeSet<String>>,
 }
 
 impl Committed {
     fn new(version: Version) -> Arc<Committed> {
-        let memory = OnceLock::new();
-        Arc::new(Committed { version, memory })
+        Arc::new(Committed {
+            version,
+            memory: OnceLock::new(),
+            private_owners: OnceLock::new(),
+        })
+    }
+
+    /// Returns the owners of the private rows. Only the first call scans the table, so all must pass a filter of the
+    /// database's policy.
+    pub(crate) fn private_owners(&self, filter: &RowFilter) -> &BTreeSet<String> {
+        self.private_owners.get_or_init(|| {
+            let table = self.version.table(filter.table);
+            let rows = table.rows().map(|row| &**row);
+            block_if_many_rows(table.len(), || filter.owners_among(rows))
+        })
     }
 }
 
@@ -58,6 +74,7 @@ pub struct Database {
     history: Mutex<History>,
     commit_log: Box<dyn CommitLog>,
     watcher: Watcher,
+    policy: OnceLock<Arc<dyn Policy>>,
     /// Number of failed epochs. One failure often affects many proposals, but needs only one rollback.
     failed_epochs: AtomicU64,
     /// Whether a task is scheduled that continues with the queue.
@@ -139,6 +156,7 @@ impl Database {
             history: Mutex::default(),
             commit_log,
             watcher,
+            policy: OnceLock::new(),
             failed_epochs: AtomicU64::new(0),
             is_continuation_scheduled: AtomicBool::new(false),
             counters: TransactionCounters::default(),
@@ -176,15 +194,29 @@ impl Database {
     /// Queues a job. A caller that finds the writer's lock free executes the queued jobs. Without contention,
     /// no other thread is involved.
     pub fn submit(&self, job: Job) {
-        self.queue.lock().push(job);
+        self.enqueue(job);
         self.run_queue();
     }
 
     /// Queues a job like [`submit`](Self::submit), for a caller that can do I/O. The caller must run the
     /// returned I/O, if any, at once and without holding a lock.
     pub fn submit_inline(&self, job: Job) -> Option<DeferredIo> {
-        self.queue.lock().push(job);
+        self.enqueue(job);
         self.execute_queue(true)
+    }
+
+    fn enqueue(&self, mut job: Job) {
+        job.oversight.policy = self.policy().cloned();
+        self.queue.lock().push(job);
+    }
+
+    pub(crate) fn policy(&self) -> Option<&Arc<dyn Policy>> {
+        self.policy.get()
+    }
+
+    /// Sets the policy, before the first job.
+    pub(crate) fn set_policy(&self, policy: Arc<dyn Policy>) {
+        let _ = self.policy.set(policy);
     }
 
     /// Executes a blocked job again because it has timed out.

@@ -5,11 +5,14 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovsdb::Uuid;
-use ovsdb_engine::{ExecutionContext, Meter, Outcome, RbacRole, Transaction, Version};
+use ovsdb_engine::{
+    ExecutionContext, Meter, Outcome, Proposed, RbacRole, Supervision, Transaction, Version,
+};
 use ovsdb_util::blocking::{block_if_large, block_if_many_rows};
 
 use crate::locks::{NO_SESSION, SessionId};
 use crate::memory::JobMemory;
+use crate::policy::{Oversight, filter_for};
 
 /// Identifies a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -40,6 +43,7 @@ pub struct Job {
     pub read_only: bool,
     /// RBAC role of the client. `None` means that it may change everything.
     pub role: Option<Arc<RbacRole>>,
+    pub oversight: Oversight,
     /// Time when the request arrived.
     pub arrived: Instant,
     /// Function that returns whether the session owns the lock with a name.
@@ -98,8 +102,20 @@ impl Job {
         };
         // The thread that executes the queue may also have to send heartbeats.
         let rows = transaction.rows_scanned(version);
-        let mut execute =
-            |meter: &mut Meter<'_>| transaction.execute_within(version, &mut context, meter);
+        let (policy, sender) = (
+            self.oversight.policy.as_deref(),
+            self.oversight.sender.as_ref(),
+        );
+        let filter =
+            (policy.zip(sender)).and_then(|(policy, it)| filter_for(policy, version, &it.peer));
+        let review = policy.map(|policy| move |it: Proposed<'_>| policy.review(it, sender));
+        let supervision = Supervision {
+            filter: filter.as_ref(),
+            review: review.as_ref().map(|review| review as _),
+        };
+        let mut execute = |meter: &mut Meter<'_>| {
+            transaction.execute_supervised(version, &mut context, meter, supervision)
+        };
         block_if_large(transaction.length(), || {
             block_if_many_rows(rows, || match self.answer.memory() {
                 Some(memory) => memory.execute(execute),

@@ -26,6 +26,7 @@ mod monitors;
 pub mod outbox;
 pub mod own_transaction;
 mod per_host_log_limit;
+pub mod policy;
 pub mod program_methods;
 pub mod remote;
 pub mod remote_context;

@@ -155,7 +155,11 @@ impl LockTable {
     }
 
     pub fn owns(&self, session: SessionId, name: &str) -> bool {
-        self.queues.get(name).and_then(VecDeque::front) == Some(&session)
+        self.owner(name) == Some(session)
+    }
+
+    pub fn owner(&self, name: &str) -> Option<SessionId> {
+        self.queues.get(name)?.front().copied()
     }
 
     /// Returns whether the session has requested the lock and not unlocked it, whether it holds, awaits or has

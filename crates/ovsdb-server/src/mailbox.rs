@@ -81,6 +81,8 @@ pub(crate) const OPTIONS: u8 = 8;
 const WORK: u8 = 16;
 /// Flag: the session has to give up its memory, see [`Account::eviction`].
 const EVICTED: u8 = 32;
+/// Flag: the policy may give the client another access.
+pub(crate) const ACCESS: u8 = 64;
 
 /// The mailbox of a session. Adding an event or a flag wakes the session.
 #[derive(Debug)]

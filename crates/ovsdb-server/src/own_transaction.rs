@@ -45,6 +45,7 @@ pub async fn execute(
         id: None,
         order: 0,
         forwarded_in_term: None,
+        oversight: Default::default(),
     });
     results
         .await

@@ -10,6 +10,8 @@ use bytes::Bytes;
 use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::Semaphore;
 
+use crate::policy::Peer;
+
 /// Maximum number of calls that are answered at the same time. Further ones wait.
 const MAX_CONCURRENT_CALLS: usize = 4;
 /// Maximum length of the parameters of a call, in bytes. Longer ones are rejected.
@@ -30,6 +32,8 @@ pub struct MethodCall {
     pub host: String,
     /// Whether the client may write everything.
     pub may_write: bool,
+    /// The client as the service's policy knows it. `None` if no policy applies to it.
+    pub peer: Option<Arc<Peer>>,
 }
 
 /// The result of a call: JSON text, or an error for the client.
@@ -156,6 +160,7 @@ mod tests {
                 params,
                 host: "10.0.0.1".to_owned(),
                 may_write: true,
+                peer: None,
             };
             let (sender, result) = tokio::sync::oneshot::channel();
             let handler = methods.handler("m").expect("registered");

@@ -1,6 +1,7 @@
 //! A service: the databases that one set of remotes offers, with `_Server`, locks and sessions.
 
 mod clients;
+mod policy;
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,7 @@ use crate::mailbox::{CONVERSION, Mailbox, SessionEvent};
 use crate::memory::{Account, ClientMemory, Reservation};
 use crate::monitors::MonitorRegistry;
 use crate::per_host_log_limit::PerHostLogLimit;
+use crate::policy::Policy;
 use crate::program_methods::{MethodHandler, ProgramMethods};
 use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::server_database::{self, Model, Rows, Status};
@@ -90,6 +92,7 @@ pub struct Service {
     pub span: Span,
     pub(crate) context_provider: OnceLock<ContextProvider>,
     pub(crate) program_methods: ProgramMethods,
+    policy: OnceLock<Arc<dyn Policy>>,
     /// Whether clients may use conditional monitoring.
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
@@ -137,6 +140,7 @@ impl Service {
             span: Span::current(),
             context_provider: OnceLock::new(),
             program_methods: ProgramMethods::default(),
+            policy: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
             database_changes,
@@ -181,6 +185,9 @@ impl Service {
             &self.shared_account,
         );
         let database = served.database.clone();
+        if let Some(policy) = self.policy().filter(|it| it.database() == &*schema.name) {
+            database.set_policy(Arc::clone(policy));
+        }
         databases.insert(schema.name.to_string(), Arc::new(served));
         self.announced.write().remove(&*schema.name);
         drop(databases);

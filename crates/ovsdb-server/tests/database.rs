@@ -93,6 +93,7 @@ fn submit_with_callbacks(
         id: None,
         order: 0,
         forwarded_in_term: None,
+        oversight: Default::default(),
     });
 }
 

@@ -237,6 +237,7 @@ impl Harness {
             text: Bytes::copy_from_slice(document.root().source()),
             id: None,
             forwarded_in_term: None,
+            oversight: Default::default(),
         };
         self.follower.push(job, id);
     }

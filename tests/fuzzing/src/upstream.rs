@@ -283,6 +283,7 @@ impl Harness {
             text: Bytes::copy_from_slice(text),
             id: None,
             forwarded_in_term: None,
+            oversight: Default::default(),
         });
     }
 

@@ -237,6 +237,7 @@ impl Clients {
                 text: text.into(),
                 id: None,
                 forwarded_in_term: None,
+                oversight: Default::default(),
             });
         }
     }

@@ -5,6 +5,7 @@ mod bad_input;
 mod clock;
 mod conversion;
 mod copies;
+mod enforcement;
 mod failure_test;
 mod far_behind;
 mod far_sites;

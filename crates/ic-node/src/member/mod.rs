@@ -16,7 +16,7 @@ mod schema_upgrader;
 mod unjoined;
 
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -169,11 +169,16 @@ impl ClusterMember {
         Ok(())
     }
 
-    /// Returns the limits, timeouts and keys for connections between members.
-    fn transport_config(&self) -> transport::TransportConfig {
+    /// Returns the limits, timeouts and keys for connections between members. `own` is this member's address.
+    fn transport_config(&self, own: IpAddr) -> transport::TransportConfig {
+        // Without `LOCAL_IP` only the file has the address by which the guards of other members know this one.
+        ovsdb_net::client::source::share(own);
+        let guard = self.context.service.policy().cloned();
         transport::TransportConfig {
             keys: self.tls.clone().map(SharedTls::from).unwrap_or_default(),
             network: self.host.member_network(),
+            source: Some(own),
+            admission: guard.map(|guard| guard as _),
             ..transport::TransportConfig::default()
         }
     }
@@ -190,8 +195,8 @@ impl ClusterMember {
             server: local_file.candidate_id(),
             file: local_file.state(),
             remotes: local_file.remotes(),
-            announcement: self.schemas.announce(ClusteredDatabase::announcement()),
-            transport: self.transport_config(),
+            announcement: self.schemas.announce(crate::guard::announcement()),
+            transport: self.transport_config(cluster.nodes.own),
         })?)
     }
 
@@ -344,9 +349,9 @@ impl ClusterMember {
         Ok(node::NodeConfig {
             db: self.database.short().to_owned(),
             listen: vec![SocketAddr::new(ip, port).into()],
-            wire: self.transport_config(),
+            wire: self.transport_config(ip),
             log: ovsdb_file::Options::default(),
-            announcement: self.schemas.announce(ClusteredDatabase::announcement()),
+            announcement: self.schemas.announce(crate::guard::announcement()),
         })
     }
 

@@ -23,7 +23,14 @@ pub const RECORD: &str = "ovn_ic_db.record";
 /// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
 pub const TRACE: &str = "ovn_ic_db.trace";
 /// All methods.
-pub const NAMES: &[&str] = &[INTERCONNECTION, TRACE, EVENTS, REPORT, RECORD];
+pub const NAMES: &[&str] = &[
+    INTERCONNECTION,
+    TRACE,
+    EVENTS,
+    REPORT,
+    RECORD,
+    crate::guard::ACCESS,
+];
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.
 pub const MAX_TEXT: usize = 200;
@@ -166,6 +173,7 @@ mod tests {
                 params: params.to_owned(),
                 host: "10.0.0.9".to_owned(),
                 may_write,
+                peer: None,
             });
             match answer {
                 Ok(json) => String::from_utf8_lossy(&json).into_owned(),

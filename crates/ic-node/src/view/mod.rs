@@ -90,7 +90,7 @@ impl Interconnection {
         let handler = methods::handler(handle.clone());
         for (_, server) in &servers {
             let service = &server.service;
-            service.set_program_methods(methods::NAMES, Arc::clone(&handler));
+            service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
         }
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(schedule::run(driver, stopped));

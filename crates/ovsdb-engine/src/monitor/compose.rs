@@ -31,7 +31,7 @@ impl Monitor {
             }
             let composer = self.composer(*id, monitor, schema);
             for row in version.table(*id).rows() {
-                if monitor.matches(row, composer.schema) {
+                if monitor.matches(row, composer.schema) && self.shows(*id, row) {
                     composer.row(&mut updates, row.uuid(), Select::INITIAL, None, Some(row))?;
                 }
             }
@@ -58,7 +58,9 @@ impl Monitor {
             };
             let composer = self.composer(table.table, monitor, &changes.schema);
             for change in &table.rows {
-                let matches = |row: &&Row| monitor.matches(row, composer.schema);
+                let matches = |row: &&Row| {
+                    monitor.matches(row, composer.schema) && self.shows(table.table, row)
+                };
                 let old = change.old.as_deref().filter(matches);
                 let new = change.new.as_deref().filter(matches);
                 composer.change(&mut updates, change.uuid, old, new)?;
@@ -96,12 +98,16 @@ impl Monitor {
                 let matched = matches(before, row);
                 let matches_now = matches(Some(&monitor.condition), row);
                 let (old, new) = (matched.then_some(&**row), matches_now.then_some(&**row));
-                if matched != matches_now {
+                if matched != matches_now && self.shows(*id, row) {
                     composer.change(&mut updates, row.uuid(), old, new)?;
                 }
             }
         }
         Ok(updates.finish())
+    }
+
+    fn shows(&self, table: TableId, row: &Row) -> bool {
+        self.filter().is_none_or(|filter| filter.shows(table, row))
     }
 
     fn composer<'a>(

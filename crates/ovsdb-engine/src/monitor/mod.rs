@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use ovsdb::{ColumnId, Condition, TableId};
 
+use crate::supervision::RowFilter;
 use crate::version::Version;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -78,11 +79,22 @@ pub(crate) struct TableMonitor {
 pub struct Monitor {
     pub(crate) format: UpdateFormat,
     pub(crate) tables: BTreeMap<TableId, TableMonitor>,
+    /// The filter that applies besides the conditions; `None` if all rows are shown.
+    pub(crate) filter: Option<RowFilter>,
 }
 
 impl Monitor {
     pub fn format(&self) -> UpdateFormat {
         self.format
+    }
+
+    pub fn filter(&self) -> Option<&RowFilter> {
+        self.filter.as_ref()
+    }
+
+    /// Returns the monitor with another filter. It reports a row that becomes hidden as deleted.
+    pub fn with_filter(self, filter: Option<RowFilter>) -> Monitor {
+        Monitor { filter, ..self }
     }
 
     /// Returns the approximate size in memory in bytes.

@@ -36,7 +36,11 @@ impl Monitor {
             monitor.collect_condition_columns();
             tables.insert(table, monitor);
         }
-        Ok(Monitor { format, tables })
+        Ok(Monitor {
+            format,
+            tables,
+            filter: None,
+        })
     }
 
     /// Returns the monitor with the conditions from a `<monitor-cond-update-requests>` object.

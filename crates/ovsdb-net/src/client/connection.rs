@@ -13,8 +13,8 @@ use ovsdb_util::text::os_error_text;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::address::Address;
-use crate::client::keys;
-use crate::connect::{ConnectTimeouts, connect};
+use crate::client::{keys, source};
+use crate::connect::{ConnectTimeouts, connect_from};
 use crate::stream::Stream;
 
 /// Callers limit the time of a whole request, and most of them to less than that of a handshake.
@@ -68,7 +68,8 @@ impl Client {
     /// # Errors
     /// If the connection or the TLS handshake fails, or if no TLS files are loaded for an `ssl:` address.
     pub async fn connect(remote: &Address) -> io::Result<Client> {
-        let connected = connect(remote, Path::new(""), keys::get(), TIMEOUTS).await;
+        let connected =
+            connect_from(source::get(), remote, Path::new(""), keys::get(), TIMEOUTS).await;
         let stream = connected.map_err(|failure| failure.error)?.into();
         Ok(Client::on(stream))
     }

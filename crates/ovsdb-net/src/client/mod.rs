@@ -3,5 +3,6 @@
 
 mod connection;
 pub mod keys;
+pub mod source;
 
 pub use connection::{CallError, Client, quoted};

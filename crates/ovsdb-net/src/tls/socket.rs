@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::TcpStream;
 use tokio_rustls::{client, server};
 
-use crate::tls::certificate::Certificate;
+use crate::tls::certificate::common_name_of;
 use crate::tls::endpoint::classify_error;
 
 /// The maximum number of encrypted bytes that the connection buffers.
@@ -143,10 +143,7 @@ impl TlsSocket {
     /// Returns the common name in the peer's certificate; `None` if it has none.
     pub fn peer_common_name(&self) -> Option<String> {
         let state = self.state.lock();
-        let certificate = state.connection.peer_certificates()?.first()?;
-        Certificate::parse(certificate.clone().into_owned())
-            .ok()?
-            .common_name
+        common_name_of(state.connection.peer_certificates())
     }
 
     /// Waits until an operation of `interest` may succeed.

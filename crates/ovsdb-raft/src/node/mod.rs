@@ -270,6 +270,14 @@ impl Node {
         self.member.wire.peers.is_connected(server)
     }
 
+    /// Returns the source addresses of the connections that other members have opened.
+    pub fn member_sources(&self) -> Vec<String> {
+        let links = self.member.wire.peers.links().into_iter();
+        let links =
+            links.filter(|it| !it.dialled && it.server.is_some_and(|id| self.is_member(id)));
+        links.map(|link| link.address).collect()
+    }
+
     /// Returns the last progress of long messages from and to a server.
     pub fn progress(&self, server: ServerId) -> Progress {
         self.member.wire.peers.progress(server)

@@ -18,6 +18,8 @@ pub const VERSION: u32 = 1;
 pub const EXTENSION_MESSAGES: &str = "own-messages";
 /// Feature: supports pre-votes.
 pub const PRE_VOTE: &str = "pre-vote";
+/// Feature: applies the access rules in the database to its own clients, and to those whose transactions it is forwarded.
+pub const GUARD: &str = "guard";
 
 /// Maximum length of an announcement in bytes. A longer comment is not an announcement.
 const MAX_BYTES: usize = 4096;

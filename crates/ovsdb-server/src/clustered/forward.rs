@@ -7,6 +7,7 @@ use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Body;
+use ovsdb_raft::wire::extension::GUARD;
 use ovsdb_raft::wire::message::ExtensionMessage;
 use ovsdb_raft::wire::transport::{ConnectionId, SendError};
 use ovsdb_util::blocking::block_if_large;
@@ -29,11 +30,16 @@ impl ClusteredDatabase {
             };
             // A leader rejects all that a joining server forwards, and the copies would delay that server's replies.
             let is_member = node.is_member(node.identity().server_id);
+            let committed = database.committed();
+            let unsupported = (database.policy()).filter(|_| !self.has_feature(leader, GUARD));
+            // A leader that would not apply the policy gets only changes, which this server has judged. Transactions that
+            // were sent before the policy was enforced keep that way open, as they may have to be sent again.
+            let must_judge = unsupported.is_some_and(|it| it.is_enforced(&committed.version))
+                && !core.forwarding.has_sent();
             let leader = LeaderConnection {
-                is_legacy: !self.has_extensions(leader),
+                is_legacy: must_judge || !self.has_extensions(leader),
                 link: node.link_to(leader).filter(|_| is_member),
             };
-            let committed = database.committed();
             match core.next_send_step(leader, committed.version.schema(), Instant::now()) {
                 SendStep::QueueForLegacy(jobs) => {
                     for job in jobs {
@@ -48,7 +54,7 @@ impl ClusteredDatabase {
                     }
                 }
                 SendStep::Execute(job) => {
-                    if let Some(transaction) = legacy_leader::execute(database, job) {
+                    if let Some(transaction) = legacy_leader::execute(database, *job) {
                         core.legacy.executed(transaction);
                     }
                 }
@@ -62,9 +68,12 @@ impl ClusteredDatabase {
                         return true;
                     }
                 }
-                SendStep::Forward(link, request, resolutions) => {
+                SendStep::Forward(link, mut request, resolutions) => {
                     self.resolve_all(resolutions);
                     drop(core);
+                    if let (Some(request), Some(_)) = (&mut request, unsupported) {
+                        (request.all.iter_mut()).for_each(|one| one.permissions.sender = None);
+                    }
                     if request.is_some_and(|request| !self.send_transactions(node, link, &request))
                     {
                         self.core().forwarding.send_again();

@@ -220,8 +220,12 @@ impl ClusteredDatabase {
 
     /// Returns whether another member supports extension messages. An `ovsdb-server` does not.
     fn has_extensions(&self, server: Uuid) -> bool {
+        self.has_feature(server, EXTENSION_MESSAGES)
+    }
+
+    fn has_feature(&self, server: Uuid, feature: &str) -> bool {
         let node = self.node.get();
         let announcement = node.and_then(|node| node.announcement(server));
-        announcement.is_some_and(|it| it.has_feature(EXTENSION_MESSAGES))
+        announcement.is_some_and(|it| it.has_feature(feature))
     }
 }

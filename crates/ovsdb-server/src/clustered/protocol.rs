@@ -4,7 +4,8 @@
 //!
 //! - `transactions`: `[incarnation, term, first unanswered number, [[number, ID, elapsed, permissions, params], ...]]`.
 //!   `permissions` is `[read-only, role, client]`. The role and the client are left out if there are none, and so is
-//!   the whole array if the client may do everything.
+//!   the whole array if the client may do everything. For a leader that announces the guard, a transaction of a client
+//!   on the network has permissions, and after `params` its sender: `[address, owns the lock, certificate's name if any]`.
 //! - `answers`: `[incarnation, term, [[number, log index, results or null], ...]]`.
 
 use std::sync::Arc;
@@ -13,6 +14,8 @@ use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb::json::{Document, Json, write};
 use ovsdb_engine::RbacRole;
+
+use crate::policy::{Peer, Sender};
 
 /// Kind of the message with a [`ForwardRequest`].
 pub const TRANSACTIONS: &str = "transactions";
@@ -41,12 +44,18 @@ pub struct ClientPermissions {
     pub read_only: bool,
     /// RBAC role of the client. `None` means that it may change everything.
     pub role: Option<Arc<RbacRole>>,
+    /// The client as a policy knows it. `None` for a local one.
+    pub sender: Option<Sender>,
 }
 
 impl ClientPermissions {
     fn write(&self, out: &mut Vec<u8>) {
-        let ClientPermissions { read_only, role } = self;
-        if !read_only && role.is_none() {
+        let ClientPermissions {
+            read_only,
+            role,
+            sender,
+        } = self;
+        if !read_only && role.is_none() && sender.is_none() {
             return;
         }
         out.extend_from_slice(if *read_only { b"[true" } else { b"[false" });
@@ -60,7 +69,7 @@ impl ClientPermissions {
         out.extend_from_slice(b"],");
     }
 
-    fn read(json: Json<'_>) -> Option<ClientPermissions> {
+    fn read(json: Json<'_>, sender: Option<Json<'_>>) -> Option<ClientPermissions> {
         let name = |position| match json.element(position) {
             None => Some(None),
             Some(name) => name.string().map(Some),
@@ -70,8 +79,30 @@ impl ClientPermissions {
         Some(ClientPermissions {
             read_only: json.element(0)?.boolean()?,
             role: role.map(Arc::new),
+            sender: match sender {
+                Some(sender) => Some(read_sender(sender)?),
+                None => None,
+            },
         })
     }
+}
+
+fn write_sender(out: &mut Vec<u8>, Sender { peer, owns_lock }: &Sender) {
+    out.extend_from_slice(format!(",[\"{}\",{owns_lock}", peer.address).as_bytes());
+    if let Some(name) = &peer.certificate {
+        out.push(b',');
+        write::string(out, name);
+    }
+    out.push(b']');
+}
+
+fn read_sender(json: Json<'_>) -> Option<Sender> {
+    let address = json.element(0)?.string()?.parse().ok()?;
+    let certificate = json.element(2).and_then(Json::string);
+    Some(Sender {
+        peer: Arc::new(Peer::new(address, certificate.map(String::from))),
+        owns_lock: json.element(1)?.boolean()?,
+    })
 }
 
 /// Transactions that a follower forwards.
@@ -157,6 +188,9 @@ impl ForwardRequest {
             write_number(out, one.elapsed);
             one.permissions.write(out);
             out.extend_from_slice(&one.text);
+            if let Some(sender) = &one.permissions.sender {
+                write_sender(out, sender);
+            }
         });
         out.push(b']');
         out.into()
@@ -170,7 +204,10 @@ impl ForwardRequest {
         for one in root.element(3)?.elements() {
             let (permissions, text) = match one.element(4) {
                 None => (ClientPermissions::default(), one.element(3)?),
-                Some(text) => (ClientPermissions::read(one.element(3)?)?, text),
+                Some(text) => (
+                    ClientPermissions::read(one.element(3)?, one.element(5))?,
+                    text,
+                ),
             };
             all.push(ForwardedTransaction {
                 number: read_number(one.element(0)?)?,
@@ -258,6 +295,23 @@ mod tests {
         let permissions = |read_only, role: &str, client| ClientPermissions {
             read_only,
             role: RbacRole::new(role, client).map(Arc::new),
+            sender: None,
+        };
+        let sent_by = |number, address: &str, certificate: Option<&str>| ForwardedTransaction {
+            number,
+            id: Uuid::from_u128(number.into()),
+            elapsed: 0,
+            permissions: ClientPermissions {
+                sender: Some(Sender {
+                    peer: Arc::new(Peer::new(
+                        address.parse().unwrap(),
+                        certificate.map(String::from),
+                    )),
+                    owns_lock: certificate.is_some(),
+                }),
+                ..ClientPermissions::default()
+            },
+            text: Bytes::from_static(br#"["db"]"#),
         };
         let request = ForwardRequest {
             incarnation: Uuid::from_u128(7),
@@ -292,6 +346,8 @@ mod tests {
                     permissions: permissions(true, "role", Some("client")),
                     text: Bytes::from_static(br#"["db"]"#),
                 },
+                sent_by(12, "10.0.0.1", None),
+                sent_by(13, "fd00::1", Some("a \"zone\"")),
             ],
         };
         assert_eq!(ForwardRequest::read(&request.write()), Some(request));

@@ -29,6 +29,7 @@ use crate::database::{CommitOutcome, ExecutedTransaction};
 use crate::job::{Job, JobKey};
 use crate::locks::NO_SESSION;
 use crate::memory::{ExecutedFor, JobMemory, Reservation};
+use crate::policy::Oversight;
 
 /// Interval of "operation still in progress" replies to an `ovsdb-server` follower. Without them, the follower gives up
 /// waiting for the result.
@@ -276,6 +277,7 @@ impl ClusteredDatabase {
             transaction,
             read_only: forwarded.permissions.read_only,
             role: forwarded.permissions.role,
+            oversight: Oversight::of(forwarded.permissions.sender),
             arrived: arrived.unwrap_or(now),
             // The follower has checked the locks of its session.
             owns_lock: Arc::new(|_| true),

@@ -3,6 +3,8 @@
 
 mod registry;
 mod shared_monitor;
+mod viewer;
 
 pub(crate) use registry::{MonitorRegistry, Subscription};
-pub(crate) use shared_monitor::{SharedMonitor, Update};
+pub(crate) use shared_monitor::SharedMonitor;
+pub(crate) use viewer::{Sight, Viewer};

@@ -1,6 +1,6 @@
 //! A monitor that any number of sessions share, and its recent updates.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ovsdb::{Error, Schema, Uuid};
@@ -8,6 +8,7 @@ use ovsdb_engine::{Changes, Monitor, PastCommit, Version};
 use ovsdb_util::blocking::{self, block_if_many_rows};
 use parking_lot::Mutex;
 
+use super::{Sight, Viewer};
 use crate::database::{Committed, Database};
 use crate::memory::{Account, SharedBuffer, metered};
 
@@ -19,15 +20,17 @@ const MAX_BYTES: usize = 1 << 20;
 
 /// The update of a monitor for one commit, or for several merged ones.
 #[derive(Debug, Clone)]
-pub(crate) struct Update {
+struct Update {
     /// Sequence number of the version before the changes.
     from: u64,
     /// Sequence number of the version after the changes.
     sequence: u64,
     /// ID of the last transaction.
-    pub(crate) id: Uuid,
-    /// A `<table-updates>` object. Empty if merged changes cancel out.
-    pub(crate) updates: SharedBuffer,
+    id: Uuid,
+    /// A `<table-updates>` object. Empty if merged changes cancel out, or if only private rows have changed.
+    updates: SharedBuffer,
+    /// The owners of the changed rows that the monitor's filter hides.
+    owners: BTreeSet<String>,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,13 @@ impl State {
             .filter(|it| !it.updates.bytes.is_empty())
             .for_each(deliver);
         true
+    }
+
+    /// Returns whether a sight includes private rows that have changed after a version.
+    fn has_private_after(&self, sequence: u64, sight: &Sight) -> bool {
+        let updates = self.recent.iter().rev();
+        let mut updates = updates.take_while(|it| it.sequence > sequence);
+        updates.any(|it| sight.includes_any(&it.owners))
     }
 
     fn drop_oldest(&mut self) {
@@ -185,7 +195,8 @@ impl SharedMonitor {
         };
         // Merged changes can cancel out, but not for a session that has started between them.
         let is_merged = from + 1 < commit.sequence;
-        let Some(updates) = updates.or(is_merged.then(Vec::new)) else {
+        let owners = self.private_owners(&commit.changes);
+        let Some(updates) = updates.or((is_merged || !owners.is_empty()).then(Vec::new)) else {
             return;
         };
         let update = Update {
@@ -193,6 +204,7 @@ impl SharedMonitor {
             sequence: commit.sequence,
             id: commit.id,
             updates: SharedBuffer::new(updates, &self.account),
+            owners,
         };
         state.has_new_updates = true;
         state.bytes += update.updates.bytes.len();
@@ -203,15 +215,27 @@ impl SharedMonitor {
         }
     }
 
-    /// Passes all updates since `seen` to `deliver`. Returns the commit up to which the session is then up to
-    /// date: `now` or a later one. Fails if the memory for an update is refused to `session`.
+    fn private_owners(&self, changes: &Changes) -> BTreeSet<String> {
+        let filter = self.monitor.filter();
+        let owners = filter.and_then(|filter| {
+            let rows = changes.table(filter.table)?.rows.iter();
+            let rows = rows.flat_map(|change| [change.old.as_deref(), change.new.as_deref()]);
+            Some(filter.owners_among(rows.flatten()))
+        });
+        owners.unwrap_or_default()
+    }
+
+    /// Passes all updates since `seen` to `deliver`, each with its transaction's ID. Returns the commit up to which the
+    /// session is then up to date: `now` or a later one, unless `viewer` is outdated. Fails if the memory for an update
+    /// is refused to `session`.
     pub(crate) fn catch_up(
         &self,
         database: &Database,
         seen: &Arc<Committed>,
         now: &Arc<Committed>,
         session: &Arc<Account>,
-        mut deliver: impl FnMut(&Update),
+        viewer: Option<&mut Viewer>,
+        mut deliver: impl FnMut(Uuid, &SharedBuffer),
     ) -> Result<Arc<Committed>, Error> {
         let mut state = blocking::lock(&self.state);
         self.advance_to(&mut state, database, now);
@@ -224,18 +248,22 @@ impl SharedMonitor {
         if !self.fits(last.version.schema()) || sequence >= last.version.sequence() {
             return Ok(seen.clone());
         }
-        if state.deliver_after(sequence, &mut deliver) {
+        let sight = match viewer.map(|viewer| viewer.advance(seen, &last)) {
+            Some(None) => return Ok(seen.clone()),
+            sight => sight.flatten(),
+        };
+        let sight = sight.as_deref();
+        let mut deliver = |id, updates: &SharedBuffer| {
+            deliver(sight.map_or(id, |sight| sight.translate(id)), updates)
+        };
+        let is_shared = sight.is_none_or(|sight| !state.has_private_after(sequence, sight));
+        if is_shared && state.deliver_after(sequence, |it| deliver(it.id, &it.updates)) {
             return Ok(last);
         }
         drop(state);
         let changes = self.changes(&seen.version, &last.version);
-        if let Some(updates) = self.encode_for(session, &changes)? {
-            deliver(&Update {
-                from: sequence,
-                sequence: last.version.sequence(),
-                id: last.version.id(),
-                updates,
-            });
+        if let Some(updates) = self.encode_for(session, sight, &changes)? {
+            deliver(last.version.id(), &updates);
         }
         Ok(last)
     }
@@ -244,9 +272,12 @@ impl SharedMonitor {
     pub(crate) fn encode_for(
         &self,
         session: &Arc<Account>,
+        sight: Option<&Sight>,
         changes: &Changes,
     ) -> Result<Option<SharedBuffer>, Error> {
-        let encode = || metered(session, |meter| self.monitor.update_within(changes, meter));
+        let own = sight.map(|sight| sight.applied_to(&self.monitor));
+        let monitor = own.as_ref().unwrap_or(&self.monitor);
+        let encode = || metered(session, |meter| monitor.update_within(changes, meter));
         let updates = block_if_many_rows(changes.row_count(), encode)?;
         Ok(updates.map(|updates| SharedBuffer::new(updates, &self.account)))
     }
@@ -272,14 +303,32 @@ impl SharedMonitor {
         if !self.fits(now.version.schema()) {
             return Ok(None);
         }
-        let encode = || {
-            metered(session, |meter| {
-                self.monitor.initial_within(&now.version, meter)
-            })
-        };
-        let contents = block_if_many_rows(self.row_count(&now.version), encode)?;
-        *initial = Some((now, SharedBuffer::new(contents, &self.account)));
+        let contents = self.encode_initial(&self.monitor, &now.version, session)?;
+        *initial = Some((now, contents));
         Ok(initial.clone())
+    }
+
+    /// Returns the initial data for a session that sees private rows. Fails if the memory is refused to it.
+    pub(crate) async fn own_initial(
+        &self,
+        sight: &Sight,
+        version: &Version,
+        session: &Arc<Account>,
+    ) -> Result<SharedBuffer, Error> {
+        let size = self.monitor.initial_size(version);
+        let _turn = session.memory().wait_for_turn(size).await;
+        self.encode_initial(&sight.applied_to(&self.monitor), version, session)
+    }
+
+    fn encode_initial(
+        &self,
+        monitor: &Monitor,
+        version: &Version,
+        session: &Arc<Account>,
+    ) -> Result<SharedBuffer, Error> {
+        let encode = || metered(session, |meter| monitor.initial_within(version, meter));
+        let contents = block_if_many_rows(self.row_count(version), encode)?;
+        Ok(SharedBuffer::new(contents, &self.account))
     }
 
     /// Returns the size of the tables that the initial data is from in bytes, or 0 if the schema has changed.

@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 use super::Service;
 use crate::locks::{LockStatus, LockTable, SessionId};
 use crate::mailbox::{DISCONNECT, Mailbox, OPTIONS, SHUTDOWN, SessionEvent};
+use crate::policy::Peer;
 use crate::remote_context::RemoteContext;
 
 /// Maximum time for sessions to send pending replies when the service is closed. Then they are disconnected.
@@ -21,6 +22,7 @@ pub(super) const MAX_LOCAL_SESSIONS: usize = 8;
 pub(super) struct SessionHandle {
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
+    peer: Option<Arc<Peer>>,
 }
 
 impl Service {
@@ -34,14 +36,28 @@ impl Service {
         &self,
         mailbox: Arc<Mailbox>,
         remote: Arc<RemoteContext>,
+        peer: Option<Arc<Peer>>,
     ) -> (SessionId, Option<&Handle>) {
         let id = self.next_session.fetch_add(1, Ordering::Relaxed);
         self.counters.sessions.increment();
         let mut sessions = self.sessions.lock();
         let runs_here = sessions.len() < MAX_LOCAL_SESSIONS;
-        sessions.insert(id, SessionHandle { mailbox, remote });
+        sessions.insert(
+            id,
+            SessionHandle {
+                mailbox,
+                remote,
+                peer,
+            },
+        );
         let overflow = self.overflow_runtime.get().filter(|_| !runs_here);
         (id, overflow)
+    }
+
+    /// Returns the peer of a session, or `None` if the session has ended. It is `Some(None)` for a local client, and for
+    /// all clients of a service without a policy.
+    pub fn peer_of(&self, session: SessionId) -> Option<Option<Arc<Peer>>> {
+        Some(self.sessions.lock().get(&session)?.peer.clone())
     }
 
     /// Returns the runtime for TLS handshakes and for sessions above `MAX_LOCAL_SESSIONS`, if set.

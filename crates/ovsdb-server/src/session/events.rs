@@ -7,7 +7,7 @@ use ovsdb::Schema;
 use super::Session;
 use super::exit::SessionExit;
 use crate::counters::SessionEnd;
-use crate::mailbox::{CONVERSION, DISCONNECT, OPTIONS, SHUTDOWN, SessionEvent};
+use crate::mailbox::{ACCESS, CONVERSION, DISCONNECT, OPTIONS, SHUTDOWN, SessionEvent};
 use crate::service::Service;
 
 /// Maximum size of the outbox when a lock notification is due, in bytes. Above it, the client is disconnected.
@@ -29,6 +29,10 @@ impl Session {
         self.check_eviction()?;
         if flags & CONVERSION != 0 && has_other_schemas(&self.service, &self.schemas) {
             self.after_conversion();
+        }
+        // A database that is added brings its rules.
+        if flags & (ACCESS | CONVERSION) != 0 {
+            self.check_access()?;
         }
         if flags & OPTIONS != 0 {
             let interval = self.remote.options().probe_interval;

@@ -11,6 +11,7 @@ use ovsdb::{Error, Tag};
 use super::{Request, Session};
 use crate::locks::{LockError, Locking};
 use crate::mailbox::SessionEvent;
+use crate::policy::Privilege;
 
 /// Error for `lock`, `steal` and `unlock` on a read-only remote.
 const READ_ONLY: &str = "lock and unlock methods not allowed, DB server is read only.";
@@ -32,6 +33,14 @@ impl Session {
             return self.error(id, &Error::syntax(request.params, details));
         };
         self.registration.record(|it| it.has_requested_lock = true);
+        let checked = match request.method {
+            "lock" => self.check_privilege(Privilege::Lock),
+            "steal" => self.check_privilege(Privilege::Steal),
+            _ => Ok(()),
+        };
+        if let Err(error) = checked {
+            return self.error(id, &error);
+        }
         // The lock table has the name twice.
         let (before, size) = (self.memory.locks.bytes(), LOCK_SIZE + 2 * name.len());
         let is_unlock = request.method == "unlock";

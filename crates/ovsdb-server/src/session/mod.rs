@@ -1,11 +1,13 @@
 //! A client session: requests, replies and monitors.
 
+mod access;
 mod behavior;
 mod blocked;
 mod connection_log;
 mod deadlines;
 mod events;
 mod exit;
+mod initial_reply;
 mod locks;
 mod memory;
 mod methods;
@@ -31,7 +33,7 @@ use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_util::blocking::TimeSlice;
 use tokio::io::Interest;
 
-use crate::counters::ErrorKind;
+use crate::counters::{ErrorKind, SessionEnd};
 use crate::host_check::{self, HostCheck};
 use crate::locks::SessionId;
 use crate::mailbox::{Mailbox, SessionEvent};
@@ -40,6 +42,7 @@ use crate::outbox::Outbox;
 use crate::remote_context::RemoteContext;
 use crate::report::SessionRegistration;
 use crate::service::Service;
+use access::Supervised;
 use exit::SessionExit;
 use memory::SessionMemory;
 use monitors::Monitors;
@@ -119,6 +122,8 @@ struct Session {
     owns_lock: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     /// RBAC role, which limits what the client may write. `None` means no limit.
     role: Option<Arc<RbacRole>>,
+    /// `None` if no policy applies to the client.
+    supervised: Option<Supervised>,
 }
 
 /// Serves a client until the connection ends.
@@ -129,6 +134,11 @@ pub(crate) async fn run(
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
 ) {
+    let supervised = Supervised::admit(&service, id);
+    if supervised.as_ref().is_some_and(Supervised::is_denied) {
+        service.counters.session_ends.count(SessionEnd::Server);
+        return service.leave(id);
+    }
     let Connection { stream, peer } = connection;
     let interval = remote.options().probe_interval.unwrap_or_default();
     let watched = stream.tcp().filter(|_| remote.options().watch_hosts);
@@ -172,6 +182,7 @@ pub(crate) async fn run(
         is_connect_logged: false,
         owns_lock: Arc::new(move |name| owner.locks.lock().owns(id, name)),
         role,
+        supervised,
         service: service.clone(),
     };
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.

@@ -6,16 +6,17 @@ use std::sync::atomic::Ordering;
 use ovsdb::json::{Json, JsonKind, write};
 use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid, atom};
+use ovsdb_engine::Monitor;
 use ovsdb_engine::monitor::UpdateFormat;
-use ovsdb_engine::{Changes, Monitor};
 use ovsdb_util::blocking::block_if_many_rows;
 
 use super::events::has_other_schemas;
+use super::initial_reply::{InitialReply, initial_reply};
 use super::{Request, Session};
 use crate::database::Committed;
 use crate::job::JobKey;
 use crate::memory::{Account, Reservation, Share, SharedBuffer, metered};
-use crate::monitors::{SharedMonitor, Subscription, Update};
+use crate::monitors::{Sight, Subscription, Viewer};
 use crate::outbox::Outbox;
 use crate::service::ServedDatabase;
 
@@ -23,14 +24,14 @@ use crate::service::ServedDatabase;
 const MAX_MONITORS: usize = 10_000;
 /// Memory of a monitor besides its ID, columns and conditions, in bytes.
 const MONITOR_SIZE: usize = 1 << 10;
-/// Length of a row in an update, in bytes. It only estimates whether a reply has to wait for memory.
-const TYPICAL_ROW_SIZE: usize = 400;
 
 struct SessionMonitor {
     /// Monitor ID that the client chose, as canonical JSON text.
     id: Vec<u8>,
     served: Arc<ServedDatabase>,
     subscription: Subscription,
+    /// `None` if nothing can be hidden from the client.
+    viewer: Option<Viewer>,
     /// Commit up to which the client has all updates.
     seen: Arc<Committed>,
     /// Memory of the ID and of the parsed request.
@@ -70,6 +71,16 @@ impl Monitors {
 impl SessionMonitor {
     fn format(&self) -> UpdateFormat {
         self.subscription.shared().monitor().format()
+    }
+
+    fn sight(&self) -> Option<&Sight> {
+        self.viewer.as_ref().map(Viewer::sight)
+    }
+
+    /// Returns the ID by which the client knows the last commit that it has.
+    fn last_id(&self) -> Uuid {
+        let id = self.seen.version.id();
+        self.sight().map_or(id, |sight| sight.translate(id))
     }
 
     /// Returns the size of the monitored tables in bytes.
@@ -131,11 +142,11 @@ impl Session {
             // A client that is not change-aware learns of other databases by reconnecting, not from `_Server`. The
             // row changes after the database does, but may do so before this session has seen the flag `CONVERSION`.
             let may_show_change = monitor.served.reserved && !self.change_aware;
-            let deliver = |update: &Update| {
+            let deliver = |transaction, updates: &SharedBuffer| {
                 if may_show_change && has_other_schemas(&self.service, &self.schemas) {
                     is_complete = false;
                 } else {
-                    notify(outbox, format, id, update.id, &update.updates);
+                    notify(outbox, format, id, transaction, updates);
                 }
             };
             if monitor.is_stale(&now) {
@@ -143,13 +154,18 @@ impl Session {
                 continue;
             }
             let shared = monitor.subscription.shared();
-            match shared.catch_up(database, seen, &now, account, deliver) {
+            let viewer = monitor.viewer.as_mut();
+            match shared.catch_up(database, seen, &now, account, viewer, deliver) {
                 Ok(commit) => monitor.seen = commit,
                 // An update has no error, and the client must not continue without it.
                 Err(error) => {
                     account.evict_for(&error);
                     is_complete = false;
                 }
+            }
+            if monitor.viewer.as_ref().is_some_and(Viewer::is_outdated) {
+                (self.is_closing, self.is_sent_to_reconnect) = (true, true);
+                break;
             }
         }
         is_complete
@@ -199,12 +215,16 @@ impl Session {
             }
             let number = self.monitors.take_number();
             let (database, mailbox) = (&served.database, &self.mailbox);
+            let client = self.supervised.as_ref();
+            let mut viewer =
+                client.and_then(|it| Viewer::new(database, &schema, &monitor, &it.peer));
+            let monitor = monitor.with_filter(viewer.as_ref().map(|it| it.public().clone()));
             let subscription = served
                 .monitors
                 .subscribe(monitor, &schema, database, self.id, number, mailbox);
             let first = tokio::select! {
                 biased;
-                first = initial_reply(&served, subscription.shared(), since, &mailbox.account) => first,
+                first = initial_reply(&served, subscription.shared(), viewer.as_mut(), since, &mailbox.account) => first,
                 () = mailbox.evicted() => return,
             };
             match first {
@@ -217,6 +237,7 @@ impl Session {
                         id,
                         served,
                         subscription,
+                        viewer,
                         seen,
                         memory,
                     };
@@ -244,7 +265,7 @@ impl Session {
                 return outbox.share_counted(updates);
             }
             outbox.copy(if found { b"[true," } else { b"[false," });
-            outbox.write(|out| write::uuid(out, &monitor.seen.version.id()));
+            outbox.write(|out| write::uuid(out, &monitor.last_id()));
             outbox.copy(b",");
             outbox.share_counted(updates);
             outbox.copy(b"]");
@@ -338,6 +359,10 @@ impl Session {
         let mut memory = account.reservation();
         memory.try_resize(monitor_size(&canonical, &new))?;
         let rows = old.tables().map(|table| version.table(table).len()).sum();
+        let old = match monitor.sight() {
+            Some(sight) => Arc::new(sight.applied_to(&old)),
+            None => old,
+        };
         let encode = || {
             metered(account, |meter| {
                 old.condition_change_within(&new, version, meter)
@@ -346,7 +371,7 @@ impl Session {
         let change = block_if_many_rows(rows, encode)?;
         (monitor.id, monitor.memory) = (canonical, memory);
         if let Some(updates) = change {
-            let (format, id) = (monitor.format(), version.id());
+            let (format, id) = (monitor.format(), monitor.last_id());
             let updates = SharedBuffer::new(updates, &monitor.served.monitors.account);
             notify(&mut self.outbox, format, &monitor.id, id, &updates);
         }
@@ -376,84 +401,9 @@ impl Session {
     }
 }
 
-/// Data for the reply to a monitor request.
-struct InitialReply {
-    /// Commit up to which the client has all data after this reply.
-    seen: Arc<Committed>,
-    /// Whether the client's last transaction ID is in the history. If so, `updates` has only the changes since.
-    found: bool,
-    /// Initial rows or changes, as `<table-updates>`.
-    updates: SharedBuffer,
-}
-
-/// Returns the initial rows, or only the changes since a transaction that the history still contains. Returns
-/// `None` if the schema has changed. Fails if the memory is refused to `account`.
-async fn initial_reply(
-    served: &ServedDatabase,
-    shared: &SharedMonitor,
-    since: Option<Uuid>,
-    account: &Arc<Account>,
-) -> Result<Option<InitialReply>, Error> {
-    if let Some(since) = since {
-        let size = served.database.with_history(|history| {
-            let commits = history.after_id(since).into_iter().flatten();
-            commits.map(|past| past.changes.row_count()).sum::<usize>() * TYPICAL_ROW_SIZE
-        });
-        let _turn = account.memory().wait_for_turn(size).await;
-        if let Some((seen, changes)) = changes_after(served, since)
-            && shared.fits(seen.version.schema())
-        {
-            let updates = changes.map(|changes| shared.encode_for(account, &changes));
-            let none = || SharedBuffer::new(b"{}".to_vec(), &served.monitors.account);
-            return Ok(Some(InitialReply {
-                seen,
-                found: true,
-                updates: updates.transpose()?.flatten().unwrap_or_else(none),
-            }));
-        }
-    }
-    let initial = shared.initial(&served.database, account).await?;
-    Ok(initial.map(|(seen, updates)| InitialReply {
-        seen,
-        found: false,
-        updates,
-    }))
-}
-
 fn parse_transaction_id(json: Json<'_>) -> Result<Uuid, Error> {
     let text = json
         .string()
         .ok_or_else(|| Error::syntax(json, "last-txn-id must be string"))?;
     atom::parse_uuid(&text).ok_or_else(|| Error::syntax(json, "last-txn-id must be UUID format."))
-}
-
-/// Returns the newest commit and the changes since a transaction, or `None` if the history does not contain it.
-/// The changes are `None` if that transaction is the newest one.
-fn changes_after(
-    served: &ServedDatabase,
-    since: Uuid,
-) -> Option<(Arc<Committed>, Option<Changes>)> {
-    if since.is_nil() {
-        return None;
-    }
-    let (now, commits) = served.database.with_history(|history| {
-        let now = served.database.committed();
-        if now.version.id() == since {
-            return Some((now, None));
-        }
-        let until = now.version.sequence();
-        let commits = history.after_id(since)?;
-        let commits = commits.take_while(|past| past.sequence <= until);
-        let commits: Vec<_> = commits.map(|past| past.changes.clone()).collect();
-        Some((now, Some(commits)))
-    })?;
-    let merge = |commits: Vec<Arc<Changes>>| {
-        let rows = commits.iter().map(|changes| changes.row_count()).sum();
-        let schema = now.version.schema().clone();
-        block_if_many_rows(rows, || {
-            Changes::merge(schema, commits.iter().map(|changes| &**changes))
-        })
-    };
-    let changes = commits.map(merge);
-    Some((now, changes))
 }

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovsdb::Error;
@@ -22,6 +22,9 @@ const MAX_PENDING: usize = 512;
 const MAX_PENDING_BYTES: usize = 16 << 20;
 /// Maximum number of blocked transactions per session. Further transactions get an error.
 pub(super) const MAX_BLOCKED: usize = 10_000;
+/// Delay of the reply to a transaction that the policy has refused. Clients repeat a failed transaction at once, and
+/// would keep the writer busy.
+const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 
 pub(super) enum ReplyBody {
     Results(Vec<u8>),
@@ -67,6 +70,14 @@ struct Pending {
     is_transaction: bool,
 }
 
+/// The reply to a refused transaction, until it is due.
+struct Delayed {
+    due: Instant,
+    number: u64,
+    results: Vec<u8>,
+    counted: Counted,
+}
+
 /// The transactions of a session that have no reply yet.
 #[derive(Default)]
 pub(super) struct PendingTransactions {
@@ -78,6 +89,8 @@ pub(super) struct PendingTransactions {
     blocked: BlockedTransactions,
     /// Replies to transactions that were blocked.
     unblocked: VecDeque<(Vec<u8>, ReplyBody)>,
+    /// Refusals in the order in which they are due. Their transactions are among the blocked ones.
+    delayed: VecDeque<Delayed>,
 }
 
 impl PendingTransactions {
@@ -112,7 +125,7 @@ impl PendingTransactions {
 
     /// Returns whether another transaction can be accepted.
     pub(super) fn has_capacity(&self) -> bool {
-        self.pending.len() < MAX_PENDING && self.bytes < MAX_PENDING_BYTES
+        self.pending.len() + self.delayed.len() < MAX_PENDING && self.bytes < MAX_PENDING_BYTES
     }
 
     pub(super) fn begin(
@@ -212,9 +225,38 @@ impl PendingTransactions {
         self.blocked.set_timeout(number, timeout);
     }
 
-    /// Returns when the first blocked transaction times out.
+    /// Holds the reply to a refused transaction back. Like a blocked transaction, it holds up no other reply.
+    pub(super) fn delay(&mut self, number: u64, results: Vec<u8>, counted: Counted) {
+        self.block(number, None);
+        self.memory += results.len();
+        self.delayed.push_back(Delayed {
+            due: Instant::now() + REFUSAL_DELAY,
+            number,
+            results,
+            counted,
+        });
+    }
+
+    /// Releases the delayed replies that are due, or `all` of them.
+    pub(super) fn release_delayed(&mut self, all: bool) {
+        while let Some(next) = (self.delayed).pop_front_if(|it| all || it.due <= Instant::now()) {
+            self.memory -= next.results.len();
+            self.finish(
+                next.number,
+                ReplyBody::Results(next.results),
+                Some(next.counted),
+            );
+        }
+    }
+
+    /// Returns when the first blocked transaction times out, or a delayed reply is due.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        self.blocked.next_deadline()
+        let delayed = self.delayed.front().map(|delayed| delayed.due);
+        self.blocked
+            .next_deadline()
+            .into_iter()
+            .chain(delayed)
+            .min()
     }
 
     /// Returns whether the limit of blocked transactions is reached.

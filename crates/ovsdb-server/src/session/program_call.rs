@@ -25,6 +25,7 @@ impl Session {
             params: String::from_utf8_lossy(request.params.source()).into_owned(),
             host: client_host(&self.peer),
             may_write: !self.is_read_only() && self.role.is_none(),
+            peer: self.supervised.as_ref().map(|client| client.peer.clone()),
         };
         let mailbox = self.mailbox.clone();
         let done = move |result| mailbox.push(SessionEvent::Answered { number, result });

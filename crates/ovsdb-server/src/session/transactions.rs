@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ovsdb::json::Json;
 use ovsdb::jsonrpc::envelope;
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::{ExecutionContext, Meter, Outcome, Transaction, convert};
+use ovsdb_engine::{ExecutionContext, Meter, Outcome, Supervision, Transaction, convert};
 use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
 
 use super::memory::LARGE_MESSAGE;
@@ -17,6 +17,7 @@ use crate::counters::{ErrorKind, Executed, TransactionEnd, error_of};
 use crate::job::{Job, JobKey};
 use crate::mailbox::MailboxCallbacks;
 use crate::memory::{ExecutedFor, JobMemory};
+use crate::policy::{Oversight, Privilege, filter_for};
 use crate::service::ServedDatabase;
 
 /// A job for a database.
@@ -79,7 +80,7 @@ impl Session {
             }
             served.transactions.count();
             let rows = transaction.rows_scanned(&commit.version);
-            let read = || self.read_only(transaction, memory, &commit.version);
+            let read = || self.read_only(transaction, memory, &served, &commit.version);
             let (results, failure) = block_if_many_rows(rows, read);
             self.flush_monitors();
             envelope::reply(&mut self.outbox, request.id.source(), |out| {
@@ -117,6 +118,7 @@ impl Session {
             // Reserved databases are not marked here: writes to them are rejected by database name.
             read_only: self.is_read_only(),
             role: self.role.clone(),
+            oversight: Oversight::of(self.sender()),
             arrived,
             owns_lock: self.owns_lock.clone(),
             answer: Arc::new(MailboxCallbacks {
@@ -148,6 +150,7 @@ impl Session {
         &self,
         transaction: Transaction,
         memory: JobMemory,
+        served: &ServedDatabase,
         version: &ovsdb_engine::Version,
     ) -> (Vec<u8>, Option<Tag>) {
         let mut context = ExecutionContext {
@@ -157,8 +160,15 @@ impl Session {
             owns_lock: &*self.owns_lock,
             new_uuid: &mut Uuid::new_v4,
         };
-        let execute =
-            |meter: &mut Meter<'_>| transaction.execute_within(version, &mut context, meter);
+        let supervised = served.database.policy().zip(self.supervised.as_ref());
+        let filter = supervised.and_then(|(policy, it)| filter_for(&**policy, version, &it.peer));
+        let supervision = Supervision {
+            filter: filter.as_ref(),
+            review: None,
+        };
+        let execute = |meter: &mut Meter<'_>| {
+            transaction.execute_supervised(version, &mut context, meter, supervision)
+        };
         match memory.execute(execute) {
             Outcome::Done { reply, failure, .. } => (reply.finish(), failure),
             // Only a `wait` blocks, and a read-only transaction has none.
@@ -204,6 +214,7 @@ impl Session {
         if let Some(role) = &self.role {
             return Err(role.conversion_error(&name));
         }
+        self.check_privilege(Privilege::Convert)?;
         let read_only = || {
             let details = format!("conversion is not allowed for read-only database {name}");
             Error::new(Tag::NotAllowed, details)
@@ -259,6 +270,10 @@ impl Session {
         let error = error_of(&results);
         self.record_results(&results, error.is_some());
         let end = self.end_of(error);
+        if self.supervised.is_some() && error == Some(ErrorKind::Ovsdb(Tag::PermissionError)) {
+            self.transactions.delay(number, results, (end, executed));
+            return self.send_answers();
+        }
         self.finish(number, ReplyBody::Results(results), Some((end, executed)))
     }
 
@@ -313,6 +328,8 @@ impl Session {
     /// Sends the replies that are due until the outbox reaches `HIGH_WATER`. Each reply is preceded by pending
     /// monitor updates, which can be large.
     pub(super) fn send_answers(&mut self) {
+        let is_ending = self.is_closing || self.end_of_input;
+        self.transactions.release_delayed(is_ending);
         let mut now = None;
         while self.outbox.len() < HIGH_WATER
             && let Some((id, answer)) = self.transactions.next_answer(&mut now)

@@ -166,6 +166,7 @@ impl Member {
             id: None,
             order: 0,
             forwarded_in_term: None,
+            oversight: Default::default(),
         });
         Reply(receiver)
     }

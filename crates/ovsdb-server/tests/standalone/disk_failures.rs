@@ -233,6 +233,7 @@ fn submit(database: &Database, replies: &Arc<Replies>, n: u32) {
         id: None,
         order: 0,
         forwarded_in_term: None,
+        oversight: Default::default(),
     });
 }
 

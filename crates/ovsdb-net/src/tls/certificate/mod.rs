@@ -57,6 +57,12 @@ pub struct Certificate {
     pub(crate) extensions: Extensions,
 }
 
+/// Returns the common name of the first certificate of a peer's chain, or `None` if there is none.
+pub fn common_name_of(chain: Option<&[CertificateDer<'_>]>) -> Option<String> {
+    let first = chain?.first()?.clone().into_owned();
+    Certificate::parse(first).ok()?.common_name
+}
+
 impl Certificate {
     /// Parses a certificate.
     ///

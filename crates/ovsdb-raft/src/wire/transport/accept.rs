@@ -4,7 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::peer::Peer;
 use ovsdb_net::tls::PendingConnections;
+use ovsdb_net::tls::certificate::common_name_of;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::server::TlsStream;
@@ -22,7 +24,8 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Accepts connections until the transport stops. With `use_tls`, TCP connections must begin with a TLS handshake.
 pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls: bool) {
-    let mut handshakes = PendingConnections::new(shared.config.max_accepted);
+    let mut handshakes: PendingConnections<(TlsStream<TcpStream>, String)> =
+        PendingConnections::new(shared.config.max_accepted);
     loop {
         tokio::select! {
             () = shared.wait_while_halted() => {}
@@ -31,8 +34,9 @@ pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls:
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             (stream, address) = handshakes.next() => {
+                let certificate = common_name_of(stream.get_ref().1.peer_certificates());
                 let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, address);
+                start_connection(&shared, read, write, address, certificate);
                 continue;
             }
             () = shared.stop.cancelled() => return,
@@ -40,18 +44,18 @@ pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls:
         match accepted {
             Ok(IncomingStream::Unix(stream)) => {
                 let (read, write) = stream.into_split();
-                start_connection(&shared, read, write, UNIX_PEER.to_owned());
+                start_connection(&shared, read, write, UNIX_PEER.to_owned(), None);
             }
             Ok(IncomingStream::Other(stream, from)) => {
                 let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, from);
+                start_connection(&shared, read, write, from, None);
             }
             Ok(IncomingStream::Tcp(stream, from)) => {
                 if use_tls {
                     handshakes.add(accept_tls(shared.clone(), stream, from));
                 } else {
                     let (read, write) = stream.into_split();
-                    start_connection(&shared, read, write, format!("tcp:{from}"));
+                    start_connection(&shared, read, write, format!("tcp:{from}"), None);
                 }
             }
             Err(error) => {
@@ -98,7 +102,12 @@ fn start_connection(
     read: impl AsyncRead + Unpin + Send + 'static,
     write: impl AsyncWrite + Unpin + Send + 'static,
     address: String,
+    certificate: Option<String>,
 ) {
+    let peer = Peer::named(&address, certificate);
+    if !shared.admits(peer.as_ref(), true) {
+        return;
+    }
     if !shared.make_room_for_incoming() {
         if shared.may_log_connections() {
             let max = shared.config.max_accepted;
@@ -110,7 +119,7 @@ fn start_connection(
         return;
     }
     let (id, queue, stop) = shared.add_connection(None, address.clone(), &shared.stop);
-    let task = ConnectionTask::new(shared.clone(), id, queue, false);
+    let task = ConnectionTask::new(shared.clone(), id, queue, false).with_peer(peer);
     shared.tasks.spawn(async move {
         let reason = task.run(read, write, stop).await;
         task.finish(address, reason).await;

@@ -1,6 +1,7 @@
 //! Limits and timeouts of the transport.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use ovsdb::jsonrpc::limits::{MAX_FIRST_PEER_MESSAGE, MAX_PEER_MESSAGE};
 use ovsdb_net::tls::SharedTls;
 
+use super::admission::PeerAdmission;
 use super::network::Network;
 use crate::wire::Address;
 
@@ -46,6 +48,10 @@ pub struct TransportConfig {
     pub keys: SharedTls,
     /// Network for the connections, or `None` for the operating system's.
     pub network: Option<Arc<dyn Network>>,
+    /// Source address of the connections that this server opens, or `None` to let the system choose.
+    pub source: Option<IpAddr>,
+    /// Rules for incoming connections from hosts without a member, or `None` to accept all.
+    pub admission: Option<Arc<dyn PeerAdmission>>,
     /// Delay before the first retry of a connection. It doubles with each failure.
     pub initial_retry_delay: Duration,
     /// Maximum retry delay while the peer does not accept connections. It can be short, because a restarted peer opens
@@ -72,6 +78,8 @@ impl Default for TransportConfig {
             avoided: BTreeSet::new(),
             keys: SharedTls::none(),
             network: None,
+            source: None,
+            admission: None,
             initial_retry_delay: Duration::from_millis(20),
             max_retry_delay: Duration::from_millis(250),
             max_retry_delay_rejected: Duration::from_secs(4),

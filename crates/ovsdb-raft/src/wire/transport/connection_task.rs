@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Buf;
 use ovsdb::jsonrpc::envelope::{self, Output as _, PROBE_ID};
+use ovsdb_net::peer::Peer;
 use ovsdb_util::blocking::block_if_large;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -19,8 +20,8 @@ use super::send_queue::{OverflowPolicy, SendQueue};
 use super::shared::{SenderInfo, Shared};
 use super::traffic;
 use crate::entry::ServerId;
-use crate::wire::Message;
 use crate::wire::frame::{Frame, FrameWriter, SendBuffer};
+use crate::wire::{Body, Message};
 
 /// Timeout for writing queued messages when this server closes a connection. The rest is lost.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
@@ -41,6 +42,8 @@ pub(super) struct ConnectionTask {
     /// Whether [`ConnectionEvent::Connected`] was sent.
     connected_sent: AtomicBool,
     received_valid_message: AtomicBool,
+    /// The host that has opened the connection. `None` on a Unix socket, and if this server has opened it.
+    peer: Option<Peer>,
 }
 
 impl ConnectionTask {
@@ -60,7 +63,12 @@ impl ConnectionTask {
             uses_member_memory: AtomicBool::new(dialled),
             connected_sent: AtomicBool::new(dialled),
             received_valid_message: AtomicBool::new(false),
+            peer: None,
         }
+    }
+
+    pub(super) fn with_peer(self, peer: Option<Peer>) -> Self {
+        ConnectionTask { peer, ..self }
     }
 
     pub(super) fn received_valid_message(&self) -> bool {
@@ -192,6 +200,12 @@ impl ConnectionTask {
 
     /// Checks the sender of a message and delivers the message.
     async fn accept(&self, message: Message, held: MessageMemory) -> Result<(), CloseReason> {
+        // The connection may be older than the rules.
+        if matches!(message.body, Body::AddServerRequest(_))
+            && !self.shared.admits(self.peer.as_ref(), false)
+        {
+            return Err(CloseReason::Failed("the host may not join".into()));
+        }
         let SenderInfo {
             is_member,
             first_message_from,

@@ -84,8 +84,14 @@ async fn connect(shared: &Shared, target: &DialTarget) -> Result<DialedConnectio
         handshake: config.handshake_timeout,
     };
     let tls = config.keys.current();
-    let connected =
-        connect::connect(&target.address, &config.base_dir, tls.as_ref(), timeouts).await;
+    let connected = connect::connect_from(
+        config.source,
+        &target.address,
+        &config.base_dir,
+        tls.as_ref(),
+        timeouts,
+    )
+    .await;
     if connected.as_ref().is_err_and(|failure| failure.no_tls) {
         shared.failed_handshakes.increment();
     }

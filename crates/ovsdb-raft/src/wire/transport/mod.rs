@@ -10,6 +10,7 @@
 
 mod accept;
 mod activity;
+mod admission;
 mod budget;
 mod config;
 mod connection_table;
@@ -27,6 +28,7 @@ mod send_queue;
 mod shared;
 mod traffic;
 
+pub use admission::PeerAdmission;
 pub use budget::MessageMemory;
 pub use config::TransportConfig;
 pub use event::{CloseReason, ConnectionEvent, ConnectionId};

@@ -454,6 +454,7 @@ fn forwarded_transaction(entry: &QueuedForward, number: u64, now: Instant) -> Fo
         permissions: ClientPermissions {
             read_only: entry.job.read_only,
             role: entry.job.role.clone(),
+            sender: entry.job.oversight.sender.clone(),
         },
         text: entry.job.text.clone(),
     }

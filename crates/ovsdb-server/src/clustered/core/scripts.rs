@@ -169,6 +169,7 @@ impl Server {
             text: text.into(),
             id: None,
             forwarded_in_term: None,
+            oversight: Default::default(),
         }
     }
 
@@ -191,6 +192,7 @@ impl Server {
                     jobs.into_iter().for_each(|job| self.queue(job))
                 }
                 SendStep::Execute(job) => {
+                    let job = *job;
                     self.output.push(format!("execute t{}", job.order));
                     let executed = ExecutedTransaction {
                         prerequisite: Uuid::nil(),

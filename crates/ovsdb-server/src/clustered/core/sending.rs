@@ -31,7 +31,7 @@ pub enum SendStep {
     /// Put these transactions into the queue for an ovn-ic-db member.
     QueueForForwarding(Vec<Job>),
     /// Execute this transaction, as the leader accepts only changes.
-    Execute(Job),
+    Execute(Box<Job>),
     /// Send the changes of a transaction that was executed here.
     SendChanges(ConnectionId, ExecuteCommandRequest),
     /// Report the outcomes of transactions that must not be sent, and send the request, if any.
@@ -67,7 +67,7 @@ impl Core {
             }
             let must_wait = self.proposals.is_open_before(u64::MAX) || self.forwarding.has_sent();
             if !must_wait && let Some(job) = self.legacy.next() {
-                return SendStep::Execute(job);
+                return SendStep::Execute(Box::new(job));
             }
         } else {
             let jobs = self.legacy.take_queued();

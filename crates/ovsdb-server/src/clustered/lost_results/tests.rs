@@ -60,6 +60,7 @@ fn job(operations: &str, version: &Version, new_uuid: impl FnMut() -> Uuid) -> J
         text: text.into(),
         id: None,
         forwarded_in_term: None,
+        oversight: Default::default(),
     }
 }
 

@@ -45,7 +45,7 @@ fn session_that_starts_between_merged_changes_gets_the_rest() {
     assert!(is_cached(&first) && !is_cached(&between));
     for (seen, expected) in [(first, 0), (between, 1)] {
         let mut updates = 0;
-        let reached = shared.catch_up(&database, &seen, &now, &account, |_| updates += 1);
+        let reached = shared.catch_up(&database, &seen, &now, &account, None, |_, _| updates += 1);
         assert!(reached.is_ok());
         assert_eq!(updates, expected);
     }

@@ -1,0 +1,51 @@
+//! The values of a row by the names of its columns, which differ between the releases of OVN.
+
+use ovsdb::{Atom, Datum, TableId, TableSchema, Uuid};
+use ovsdb_engine::{Row, Version};
+
+/// A row with its table's schema. A column that the schema lacks is empty.
+#[derive(Clone, Copy)]
+pub(super) struct Cells<'a> {
+    schema: &'a TableSchema,
+    pub(super) row: &'a Row,
+}
+
+impl<'a> Cells<'a> {
+    pub(super) fn new(version: &'a Version, table: TableId, row: &'a Row) -> Cells<'a> {
+        let schema = version.schema().table(table);
+        Cells { schema, row }
+    }
+
+    pub(super) fn value(self, column: &str) -> &'a Datum {
+        (self.schema.find(column)).map_or(&Datum::Empty, |column| self.row.get(column))
+    }
+
+    /// Returns the first string in a column, or an empty one.
+    pub(super) fn text(self, column: &str) -> &'a str {
+        let first = self.value(column).atoms().first();
+        first.and_then(Atom::as_str).unwrap_or_default()
+    }
+
+    pub(super) fn references(self, column: &str) -> impl Iterator<Item = Uuid> + use<'a> {
+        self.value(column).keys().filter_map(Atom::as_uuid)
+    }
+
+    /// Returns the row in `availability_zone`, or the nil UUID.
+    pub(super) fn zone(self) -> Uuid {
+        (self.references("availability_zone").next()).unwrap_or_default()
+    }
+
+    /// Returns whether another state of the row differs in no other columns than these.
+    pub(super) fn differs_only_in(self, other: Cells<'_>, columns: &[&str]) -> bool {
+        let mut own = self.schema.own_columns();
+        own.all(|(id, column)| {
+            columns.contains(&&*column.name) || self.row.get(id) == other.row.get(id)
+        })
+    }
+}
+
+/// Returns the name in a row of `Availability_Zone`, or `None` if there is no such row.
+pub(super) fn zone_name(version: &Version, zone: Uuid) -> Option<&str> {
+    let table = version.schema().find("Availability_Zone")?;
+    Some(Cells::new(version, table, version.row(table, &zone)?).text("name"))
+}

@@ -1,0 +1,155 @@
+//! The verdict on a transaction: its author and its changes go in, a violation and marks come out.
+//!
+//! The changes are judged, not the operations: `ovn-ic` rewrites columns without changing them, and an operation can
+//! change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but an index,
+//! so a follower that executes a transaction again arrives at the leader's marks.
+
+mod cells;
+mod ledger;
+mod marks;
+mod ownership;
+mod places;
+mod stored_rules;
+mod violation;
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ovsdb_engine::{Amendments, Proposed, Version};
+
+use self::ledger::Ledger;
+use self::marks::RouteTables;
+pub use self::marks::withheld_filter;
+pub use self::stored_rules::{RulesCache, global_table};
+pub use self::violation::Violation;
+use crate::rules::{Mode, Rules};
+
+/// The lock that `ovn-ic` takes to work on rows that belong to no single zone.
+pub const SHARED_WORK_LOCK: &str = "ovn_ic_sb";
+
+/// The comment of a local transaction that has all marks checked. A server without the guard may have written routes.
+pub const CHECK_MARKS: &str = "guard: check the marks of all routes";
+
+/// A client on the network.
+#[derive(Debug, Clone, Copy)]
+pub struct Author<'a> {
+    pub address: IpAddr,
+    /// The common name of its certificate.
+    pub certificate: Option<&'a str>,
+    /// Whether it owns [`SHARED_WORK_LOCK`], on this connection or another one.
+    pub owns_lock: bool,
+}
+
+/// What becomes of a transaction.
+#[derive(Debug)]
+pub enum Verdict {
+    /// It is refused.
+    Refused(Violation),
+    /// It commits.
+    Allowed {
+        /// Routes whose mark is set or removed in the same transaction.
+        marks: Amendments,
+        /// Why it would be refused if the rules were enforced. Only in the mode `report`.
+        reported: Option<Violation>,
+    },
+}
+
+/// Judges the transactions of one database.
+#[derive(Debug, Default)]
+pub struct Judge {
+    /// `None` until it is needed.
+    ledger: Option<Ledger>,
+}
+
+impl Judge {
+    /// Returns the verdict. `author` is `None` for a local client. `rules_of` returns the rules in a version, as
+    /// [`RulesCache::rules_of`] does.
+    ///
+    /// The time is proportional to the changes, unless [`Judge::rows_to_read`] says otherwise.
+    pub fn judge(
+        &mut self,
+        proposed: Proposed<'_>,
+        author: Option<Author<'_>>,
+        rules_of: &dyn Fn(&Version) -> Arc<Rules>,
+    ) -> Verdict {
+        let rules = rules_of(proposed.before);
+        let tables = RouteTables::of(proposed.before.schema());
+        let violation = author.and_then(|author| self.violation(proposed, author, &rules, tables));
+        let reported = match violation {
+            Some(violation) if rules.mode() == Mode::Enforce => return Verdict::Refused(violation),
+            reported => reported,
+        };
+        let Some(tables) = tables else {
+            let marks = Amendments::new();
+            return Verdict::Allowed { marks, reported };
+        };
+        let new_rules = rules_of(proposed.after);
+        let is_asked = author.is_none() && is_check_of_marks(proposed);
+        let is_all = is_asked || !Arc::ptr_eq(&rules, &new_rules) && rules != new_rules;
+        let marks = if new_rules.mode() != Mode::Enforce {
+            tables.unmark(proposed, is_all)
+        } else if is_all || tables.renames_zone(proposed) {
+            tables.mark_all(proposed, &new_rules)
+        } else if proposed.changes_in(tables.routes).next().is_some() {
+            let ledger = Ledger::at(&mut self.ledger, proposed.before, tables, &rules);
+            tables.mark_changed(proposed, &rules, ledger)
+        } else {
+            Amendments::new()
+        };
+        Verdict::Allowed { marks, reported }
+    }
+
+    fn violation(
+        &mut self,
+        proposed: Proposed<'_>,
+        author: Author<'_>,
+        rules: &Arc<Rules>,
+        tables: Option<RouteTables>,
+    ) -> Option<Violation> {
+        if rules.mode() == Mode::Off {
+            return None;
+        }
+        let zones = match rules.identify(Some(author.address), author.certificate) {
+            Some(grant) if grant.is_operator => return None,
+            Some(grant) => &grant.zones,
+            None => &Default::default(),
+        };
+        if let Err(violation) = ownership::check(proposed, rules, zones, author.owns_lock) {
+            return Some(violation);
+        }
+        let tables = tables?;
+        let growth = tables.growth(proposed);
+        growth.into_iter().find_map(|(zone, added)| {
+            let ledger = Ledger::at(&mut self.ledger, proposed.before, tables, rules);
+            let stored = ledger.zone(zone).map_or(0, |routes| routes.stored());
+            Violation::if_too_many_routes(tables.zone_name(proposed.after, zone), stored + added)
+        })
+    }
+
+    /// Returns the number of routes that judging a transaction may have to read besides the changed ones.
+    pub fn rows_to_read(&self, proposed: Proposed<'_>, rules: &Rules) -> usize {
+        let schema = proposed.before.schema();
+        let Some(tables) = RouteTables::of(schema) else {
+            return 0;
+        };
+        let is_changed = |table| proposed.changes_in(table).next().is_some();
+        let has_ledger = (self.ledger.as_ref()).is_some_and(|ledger| ledger.fits(schema, rules));
+        let is_all = is_check_of_marks(proposed)
+            || global_table(schema).is_some_and(is_changed)
+            || rules.mode() != Mode::Off
+                && (tables.renames_zone(proposed) || !has_ledger && is_changed(tables.routes));
+        match is_all {
+            true => proposed.after.table(tables.routes).len(),
+            false => 0,
+        }
+    }
+
+    /// Frees the index, which keeps the routes of the last judged version in memory.
+    pub fn forget(&mut self) {
+        self.ledger = None;
+    }
+}
+
+fn is_check_of_marks(proposed: Proposed<'_>) -> bool {
+    proposed.transaction.comments().next() == Some(CHECK_MARKS)
+}

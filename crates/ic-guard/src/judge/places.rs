@@ -1,0 +1,156 @@
+//! Which routes of one zone are published, and which wait for a place within its limit.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+
+use ipnet::IpNet;
+use ovsdb::Uuid;
+
+use crate::rules::Rules;
+
+/// What decides about a route.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Route {
+    pub(super) id: Uuid,
+    /// The masked prefix, or `None` if it does not parse.
+    pub(super) prefix: Option<IpNet>,
+    pub(super) is_connected: bool,
+    /// Whether other zones see it before the transaction.
+    pub(super) is_published: bool,
+}
+
+/// The order in which prefixes get a place: old ones stay, then connected ones go first. It does not depend on UUIDs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Turn {
+    is_new: bool,
+    is_static: bool,
+    prefix: IpNet,
+}
+
+impl Turn {
+    fn waiting(is_connected: bool, prefix: IpNet) -> Turn {
+        Turn {
+            is_new: true,
+            is_static: !is_connected,
+            prefix,
+        }
+    }
+}
+
+/// The index of one zone's stored routes.
+#[derive(Debug, Default)]
+pub(super) struct ZoneRoutes {
+    stored: usize,
+    /// Number of published routes by prefix. Empty if the zone has no limit.
+    published: HashMap<IpNet, usize>,
+    /// The routes that are withheld only because of the limit.
+    waiting: BTreeMap<Turn, BTreeSet<Uuid>>,
+}
+
+fn limit_of(rules: &Rules, zone: &str) -> Option<usize> {
+    usize::try_from(rules.zones().get(zone)?.max_prefixes?).ok()
+}
+
+impl ZoneRoutes {
+    /// Returns the number of routes, withheld ones included.
+    pub(super) fn stored(&self) -> usize {
+        self.stored
+    }
+
+    pub(super) fn add(&mut self, rules: &Rules, zone: &str, route: Route) {
+        self.stored += 1;
+        let (Some(prefix), Some(_)) = (route.prefix, limit_of(rules, zone)) else {
+            return;
+        };
+        if route.is_published {
+            *self.published.entry(prefix).or_default() += 1;
+        } else if rules.may_advertise(zone, prefix) {
+            let turn = Turn::waiting(route.is_connected, prefix);
+            self.waiting.entry(turn).or_default().insert(route.id);
+        }
+    }
+
+    /// Removes a route that was added with the same values.
+    pub(super) fn remove(&mut self, route: Route) {
+        self.stored -= 1;
+        let Some(prefix) = route.prefix else { return };
+        let turn = Turn::waiting(route.is_connected, prefix);
+        if route.is_published {
+            if let Some(count) = self.published.get_mut(&prefix) {
+                *count -= 1;
+                if *count == 0 {
+                    self.published.remove(&prefix);
+                }
+            }
+        } else if let Some(ids) = self.waiting.get_mut(&turn) {
+            ids.remove(&route.id);
+            if ids.is_empty() {
+                self.waiting.remove(&turn);
+            }
+        }
+    }
+
+    /// Decides about a transaction that replaces the routes `removed` by `added`. Returns whether each added route is
+    /// published, and the waiting routes that move up. The time is proportional to these.
+    pub(super) fn place(
+        &self,
+        rules: &Rules,
+        zone: &str,
+        removed: &[Route],
+        added: &[Route],
+    ) -> Vec<(Uuid, bool)> {
+        let allowed = |route: &Route| route.prefix.filter(|it| rules.may_advertise(zone, *it));
+        let Some(limit) = limit_of(rules, zone) else {
+            return added
+                .iter()
+                .map(|it| (it.id, allowed(it).is_some()))
+                .collect();
+        };
+        let gone: HashSet<Uuid> = removed.iter().map(|route| route.id).collect();
+        let mut lost: HashMap<IpNet, usize> = HashMap::new();
+        for prefix in removed
+            .iter()
+            .filter(|it| it.is_published)
+            .filter_map(|it| it.prefix)
+        {
+            *lost.entry(prefix).or_default() += 1;
+        }
+        let stays =
+            |prefix: &IpNet| self.published.get(prefix) > Some(lost.get(prefix).unwrap_or(&0));
+        let taken = self.published.len() - lost.keys().filter(|it| !stays(it)).count();
+        let room = limit.saturating_sub(taken);
+
+        // A prefix has two turns at most, so these include the first `room` prefixes that wait.
+        let waiting =
+            (self.waiting.iter()).filter(|(_, ids)| ids.iter().any(|id| !gone.contains(id)));
+        let mut turns: Vec<Turn> = waiting
+            .map(|(turn, _)| *turn)
+            .take(room.saturating_mul(2))
+            .collect();
+        turns.extend(added.iter().filter_map(|route| {
+            let prefix = allowed(route)?;
+            Some(Turn {
+                is_new: !route.is_published && !self.published.contains_key(&prefix),
+                is_static: !route.is_connected,
+                prefix,
+            })
+        }));
+        turns.sort_unstable();
+        let mut placed = BTreeSet::new();
+        for turn in turns.iter().filter(|turn| !stays(&turn.prefix)) {
+            if placed.len() == room {
+                break;
+            }
+            placed.insert(turn.prefix);
+        }
+
+        let has_place = |prefix| stays(&prefix) || placed.contains(&prefix);
+        let added = added
+            .iter()
+            .map(|it| (it.id, allowed(it).is_some_and(has_place)));
+        let turns =
+            (placed.iter()).flat_map(|prefix| [true, false].map(|it| Turn::waiting(it, *prefix)));
+        let moved_up = turns.filter_map(|turn| self.waiting.get(&turn)).flatten();
+        let moved_up = moved_up.filter(|id| !gone.contains(id));
+        added.chain(moved_up.map(|id| (*id, true))).collect()
+    }
+}

@@ -1,0 +1,141 @@
+//! The verdict on transactions: the scripts in `testdata/judge`, and properties of the marks.
+
+mod database;
+
+use std::collections::BTreeSet;
+
+use ic_guard::judge::{Author, CHECK_MARKS};
+use ic_guard::mark::MAX_STORED_ROUTES;
+use ic_schemas::IcDatabase;
+use ovsdb_testkit::check_directory;
+use proptest::prelude::*;
+
+use self::database::Database;
+
+fn host(address: &str) -> Option<Author<'static>> {
+    Some(Author {
+        address: address.parse().expect("an address"),
+        certificate: None,
+        owns_lock: false,
+    })
+}
+
+/// A line is `start nb|sb`, or `AUTHOR: OPERATIONS`. The author is `local`, `unguarded`, or an address with `lock` or
+/// `certificate=NAME` after it. The output is the outcome, and the withheld routes if they have changed.
+#[test]
+fn scripts() {
+    let mut database = Database::new(IcDatabase::Southbound);
+    check_directory("testdata/judge", |line| {
+        let Some((author, operations)) = line.0.split_once(": ") else {
+            database = Database::new(match line.word(1) {
+                "nb" => IcDatabase::Northbound,
+                _ => IcDatabase::Southbound,
+            });
+            return Vec::new();
+        };
+        let withheld = |database: &Database| {
+            let routes = database.routes().into_iter();
+            let marked = routes
+                .filter_map(|(id, (prefix, mark))| Some(format!("{id} {prefix} of {}", mark?)));
+            marked.collect::<Vec<_>>().join(", ")
+        };
+        let before = withheld(&database);
+        let words: Vec<&str> = author.split(' ').collect();
+        let mut output = vec![match words[0] {
+            "local" => database.transact(None, operations),
+            "unguarded" => database.transact_unguarded(operations),
+            address => {
+                let author = host(address).map(|author| Author {
+                    owns_lock: words.contains(&"lock"),
+                    certificate: words.iter().find_map(|it| it.strip_prefix("certificate=")),
+                    ..author
+                });
+                database.transact(author, operations)
+            }
+        }];
+        match withheld(&database) {
+            now if now == before => {}
+            now if now.is_empty() => output.push("withheld: none".to_owned()),
+            now => output.push(format!("withheld: {now}")),
+        }
+        output
+    });
+}
+
+fn enforcing(rule: &str) -> Database {
+    let mut database = Database::new(IcDatabase::Southbound);
+    let start = format!(
+        "rule zone.az1 from=10.0.1.1 {rule}; rule mode enforce; insert Availability_Zone @az1 name=az1"
+    );
+    assert_eq!(database.transact(None, &start), "ok");
+    database
+}
+
+#[test]
+fn zone_at_the_bound_of_stored_routes_can_only_replace_and_remove() {
+    let mut database = enforcing("prefixes=10.1.0.0/16");
+    let routes: Vec<String> = (0..MAX_STORED_ROUTES)
+        .map(|n| format!("route @{n} @az1 10.1.0.0/24"))
+        .collect();
+    assert_eq!(database.transact_unguarded(&routes.join(";")), "ok");
+    let mut transact = |text| database.transact(host("10.0.1.1"), text);
+    assert_eq!(
+        transact("route @more @az1 10.1.1.0/24"),
+        "guard: host 10.0.1.1 (zone az1) may not store 100001 routes of zone az1, as the limit is 100000; advertise fewer routes"
+    );
+    assert_eq!(
+        transact("delete Route @0; route @more @az1 10.1.1.0/24"),
+        "ok"
+    );
+    assert_eq!(transact("delete Route @1"), "ok");
+    assert_eq!(transact("route @again @az1 10.1.2.0/24"), "ok");
+}
+
+/// An operation on one of a few routes. Prefixes from `10.1.6.0` on are not allowed.
+fn operation() -> impl Strategy<Value = String> {
+    (0..6, 0..10, 0..8, any::<bool>()).prop_map(|(kind, id, net, is_connected)| {
+        let origin = if is_connected { "connected" } else { "static" };
+        match kind {
+            0..3 => format!("route @{id} @az1 10.1.{net}.{id}/24 {origin}"),
+            3 => format!("delete Route @{id}"),
+            4 => format!("update Route @{id} ip_prefix=10.1.{net}.0/24 external_ids={{}}"),
+            _ => format!("update Route @{id} origin={origin} external_ids={{guard.withheld:az2}}"),
+        }
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn marks_keep_the_rule_and_do_not_depend_on_the_index(
+        limit in 1..4_usize,
+        steps in prop::collection::vec((prop::collection::vec(operation(), 1..4), 0..8), 1..30),
+    ) {
+        let rule = format!("prefixes=10.1.0.0/22,10.1.4.0/23 max-prefixes={limit}");
+        let (mut database, mut fresh) = (enforcing(&rule), enforcing(&rule));
+        let prefixes = |database: &Database, is_withheld: bool| -> BTreeSet<String> {
+            let routes = database.routes().into_values().filter(|it| it.1.is_some() == is_withheld);
+            routes.map(|(prefix, _)| prefix[..6].to_owned()).collect()
+        };
+        for (operations, chance) in steps {
+            let (text, before, old) = (operations.join(";"), database.version.clone(), prefixes(&database, false));
+            let outcome = database.transact(host("10.0.1.1"), &text);
+            fresh.version = before.clone();
+            fresh.judge.borrow_mut().forget();
+            prop_assert_eq!(fresh.transact(host("10.0.1.1"), &text), outcome);
+            prop_assert_eq!(fresh.routes(), database.routes());
+            prop_assert_eq!(fresh.transact(None, &format!("comment {CHECK_MARKS}")), "unchanged");
+
+            let (published, withheld) = (prefixes(&database, false), prefixes(&database, true));
+            let is_allowed = |prefix: &String| prefix.as_str() < "10.1.6";
+            prop_assert!(published.len() <= limit && published.iter().all(is_allowed));
+            prop_assert!(published.len() == limit || !withheld.iter().any(is_allowed));
+            prop_assert!(withheld.is_disjoint(&published) && withheld.is_disjoint(&old));
+            // The proposal is lost with its leader.
+            if chance == 0 {
+                database.version = before;
+            }
+        }
+    }
+}

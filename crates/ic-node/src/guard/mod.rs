@@ -1,0 +1,209 @@
+//! The guard of one database: connects the decisions of `ic-guard` to the server.
+//!
+//! `policy` answers the server's questions, `upkeep` follows the rules and the members, and `refusals` keeps what was
+//! refused.
+
+mod methods;
+mod policy;
+mod refusals;
+mod upkeep;
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::{Arc, Weak};
+
+use ic_guard::judge::{Judge, RulesCache};
+use ic_guard::rules::{Mode, Rules};
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::control::server_commands::ServerContext;
+use ovsdb_engine::Version;
+use ovsdb_net::address::Address;
+use ovsdb_raft::node::Node;
+use ovsdb_raft::wire::Announcement;
+use ovsdb_raft::wire::extension::GUARD;
+use ovsdb_server::clustered::ClusteredDatabase;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases};
+use ovsdb_server::locks::SessionId;
+use ovsdb_server::policy::Peer;
+use ovsdb_server::service::Service;
+use ovsdb_util::LogRateLimiter;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+pub use self::methods::{ACCESS, AccessReport};
+use self::refusals::Refusals;
+pub use self::refusals::{Refusal, RefusalKind};
+
+/// What a client is by the stored rules, in any mode.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Caller {
+    /// Its address, or `None` on the Unix socket.
+    pub address: Option<IpAddr>,
+    /// The common name of its certificate.
+    pub certificate: Option<String>,
+    /// Whether it may do everything.
+    pub operator: bool,
+    /// Whether it is on a node of the cluster, and so may read.
+    pub member: bool,
+    /// The zones whose rights it has.
+    pub zones: Vec<String>,
+    /// Whether the withheld routes of other zones are hidden from it.
+    pub filtered: bool,
+}
+
+pub struct Guard {
+    database: IcDatabase,
+    /// The service and its databases own the guard.
+    service: Weak<Service>,
+    databases: Weak<Databases>,
+    /// The addresses in `NODE_IPS`.
+    nodes: BTreeSet<IpAddr>,
+    /// The addresses of the present members. It is a copy, as the writer asks for them and must not wait for Raft.
+    members: Mutex<BTreeSet<IpAddr>>,
+    rules: Mutex<RulesCache>,
+    judge: Mutex<Judge>,
+    refusals: Mutex<Refusals>,
+    log_limit: LogRateLimiter,
+}
+
+impl std::fmt::Debug for Guard {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(out, "Guard({})", self.database.short())
+    }
+}
+
+/// Returns what the members of a node announce to other members.
+pub fn announcement() -> Announcement {
+    let mut announcement = ClusteredDatabase::announcement();
+    announcement.features.insert(GUARD.to_owned());
+    announcement
+}
+
+fn ip_of(address: &str) -> Option<IpAddr> {
+    let (ip, _) = address.parse::<Address>().ok()?.ip_and_port()?;
+    Some(ip.to_canonical())
+}
+
+impl Guard {
+    /// Makes a guard the policy of a server that has neither its database nor clients yet. `nodes` are the addresses in
+    /// `NODE_IPS`. The caller must run [`Guard::keep_up`].
+    pub fn install(database: IcDatabase, server: &ServerContext, nodes: &[IpAddr]) -> Arc<Guard> {
+        let guard = Arc::new(Guard {
+            database,
+            service: Arc::downgrade(&server.service),
+            databases: Arc::downgrade(&server.databases),
+            nodes: nodes.iter().map(IpAddr::to_canonical).collect(),
+            members: Mutex::default(),
+            rules: Mutex::default(),
+            judge: Mutex::default(),
+            refusals: Mutex::default(),
+            log_limit: LogRateLimiter::new(),
+        });
+        server.service.set_policy(guard.clone());
+        guard
+    }
+
+    /// Returns the rules of the committed version. There are none while the database has no data.
+    pub fn rules(&self) -> Arc<Rules> {
+        let service = self.service.upgrade();
+        let database = service.and_then(|it| it.database(self.database.database()));
+        database.map_or_else(Arc::default, |it| self.rules_of(&it.committed().version))
+    }
+
+    fn rules_of(&self, version: &Version) -> Arc<Rules> {
+        self.rules.lock().rules_of(version)
+    }
+
+    /// Returns what this member has refused, or would have, since the mode last changed. It refuses connections that
+    /// arrive here, and transactions that it executes.
+    pub fn refusals(&self) -> Vec<Refusal> {
+        self.refusals.lock().all()
+    }
+
+    /// Returns the number of refusals since startup: real ones, or those that `report` has only shown.
+    pub fn refusal_count(&self, kind: RefusalKind, is_enforced: bool) -> u64 {
+        self.refusals.lock().total(kind, is_enforced)
+    }
+
+    /// Returns what the client of a session is, or `None` if the session has ended.
+    pub fn identity_of(&self, session: SessionId) -> Option<Caller> {
+        let peer = self.service.upgrade()?.peer_of(session)?;
+        Some(self.caller(&self.rules(), peer.as_deref()))
+    }
+
+    fn caller(&self, rules: &Rules, peer: Option<&Peer>) -> Caller {
+        let Some(peer) = peer else {
+            return Caller {
+                operator: true,
+                ..Caller::default()
+            };
+        };
+        let grant = rules.identify(Some(peer.address), peer.certificate.as_deref());
+        let operator = grant.is_some_and(|grant| grant.is_operator);
+        Caller {
+            address: Some(peer.address),
+            certificate: peer.certificate.clone(),
+            operator,
+            member: self.is_node(peer.address),
+            zones: grant.iter().flat_map(|it| it.zones.clone()).collect(),
+            filtered: rules.mode() == Mode::Enforce && !operator,
+        }
+    }
+
+    /// Returns whether an address is in `NODE_IPS` or that of a present member.
+    fn is_node(&self, address: IpAddr) -> bool {
+        self.nodes.contains(&address) || self.members.lock().contains(&address)
+    }
+
+    fn handle(&self) -> Option<DatabaseHandle> {
+        self.databases.upgrade()?.get(self.database.database())
+    }
+
+    fn node(&self) -> Option<Arc<Node>> {
+        match self.handle()? {
+            DatabaseHandle::Member(member) => member.node().cloned(),
+            DatabaseHandle::Standalone(_) => None,
+        }
+    }
+
+    /// Returns the Raft addresses of the other members that have not announced the guard: those of an earlier version,
+    /// `ovsdb-server`s, and those that were not connected since this one started.
+    pub fn members_without_guard(&self) -> Vec<String> {
+        self.unguarded_members(false)
+    }
+
+    fn unguarded_members(&self, only_connected: bool) -> Vec<String> {
+        let Some(node) = self.node() else {
+            return Vec::new();
+        };
+        let has_guard = |server| {
+            server == node.identity().server_id
+                || (node.announcement(server)).is_some_and(|it| it.has_feature(GUARD))
+        };
+        let others = node.members().into_iter().filter(|(id, _)| !has_guard(*id));
+        let others = others.filter(|(id, _)| !only_connected || node.is_connected(*id));
+        others.map(|(_, address)| address).collect()
+    }
+
+    /// Returns the addresses from which members are connected to the Raft port, and could not connect again under
+    /// `enforce`. That happens behind NAT.
+    pub fn unlisted_member_sources(&self) -> Vec<IpAddr> {
+        let sources = self.node().map(|node| node.member_sources());
+        let sources: BTreeSet<IpAddr> = sources
+            .iter()
+            .flatten()
+            .filter_map(|it| ip_of(it))
+            .collect();
+        let rules = self.rules();
+        let is_unlisted =
+            |address: &IpAddr| !self.may_be_server(&rules, &Peer::new(*address, None));
+        sources.into_iter().filter(is_unlisted).collect()
+    }
+
+    /// Returns whether `enforce` lets a host talk to the Raft port.
+    fn may_be_server(&self, rules: &Rules, peer: &Peer) -> bool {
+        let caller = self.caller(rules, Some(peer));
+        caller.member || caller.operator
+    }
+}

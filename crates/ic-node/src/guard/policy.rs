@@ -1,0 +1,191 @@
+//! The guard's answers to the server.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
+use ic_guard::rules::{Grant, Mode, Rules};
+use ovsdb::{Error, Schema, Tag};
+use ovsdb_engine::{Amendments, Proposed, Version};
+use ovsdb_raft::wire::transport::PeerAdmission;
+use ovsdb_server::policy::{Access, Peer, Policy, PrivateRows, Privilege, Sender};
+use ovsdb_util::blocking::{self, block_if_many_rows};
+
+use super::{Guard, Refusal, RefusalKind};
+
+fn grant_of<'a>(rules: &'a Rules, peer: &Peer) -> Option<&'a Grant> {
+    rules.identify(Some(peer.address), peer.certificate.as_deref())
+}
+
+impl Guard {
+    /// Returns the access that a client has under `enforce`.
+    fn enforced_access(&self, rules: &Rules, peer: &Peer) -> Access {
+        match grant_of(rules, peer) {
+            Some(grant) if grant.is_operator => Access::Full,
+            Some(grant) => Access::Limited(grant.zones.clone()),
+            None if self.is_node(peer.address) => Access::Limited(BTreeSet::new()),
+            None => Access::Denied,
+        }
+    }
+
+    /// Records and logs a refusal. Returns the text for the client.
+    fn refuse(
+        &self,
+        kind: RefusalKind,
+        rules: &Rules,
+        peer: &Peer,
+        violation: Option<Violation>,
+    ) -> String {
+        let zones = grant_of(rules, peer)
+            .map(|it| it.zones.clone())
+            .unwrap_or_default();
+        let host = peer.address;
+        let details = match (&violation, kind) {
+            (Some(violation), _) => violation.details(host, &zones),
+            (None, RefusalKind::Raft) => format!(
+                "guard: host {host} may not connect to the Raft port; add it to NODE_IPS, or with `ovn-ic-db guard operator`"
+            ),
+            (None, _) => format!(
+                "guard: host {host} (in no rule) may not connect; add it with `ovn-ic-db guard zone` or `ovn-ic-db guard operator`"
+            ),
+        };
+        let (what, table, owner) = violation
+            .map(|it| (it.what, it.table, it.owner))
+            .unwrap_or_default();
+        let (is_enforced, now) = (rules.mode() == Mode::Enforce, SystemTime::now());
+        let is_new = self.refusals.lock().add(Refusal {
+            kind,
+            is_enforced,
+            address: host,
+            certificate: peer.certificate.clone(),
+            zones: zones.into_iter().collect(),
+            table,
+            owner,
+            what,
+            count: 1,
+            first: now,
+            last: now,
+        });
+        if is_new && self.log_limit.allow().is_some() {
+            let outcome = if is_enforced {
+                "refused"
+            } else {
+                "would be refused"
+            };
+            tracing::warn!(
+                db = self.database.short(),
+                "{outcome}: {}",
+                details.escape_debug()
+            );
+        }
+        details
+    }
+}
+
+impl PeerAdmission for Guard {
+    fn admits_server(&self, peer: &Peer, is_new: bool) -> bool {
+        let rules = self.rules();
+        if rules.mode() == Mode::Off || self.may_be_server(&rules, peer) {
+            return true;
+        }
+        if is_new || rules.mode() == Mode::Enforce {
+            self.refuse(RefusalKind::Raft, &rules, peer, None);
+        }
+        rules.mode() == Mode::Report
+    }
+}
+
+impl Policy for Guard {
+    fn database(&self) -> &str {
+        self.database.database()
+    }
+
+    fn lock_name(&self) -> &str {
+        SHARED_WORK_LOCK
+    }
+
+    fn private_rows(&self, schema: &Schema) -> Option<PrivateRows> {
+        Some(PrivateRows {
+            public: judge::withheld_filter(schema)?,
+            rules: judge::global_table(schema)?,
+        })
+    }
+
+    fn is_enforced(&self, version: &Version) -> bool {
+        self.rules_of(version).mode() == Mode::Enforce
+    }
+
+    fn access(&self, version: &Version, peer: &Peer) -> Access {
+        let rules = self.rules_of(version);
+        match rules.mode() {
+            Mode::Enforce => self.enforced_access(&rules, peer),
+            Mode::Off | Mode::Report => Access::Open,
+        }
+    }
+
+    fn admit(&self, version: &Version, peer: &Peer) -> Access {
+        let rules = self.rules_of(version);
+        if rules.mode() != Mode::Off && self.enforced_access(&rules, peer) == Access::Denied {
+            self.refuse(RefusalKind::Connection, &rules, peer, None);
+        }
+        self.access(version, peer)
+    }
+
+    fn check(&self, version: &Version, peer: &Peer, privilege: Privilege) -> Result<(), Error> {
+        let rules = self.rules_of(version);
+        let what = match (privilege, grant_of(&rules, peer)) {
+            _ if rules.mode() == Mode::Off => return Ok(()),
+            (
+                _,
+                Some(Grant {
+                    is_operator: true, ..
+                }),
+            )
+            | (Privilege::Lock, Some(_)) => return Ok(()),
+            // The owner of a lock has work to do for all zones, and this host could not do it.
+            (Privilege::Lock, None) => "take a lock",
+            (Privilege::Steal, _) => "steal a lock",
+            (Privilege::Convert, _) => "convert the database",
+        };
+        let details = self.refuse(
+            RefusalKind::Write,
+            &rules,
+            peer,
+            Some(Violation::of_request(what)),
+        );
+        match rules.mode() {
+            Mode::Enforce => Err(Error::new(Tag::PermissionError, details)),
+            Mode::Off | Mode::Report => Ok(()),
+        }
+    }
+
+    fn review(&self, proposed: Proposed<'_>, sender: Option<&Sender>) -> Result<Amendments, Error> {
+        let rules = self.rules_of(proposed.before);
+        let author = sender.map(|sender| Author {
+            address: sender.peer.address,
+            certificate: sender.peer.certificate.as_deref(),
+            owns_lock: sender.owns_lock,
+        });
+        let verdict = {
+            let mut judge = blocking::lock(&self.judge);
+            let rows = judge.rows_to_read(proposed, &rules);
+            block_if_many_rows(rows, || {
+                judge.judge(proposed, author, &|it| self.rules_of(it))
+            })
+        };
+        let refuse = |violation| {
+            let peer = &sender?.peer;
+            Some(self.refuse(RefusalKind::Write, &rules, peer, Some(violation)))
+        };
+        match verdict {
+            Verdict::Refused(violation) => {
+                let details = refuse(violation).unwrap_or_default();
+                Err(Error::new(Tag::PermissionError, details))
+            }
+            Verdict::Allowed { marks, reported } => {
+                reported.and_then(refuse);
+                Ok(marks)
+            }
+        }
+    }
+}

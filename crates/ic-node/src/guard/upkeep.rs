@@ -1,0 +1,113 @@
+//! What the guard does between requests: it follows the rules and the members.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_guard::judge::CHECK_MARKS;
+use ic_guard::rules::{Mode, Rules};
+use ovsdb_server::own_transaction;
+use ovsdb_server::service::Service;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{Guard, ip_of};
+
+/// Time between two looks at the rules and the members. A session whose access has changed is closed that late at most.
+/// Its requests go by the new rules at once.
+const INTERVAL: Duration = Duration::from_millis(250);
+/// Minimum time between two checks of all marks.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The last check of all marks since this server became the leader.
+struct Check {
+    at: Instant,
+    /// Sequence number of the checked version.
+    sequence: u64,
+    /// Whether a member without the guard could write afterwards.
+    is_provisional: bool,
+}
+
+impl Guard {
+    /// Closes sessions whose access has changed, and corrects marks that a server without the guard has left out. Ends
+    /// with the service.
+    pub async fn keep_up(self: Arc<Self>) {
+        let mut known = Arc::<Rules>::default();
+        let mut check = None;
+        loop {
+            let (rules, has_other_members) = (self.rules(), self.update_members());
+            // A client that has changed its own access gets the reply meanwhile.
+            sleep(INTERVAL).await;
+            let Some(service) = self.service.upgrade() else {
+                return;
+            };
+            let mode = rules.mode();
+            let has_other_rules = !Arc::ptr_eq(&rules, &known) && rules != known;
+            if (has_other_rules || has_other_members) && mode.max(known.mode()) == Mode::Enforce {
+                service.policy_changed();
+            }
+            if mode != known.mode() {
+                let is_enforced = mode == Mode::Enforce;
+                (self.refusals.lock())
+                    .retain(|it| mode != Mode::Off && it.is_enforced == is_enforced);
+            }
+            let leads = self.handle().is_some_and(|database| database.leads());
+            if (!leads || mode == Mode::Off)
+                && let Some(mut judge) = self.judge.try_lock()
+            {
+                judge.forget();
+            }
+            match leads && !rules.stored().is_empty() {
+                true => self.check_marks(&service, &mut check).await,
+                false => check = None,
+            }
+            known = rules;
+        }
+    }
+
+    /// Copies the addresses of the members. Returns whether they have changed.
+    fn update_members(&self) -> bool {
+        let members = self.node().map(|node| node.members()).unwrap_or_default();
+        // A member whose file cannot be used knows none for the moment.
+        if members.is_empty() {
+            return false;
+        }
+        let addresses = members.values().filter_map(|it| ip_of(it)).collect();
+        let mut known = self.members.lock();
+        let has_changed = *known != addresses;
+        *known = addresses;
+        has_changed
+    }
+
+    /// Checks all marks once when this server takes over, and after changes while a connected member lacks the guard.
+    async fn check_marks(&self, service: &Service, last: &mut Option<Check>) {
+        if last
+            .as_ref()
+            .is_some_and(|it| it.at.elapsed() < CHECK_INTERVAL)
+        {
+            return;
+        }
+        let Some(database) = service.database(self.database.database()) else {
+            return;
+        };
+        let version = database.committed().version.clone();
+        let is_provisional = !self.unguarded_members(true).is_empty()
+            && self.rules_of(&version).mode() == Mode::Enforce;
+        let is_due = last.as_ref().is_none_or(|last| {
+            (is_provisional || last.is_provisional) && last.sequence != version.sequence()
+        });
+        if !is_due {
+            return;
+        }
+        let params = json!([self.database.database(), {"op": "comment", "comment": CHECK_MARKS}]);
+        // Without a quorum there is no result, and sessions still have to be closed meanwhile.
+        let execute = own_transaction::execute(&database, &version, params.to_string());
+        let is_done = tokio::time::timeout(CHECK_INTERVAL, execute)
+            .await
+            .is_ok_and(|it| it.is_ok());
+        *last = Some(Check {
+            at: Instant::now(),
+            sequence: if is_done { version.sequence() } else { 0 },
+            is_provisional: is_provisional || !is_done,
+        });
+    }
+}

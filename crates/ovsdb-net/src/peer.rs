@@ -1,0 +1,64 @@
+//! What is known of the other end of a network connection.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use crate::stream::Connection;
+
+/// Maximum length of a certificate's common name in bytes, four for each of the 64 characters of RFC 5280. A longer one
+/// is ignored, as the name is copied into messages and lists.
+const MAX_NAME: usize = 256;
+
+/// The host at the other end of a network connection.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Peer {
+    /// Its address. An IPv4 address is never in the mapped form.
+    pub address: IpAddr,
+    /// The common name of its certificate, or `None` if it has shown none.
+    pub certificate: Option<String>,
+}
+
+impl Peer {
+    pub fn new(address: IpAddr, certificate: Option<String>) -> Peer {
+        Peer {
+            address: address.to_canonical(),
+            certificate: certificate.filter(|name| name.len() <= MAX_NAME),
+        }
+    }
+
+    /// Returns the peer with a name such as `tcp:10.0.0.1:43210`, or `None` if the name contains no IP address.
+    pub fn named(name: &str, certificate: Option<String>) -> Option<Peer> {
+        let address = name.strip_prefix("tcp:").or(name.strip_prefix("ssl:"))?;
+        let address: SocketAddr = address.parse().ok()?;
+        Some(Peer::new(address.ip(), certificate))
+    }
+
+    /// Returns the peer of a connection, or `None` if it is on a Unix socket or in this process.
+    pub fn of(connection: &Connection) -> Option<Peer> {
+        let Connection { stream, peer } = connection;
+        Peer::named(peer, stream.peer_name()).or_else(|| {
+            // A TCP peer must not pass for a local one, even if it has disconnected already.
+            let address = stream.tcp()?.peer_addr();
+            let address = address.map_or(Ipv4Addr::UNSPECIFIED.into(), |it| it.ip());
+            Some(Peer::new(address, stream.peer_name()))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_is_read_from_the_name_of_a_connection() {
+        for (name, address) in [
+            ("tcp:10.0.0.1:43210", Some("10.0.0.1")),
+            ("ssl:[::ffff:10.0.0.1]:1", Some("10.0.0.1")),
+            ("tcp:[fe80::1%2]:1", Some("fe80::1")),
+            ("unix#7", None),
+            ("unix:10.0.0.1:1", None),
+        ] {
+            let peer = Peer::named(name, None).map(|peer| peer.address.to_string());
+            assert_eq!(peer.as_deref(), address, "{name}");
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! What the service's [policy](crate::policy) means for a session.
+
+use std::sync::Arc;
+
+use ovsdb::Error;
+
+use super::Session;
+use super::exit::SessionExit;
+use crate::counters::SessionEnd;
+use crate::locks::SessionId;
+use crate::policy::{Access, Peer, Privilege, Sender};
+use crate::service::Service;
+
+/// A client that is subject to the policy.
+pub(super) struct Supervised {
+    pub(super) peer: Arc<Peer>,
+    /// The access at the last check. It only shows a change: requests go by the rules of the moment.
+    access: Access,
+}
+
+impl Supervised {
+    /// Asks the policy about a new session. Returns `None` if the policy does not apply to it.
+    pub(super) fn admit(service: &Service, session: SessionId) -> Option<Supervised> {
+        let peer = service.peer_of(session).flatten()?;
+        let access = match service.policy_and_rules() {
+            Some((policy, now)) => policy.admit(&now.version, &peer),
+            None => Access::Open,
+        };
+        Some(Supervised { peer, access })
+    }
+
+    pub(super) fn is_denied(&self) -> bool {
+        self.access == Access::Denied
+    }
+}
+
+impl Session {
+    fn access(&self) -> Access {
+        let access = self.supervised.as_ref().and_then(|client| {
+            let (policy, now) = self.service.policy_and_rules()?;
+            Some(policy.access(&now.version, &client.peer))
+        });
+        access.unwrap_or(Access::Open)
+    }
+
+    /// Ends the session if the client has become another one. It stays when enforcement begins or ends, so that clients
+    /// that keep the rules do not notice that.
+    pub(super) fn check_access(&mut self) -> Result<(), SessionExit> {
+        let now = self.access();
+        let Some(client) = &mut self.supervised else {
+            return Ok(());
+        };
+        let before = std::mem::replace(&mut client.access, now.clone());
+        let must_end = match now {
+            _ if now == before => false,
+            Access::Open => false,
+            Access::Denied => true,
+            _ if before != Access::Open => true,
+            _ => self.memory.locks.bytes() > 0 && self.check_privilege(Privilege::Lock).is_err(),
+        };
+        if !must_end {
+            return Ok(());
+        }
+        // The client may have changed the rules itself, and waits for that reply.
+        self.send_answers();
+        self.send()?;
+        let why = "the access rules for this client have changed";
+        Err(SessionExit::Because(SessionEnd::Server, why.to_owned()))
+    }
+
+    pub(super) fn check_privilege(&self, privilege: Privilege) -> Result<(), Error> {
+        match (&self.supervised, self.service.policy_and_rules()) {
+            (Some(client), Some((policy, now))) => {
+                policy.check(&now.version, &client.peer, privilege)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the sender of this session's transactions, or `None` if the policy does not apply to it.
+    pub(super) fn sender(&self) -> Option<Sender> {
+        let peer = Arc::clone(&self.supervised.as_ref()?.peer);
+        let lock = self.service.policy()?.lock_name();
+        let owns_lock = self.service.is_lock_at(lock, &peer);
+        Some(Sender { peer, owns_lock })
+    }
+}
