@@ -83,7 +83,7 @@ groups:
           severity: critical
         annotations:
           summary: "Zones use the same address on a transit switch"
-          description: "They do not reach each other. Let one of them join again, as `ovn-ic-db doctor` says."
+          description: "Other zones reach only one of them directly. Let one of them join again, as `ovn-ic-db doctor` says."
 
       - alert: OvnIcDbNoGateway
         expr: max by (job, kind) (ovn_ic_db_findings{kind="no_gateway", severity="critical"}) > 0

@@ -57,9 +57,9 @@ fn caption(page: &Page, has_cards: bool) -> Markup {
         return html! { "As it was at " (utc(since, "%H:%M")) ". Zones keep the routes that they have." };
     }
     html! {
-        @if page.view.zones.len() == 1 { "Another zone that joins learns the subnets of this one." }
-        @else if page.groups.all_share_a_switch() { "Each zone learns the subnets of all others." }
-        @else { "Each zone learns the subnets of those that it shares a transit switch with." }
+        @if page.view.zones.len() == 1 { "Another zone that joins is offered the subnets of this one." }
+        @else if page.groups.all_share_a_switch() { "Each zone is offered the subnets of all others." }
+        @else { "Each zone is offered the subnets of those that it shares a transit switch with." }
         @if !has_cards { " Zones that are on the same switches share a box." }
     }
 }
@@ -69,11 +69,16 @@ fn switches(page: &Page) -> Markup {
         let switch = page.view.switches.iter().find(|switch| switch.name == name);
         switch.map_or(&[][..], |switch| &switch.subnets)
     };
+    let is_router = |name: &str| {
+        let mut switches = page.view.switches.iter();
+        switches.any(|switch| switch.name == name && switch.kind == "router")
+    };
     html! {
         ul.switches aria-label="Transit switches" {
             @for (index, switch) in page.groups.switches.iter().enumerate() {
                 li.{ "i" (index) } {
                     b { (name(switch)) }
+                    @if is_router(switch) { " " span.soft { "router" } }
                     @for subnet in subnets(switch) { " " span.addr.soft { (visible(subnet)) } }
                     (marks(page.marks.switch(switch).iter().copied()))
                 }
@@ -149,6 +154,8 @@ fn line(page: &Page, zone: &Zone, port: &Port) -> Markup {
         .position(|switch| *switch == port.switch);
     let is_off = matches!(zone.connection, Connection::Gone { .. })
         || zone.gateways.is_empty()
+        || (port.gateway.is_none()
+            && has(&page.marks.zone(&zone.name).own, FindingKind::NoGateway))
         || page.view.databases.iter().any(|database| !database.served);
     let marked = page.marks.zone(&zone.name).port(&port.switch);
     html! {

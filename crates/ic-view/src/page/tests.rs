@@ -115,7 +115,7 @@ fn numbers_stand_at_what_findings_are_about() {
         &seen(&picture),
         "
         Who learns from whom
-        Each zone learns the subnets of all others.
+        Each zone is offered the subnets of all others.
         ts 169.254.100.0/24
         ts1 169.254.101.0/24
         az1

@@ -62,7 +62,7 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
         FindingKind::AddressTwice,
         Severity::Critical,
         zones_key("address", zones, format!("{first_switch} {first_address}")),
-        on_switches(names(users.clone(), zones).plain(" use the same address on ")),
+        on_switches(names(users, zones).plain(" use the same address on ")),
         remedy,
     );
     let shown = addresses.iter().map(|it| Span::Address(it.1.to_string()));
@@ -72,8 +72,8 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
             " Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.",
         );
     }
-    issue.effect = on_switches(names(users, zones).plain(" do not reach each other over "))
-        .plain("; other zones reach only one of them there.");
+    issue.effect =
+        on_switches("Other zones reach only one of them directly over ".into()).plain(".");
     issue.commands = commands(zones, addresses, free);
     issue.subjects = zones
         .iter()

@@ -9,10 +9,10 @@ use ovsdb_util::text::shell_word;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::{NamedZone, hash};
 use super::{CONFLICT_GRACE, MISSING_GRACE, list};
-use crate::contents::Contents;
 use crate::contents::paths::{HopFault, TransitPort};
 use crate::contents::routes::Entrance;
-use crate::finding::Issue;
+use crate::contents::{Contents, uuid};
+use crate::finding::{Issue, column_argument};
 use crate::input::RowId;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Severity};
@@ -45,14 +45,22 @@ pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<I
             .filter(|(fault, _)| *fault == HopFault::LinkLocal);
         let switches: BTreeSet<&str> = link_local.map(|(_, it)| it.switch.as_str()).collect();
         Some(match switches.is_empty() {
-            true => unknown(zone, faults.iter().map(|(_, entrance)| *entrance)),
+            true => unknown(contents, zone, faults.iter().map(|(_, entrance)| *entrance)),
             false => without_ipv6(contents, zone, &switches, &mut added),
         })
     });
     issues.collect()
 }
 
-fn unknown<'a>(zone: &NamedZone, entrances: impl Iterator<Item = &'a Entrance>) -> Issue {
+fn unknown<'a>(
+    contents: &Contents,
+    zone: &NamedZone,
+    entrances: impl Iterator<Item = &'a Entrance> + Clone,
+) -> Issue {
+    // OVN 23.03 leaves the routes on a switch when the zone's port there is deleted, and other zones keep using them.
+    let switches = entrances.clone().map(|entrance| entrance.switch.as_str());
+    let left = switches.filter(|switch| contents.topology.routed_on(zone.id, switch).is_empty());
+    let left: BTreeSet<&str> = left.collect();
     let addresses: BTreeSet<_> = entrances.map(|entrance| &entrance.next_hop).collect();
     let addresses = addresses
         .into_iter()
@@ -73,6 +81,19 @@ fn unknown<'a>(zone: &NamedZone, entrances: impl Iterator<Item = &'a Entrance>) 
         "A next hop must be an address of the zone's own port on the same transit switch.".into();
     issue.effect = "Traffic to these subnets is lost.".into();
     issue.commands = zone.platform.ovn_ic_log(&zone.name);
+    if !left.is_empty() {
+        let names = left.iter().map(|name| Span::Name((*name).to_owned()));
+        let remedy = list(Text::from("Remove its routes on "), names, "switches");
+        issue.remedy = remedy.plain(", where it has no port any more.");
+        let remove = |switch: &&str| {
+            let (zone, switch) = (uuid(zone.id), column_argument("transit_switch", switch));
+            let find = format!(
+                "ovn-ic-sbctl --bare --columns=_uuid find Route availability_zone={zone} {switch}"
+            );
+            Command::new("", format!("{find} | xargs -r ovn-ic-sbctl destroy Route"))
+        };
+        issue.commands = left.iter().take(MAX_MENDED).map(remove).collect();
+    }
     issue.grace = MISSING_GRACE;
     issue
 }

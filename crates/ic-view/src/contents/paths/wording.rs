@@ -243,7 +243,7 @@ impl Contents {
         match direction.subnets {
             Some((arrived, all)) if all > 1 && arrived == all => {
                 notes.push(Text::new().plain(format!(
-                    "There is a path to all {all} subnets; this is the first."
+                    "There is a path to each of the {all} subnets; this is the first."
                 )));
             }
             Some((arrived, all)) if all > 1 => {
@@ -269,6 +269,9 @@ impl Contents {
 
     /// Returns what the rows do not show of a step.
     fn note(&self, step: &Step, to: &End) -> Option<Text> {
+        if step.fault.is_some() {
+            return None;
+        }
         let zone = self.zone_text(step.zone);
         let option = |route: &str, option: &str| {
             Text::from(route)

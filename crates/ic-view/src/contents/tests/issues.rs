@@ -134,7 +134,7 @@ fn zones_use_the_same_address() {
     let expected = "
         address-az1-az4 (critical): az1 and az4 use the same address on ts1
           Let az4 join again, with another address than 169.254.101.41: turn enable-ic off there, then on.
-          az1 and az4 do not reach each other over ts1; other zones reach only one of them there.
+          Other zones reach only one of them directly over ts1.
           Both have 169.254.101.41. Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
@@ -322,7 +322,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           about b
         address-az1-b (critical): az1 and b use the same address on ts
           Give the router port of b another address than 169.254.100.41.
-          az1 and b do not reach each other over ts; other zones reach only one of them there.
+          Other zones reach only one of them directly over ts.
           Both have 169.254.100.41.
           b$ ovn-nbctl set Logical_Router_Port \"$(ovn-nbctl get Logical_Switch_Port lsp-ts-b options:router-port | xargs)\" networks=169.254.100.254/24
           about az1 ts, b ts";

@@ -5,8 +5,10 @@
 
 use std::path::Path;
 
+use super::rows::id;
 use super::{changes, contents, describe};
 use crate::contents::Contents;
+use crate::input::Row;
 use crate::terminal;
 
 fn output(contents: &mut Contents, line: &str) -> String {
@@ -40,6 +42,36 @@ fn output(contents: &mut Contents, line: &str) -> String {
             String::new()
         }
     }
+}
+
+#[test]
+fn transit_router_and_requested_ports_need_no_gateway() {
+    let mut contents = contents(
+        "switch ts\ndatapath ts 1\nrouter tr\njoin az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16",
+    );
+    let request = |name: &str, networks: &str| Row::PortRequest {
+        name: name.to_owned(),
+        chassis: String::new(),
+        networks: networks.to_owned(),
+    };
+    let datapath = Row::Datapath {
+        switch: String::new(),
+        key: 2,
+        is_router: true,
+        owner: Some(id("router tr")),
+    };
+    contents.apply(changes(
+        "port az1 tr 100.65.0.5\nplain-port az2 ts 192.0.2.9 none other",
+    ));
+    let rows = [
+        datapath,
+        request("tr-az1", "100.65.0.1/30"),
+        request("lsp-ts-az2other", ""),
+    ];
+    contents.apply((1..).zip(rows.map(Some)));
+    assert_eq!(output(&mut contents, "findings"), "paths: All");
+    let ports = contents.zone("az1").expect("a zone").ports;
+    assert_eq!(ports[0].addresses, ["100.65.0.5", "100.65.0.1"]);
 }
 
 #[test]
