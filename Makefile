@@ -105,11 +105,13 @@ SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
 SOAK_SEED ?= $${CARGO_TARGET_DIR:-target}/soak-seed
 
-# In rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults
+# First the guard with real packets, in the combinations that `make test` leaves out.
+# Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults
 # in a cluster with writers and monitors, and a large snapshot. The first failure ends it. The next soak begins with the
 # round that failed or was stopped.
 soak: packages
 	$(CARGO) build --release -p ovn-ic-db
+	$(CARGO) test --release -p ovn-ic-db-tests --test packets guard:: -- --ignored
 	@end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
 	while [ "$$(date +%s)" -lt "$$end" ]; do \
 		seed=$$(cat $(SOAK_SEED) 2>/dev/null || date +%s | tee $(SOAK_SEED)); \
@@ -152,7 +154,7 @@ else
 	$${CARGO_TARGET_DIR:-target}/checked/simulate seeds --from $(FROM) --count $(SEEDS) $(if $(MIX),--mixture $(MIX))
 endif
 
-EARLIER ?= b4d61d3
+EARLIER ?= 06d7285
 
 # A cluster of the version EARLIER is upgraded node by node while clients write, and goes back.
 upgrade-test: packages build

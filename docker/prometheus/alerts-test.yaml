@@ -135,6 +135,29 @@ tests:
           - { labels: '{alertname="OvnIcDbTunnelConflict", kind="tunnel_address_twice"}', value: 1 }
           - { labels: '{alertname="OvnIcDbSwitchMissing", kind="switch_mismatch"}', value: 1 }
 
+  - name: the guard reports, and then enforces
+    interval: 1m
+    input_series:
+      - { series: 'ovn_ic_db_guard_mode{job="ovn-ic-db", instance="a", mode="enforce"}', values: "0x4 1x20" }
+      - { series: 'ovn_ic_db_guard_withheld_routes{job="ovn-ic-db", instance="a", zone="az1"}', values: "2x25" }
+      - { series: 'ovn_ic_db_guard_refusals_total{job="ovn-ic-db", instance="a", kind="write", mode="report"}', values: "0+1x4 4x20" }
+      - { series: 'ovn_ic_db_guard_refusals_total{job="ovn-ic-db", instance="a", kind="write", mode="enforce"}', values: "0x5 1x19" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="rule_broken", severity="critical"}', values: "0x12 1x12" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="rules_differ", severity="warning"}', values: "0x12 1x12" }
+    promql_expr_test:
+      - { expr: "ALERTS", eval_time: 4m, exp_samples: [] }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbGuardWithholds"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbGuardRefuses"}', value: 1 }
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbGuardWithholds"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbGuardBroken"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbGuardRulesDiffer"}', value: 1 }
+
   - name: a node returns with old data
     interval: 15s
     input_series:

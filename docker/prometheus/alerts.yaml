@@ -139,6 +139,41 @@ groups:
           summary: "A transit switch or router is missing in the southbound database"
           description: "No zone can use it. `ovn-ic-db doctor` says what to do."
 
+      - alert: OvnIcDbGuardBroken
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"rule_broken|member_unguarded", severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The guard does not work as its rules say"
+          description: "A rule does not parse, or a member runs a program without the guard. `ovn-ic-db guard` says which."
+
+      - alert: OvnIcDbGuardWithholds
+        expr: max by (job, zone) (ovn_ic_db_guard_withheld_routes) > 0 and on (job) ovn_ic_db_guard_mode{mode="enforce"} == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The guard withholds {{ $value }} routes of zone {{ $labels.zone }}"
+          description: "The other zones do not learn them. `ovn-ic-db guard` says why."
+
+      - alert: OvnIcDbGuardRefuses
+        expr: sum by (job, kind) (increase(ovn_ic_db_guard_refusals_total{mode="enforce"}[10m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "The guard has refused a host"
+          description: "A host is in no rule, or has tried to change rows that are not its own. `ovn-ic-db guard` and the log name it."
+
+      - alert: OvnIcDbGuardRulesDiffer
+        expr: max by (job, kind) (ovn_ic_db_findings{kind="rules_differ", severity="warning"}) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The two databases have different rules for the guard"
+          description: "Each goes by its own copy. `ovn-ic-db guard` has the command that makes them equal."
+
       - alert: OvnIcDbDecisionNeeded
         expr: >-
           ovn_ic_db_raft_decision_needed == 1

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType};
 
 use crate::process::wait_for;
 
@@ -40,6 +41,8 @@ pub struct Relay {
 #[derive(Debug)]
 struct Plan {
     server: SocketAddr,
+    /// The address that the server sees.
+    source: Ipv4Addr,
     /// The text by which the request is recognized.
     text: &'static [u8],
     moment: Moment,
@@ -58,15 +61,35 @@ impl Relay {
         moment: Moment,
         afterwards: Afterwards,
     ) -> Result<Relay> {
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
-        let address = listener.local_addr()?;
-        let plan = Arc::new(Plan {
+        Relay::with(Plan {
             server,
+            source: Ipv4Addr::UNSPECIFIED,
             text: text.as_bytes(),
             moment,
             afterwards,
             cut: AtomicBool::new(false),
-        });
+        })
+    }
+
+    /// Starts a proxy that closes nothing, and connects to the server from another loopback address.
+    ///
+    /// # Errors
+    /// If there is no free port.
+    pub fn from_host(server: SocketAddr, source: Ipv4Addr) -> Result<Relay> {
+        Relay::with(Plan {
+            server,
+            source,
+            text: b"",
+            moment: Moment::InRequest,
+            afterwards: Afterwards::Relayed,
+            cut: AtomicBool::new(true),
+        })
+    }
+
+    fn with(plan: Plan) -> Result<Relay> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let address = listener.local_addr()?;
+        let plan = Arc::new(plan);
         let shared = Arc::clone(&plan);
         std::thread::spawn(move || {
             for near in listener.incoming().flatten() {
@@ -101,7 +124,17 @@ impl Relay {
 
 impl Plan {
     fn serve(self: Arc<Self>, near: TcpStream) -> Result<()> {
-        let far = TcpStream::connect(self.server).context("the server")?;
+        let far = net::socket_with(
+            AddressFamily::INET,
+            SocketType::STREAM,
+            SocketFlags::CLOEXEC,
+            None,
+        )?;
+        net::bind(&far, &SocketAddr::from((self.source, 0)))?;
+        net::connect(&far, &self.server).context("the server")?;
+        let far = TcpStream::from(far);
+        far.set_nodelay(true)?;
+        near.set_nodelay(true)?;
         // Set when the next reply on this connection must not be forwarded.
         let drop_replies = Arc::new(AtomicBool::new(false));
         let back = {

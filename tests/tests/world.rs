@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use ovn_ic_db_tests::process::Program;
+use ovn_ic_db_tests::world::guarded::Guarded;
 use ovn_ic_db_tests::world::interconnect::{Standalone, standalone_faults};
 use ovn_ic_db_tests::world::newer_ovn;
 use ovn_ic_db_tests::world::report::{compare_transcripts, side_by_side, slower};
@@ -54,4 +55,12 @@ fn zones_converge_as_on_ovsdb_server() -> Result<()> {
     compare_with("ovn-ic-db", |folder| {
         Standalone::start(Program::OvnIcDb, folder)
     })
+}
+
+#[test]
+fn enforcing_guard_refuses_nothing_that_zones_do() -> Result<()> {
+    let folder = tempfile::Builder::new().prefix("interconnect-").tempdir()?;
+    let mut server = Guarded::start(folder.path())?;
+    run(&mut server, &mut standalone_faults())?;
+    server.check_nothing_refused()
 }

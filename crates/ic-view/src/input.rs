@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::clients::ClientReport;
+use crate::guard::GuardReport;
 use crate::view::{Platform, Role, Timestamp, Writer};
 
 /// A row's UUID.
@@ -87,6 +88,8 @@ pub enum Row {
         /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
         names_router: Option<bool>,
     },
+    /// A [`Row::Route`] that has the guard's mark.
+    Withheld(Box<Row>),
 }
 
 impl Row {
@@ -94,6 +97,7 @@ impl Row {
     pub fn zone(&self) -> Option<RowId> {
         match self {
             Row::Gateway { zone, .. } | Row::Port { zone, .. } | Row::Route { zone, .. } => *zone,
+            Row::Withheld(route) => route.zone(),
             _ => None,
         }
     }
@@ -168,6 +172,8 @@ pub struct MemberReport {
     pub clients: Option<ClientReport>,
     /// Since when it knows of its findings.
     pub findings: Vec<FindingStart>,
+    /// What its guard has refused, and its clients.
+    pub guard: GuardReport,
 }
 
 /// What runs a server.

@@ -12,6 +12,7 @@ pub mod contents;
 pub mod examples;
 pub mod finding;
 pub mod format;
+pub mod guard;
 pub mod input;
 pub mod learning;
 pub mod listing;

@@ -24,6 +24,10 @@ pub enum Side {
 pub trait Interconnect {
     /// Returns the value of `--db` for clients: one remote, or several with commas.
     fn remotes(&self, side: Side) -> String;
+    /// Returns the same for the clients on the host of a zone.
+    fn remotes_of_zone(&self, _zone: u8, side: Side) -> String {
+        self.remotes(side)
+    }
     /// Returns the Unix socket of a server for reading a database.
     fn socket(&self, side: Side) -> PathBuf;
     /// Stops all servers gracefully, and starts them again with the same files.

@@ -13,6 +13,7 @@ pub mod checks;
 pub mod ctl;
 pub mod daemon;
 pub mod database;
+pub mod guarded;
 pub mod home;
 pub mod interconnect;
 pub mod newer_ovn;

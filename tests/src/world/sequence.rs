@@ -39,7 +39,7 @@ impl<'a> World<'a> {
         let dir = tempfile::Builder::new().prefix("zones-").tempdir()?;
         let zone = |number: u8, path: &Path, server: &dyn Interconnect| {
             Zone::start(number, &path.join(format!("az{number}")), &|side| {
-                server.remotes(side)
+                server.remotes_of_zone(number, side)
             })
         };
         let zones = [

@@ -14,6 +14,7 @@ mod files;
 mod five;
 mod founding;
 mod greedy;
+mod guard_upgrade;
 mod ipv6;
 mod lost_reply;
 mod membership;

@@ -1,3 +1,4 @@
 //! Pods of three zones ping each other through real OVN and Open vSwitch. See `docs/dev/packets.md`.
 
+mod guard;
 mod stories;

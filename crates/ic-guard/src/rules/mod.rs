@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use network::NetworkMap;
-pub use network::{network_text, parse_network, parse_networks, route_prefix};
+pub use network::{network_text, parse_network, parse_networks, route_prefix, unquoted};
 pub use pattern::matches_pattern;
 pub use stored::{KEY_PREFIX, MODE_KEY, zone_key};
 
@@ -42,7 +42,7 @@ impl Mode {
     fn parse(value: &str) -> Option<Mode> {
         [Mode::Off, Mode::Report, Mode::Enforce]
             .into_iter()
-            .find(|mode| mode.as_str().eq_ignore_ascii_case(network::unquoted(value)))
+            .find(|mode| mode.as_str().eq_ignore_ascii_case(unquoted(value)))
     }
 }
 

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 const MAPPED_LENGTH: u8 = 96;
 
 /// Returns a text without the spaces, quotes and byte order mark around it.
-pub(super) fn unquoted(text: &str) -> &str {
+pub fn unquoted(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || "\"'‘’“”\u{feff}".contains(c))
 }
 

@@ -159,6 +159,7 @@ fn differ(old: &View, new: &View) -> bool {
     old.verdict != new.verdict
         || old.findings != new.findings
         || old.accepted != new.accepted
+        || old.guard != new.guard
         || old.switches != new.switches
         || old.zones != new.zones
         || old.events.last() != new.events.last()

@@ -30,6 +30,7 @@ pub const NAMES: &[&str] = &[
     REPORT,
     RECORD,
     crate::guard::ACCESS,
+    super::GUARD,
 ];
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.

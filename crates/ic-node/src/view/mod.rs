@@ -7,6 +7,7 @@
 mod counters;
 mod events_file;
 mod follow;
+mod guard;
 mod handle;
 mod methods;
 mod own_report;
@@ -36,6 +37,7 @@ use tokio::task::JoinHandle;
 
 use self::events_file::EventsFile;
 use self::follow::DatabaseFollower;
+use self::guard::Guards;
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::remembered::RememberedFile;
@@ -44,6 +46,7 @@ use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
 
 pub use self::counters::ROLL_CALL_KEY;
+pub use self::guard::GUARD;
 pub use self::handle::InterconnectionHandle;
 pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, TRACE, TraceReply, json};
 pub use self::rows::RowReader;
@@ -88,6 +91,7 @@ impl Interconnection {
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
         let handler = methods::handler(handle.clone());
+        let handler = driver.guards.answer_before(handler, handle.clone());
         for (_, server) in &servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
@@ -119,6 +123,7 @@ struct Driver {
     served: Vec<bool>,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     sessions: SessionReader,
+    guards: Guards,
     reporter: OwnReporter,
     schemas: Arc<Schemas>,
     /// Time of the last report.
@@ -167,6 +172,7 @@ impl Driver {
                 .collect(),
             served: vec![false; config.databases.len()],
             sessions: SessionReader::new(&config.databases),
+            guards: Guards(config.databases.clone()),
             servers: config.databases,
             reporter,
             schemas: config.schemas,
@@ -218,6 +224,9 @@ impl Driver {
         let report = self.due_report(now);
 
         let mut observer = self.handle.observer();
+        if !self.served.contains(&false) {
+            observer.set_rules(now, IcDatabase::BOTH.map(|it| self.guards.rules(it)));
+        }
         for commit in commits {
             observer.commit(commit);
         }
@@ -298,6 +307,7 @@ impl Driver {
         self.peers.set_hosts(&hosts);
         let mut report = self.reporter.report(now);
         report.ports = ports;
+        report.guard = self.guards.report(&report);
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());

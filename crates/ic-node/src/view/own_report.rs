@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
+use ic_view::guard::GuardReport;
 use ic_view::input::{DatabaseReport, Deployment, MemberReport, RaftMember, RaftReport};
 use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
@@ -145,6 +146,7 @@ impl OwnReporter {
             sightings: Vec::new(),
             clients: None,
             findings: Vec::new(),
+            guard: GuardReport::default(),
         }
     }
 }

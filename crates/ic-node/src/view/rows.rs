@@ -1,6 +1,7 @@
 //! Turns rows of the databases into those that the view is made from. Columns are found by name, once per schema: older
 //! schemas lack some of them.
 
+use ic_guard::mark::MARK_KEY;
 use ic_view::view::Platform;
 use ic_view::{acceptance, input};
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
@@ -93,7 +94,7 @@ impl RowReader {
     /// Returns a row, or `None` if the rows of its table do not matter.
     pub fn read(&self, table: TableId, row: &Row) -> Option<input::Row> {
         let columns = (*self.tables.get(table.index())?)?;
-        Some(match columns {
+        let read = match columns {
             Columns::Switch {
                 name,
                 other_config,
@@ -182,6 +183,14 @@ impl RowReader {
                 origin: text(row, origin),
                 names_router: names_router(row, external_ids),
             },
+        };
+        Some(match columns {
+            Columns::Route { external_ids, .. }
+                if map_value(row, external_ids, MARK_KEY).is_some() =>
+            {
+                input::Row::Withheld(Box::new(read))
+            }
+            _ => read,
         })
     }
 }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
 use ic_view::clients::{Rejection, Session, Side, Visit};
 use ic_view::view::Timestamp;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
-use ovsdb_server::service::{ClientSession, Service};
+use ovsdb_server::service::ClientSession;
 
 use super::follow::session_number;
 use super::milliseconds;
@@ -23,26 +24,32 @@ const RACES: &[&str] = &["timed out", "aborted", "not owner"];
 
 /// Reads the sessions of both databases.
 pub struct SessionReader {
-    /// Each database's service, and the end of the last session that was read.
-    services: Vec<(IcDatabase, Arc<Service>, Instant)>,
+    /// Each database's server, and the end of the last session that was read.
+    servers: Vec<(IcDatabase, Arc<ObservedServer>, Instant)>,
 }
 
 impl SessionReader {
     pub fn new(servers: &[(IcDatabase, Arc<ObservedServer>)]) -> SessionReader {
         let (servers, now) = (servers.iter(), Instant::now());
-        let services = servers.map(|(database, it)| (*database, Arc::clone(&it.service), now));
+        let servers = servers.map(|(database, it)| (*database, Arc::clone(it), now));
         SessionReader {
-            services: services.collect(),
+            servers: servers.collect(),
         }
     }
 
     /// Returns the open sessions of `ovn-ic`.
     pub fn open(&self, now: Timestamp) -> Vec<Session> {
         let mut sessions = Vec::new();
-        for (database, service, _) in &self.services {
-            let open = service.open_sessions().into_iter();
+        for (database, server, _) in &self.servers {
+            let open = server.service.open_sessions().into_iter();
             let open = open.filter(|session| is_ovn_ic(*database, &session.behavior));
-            sessions.extend(open.map(|session| describe(now, *database, session)));
+            // Only an enforced rule is evidence. Before that it may be wrong, which `guard enforce` has to notice.
+            let is_enforced = server.guard.rules().mode() == Mode::Enforce;
+            sessions.extend(open.map(|session| {
+                let caller = is_enforced.then(|| server.guard.identity_of(session.id));
+                let zones = caller.flatten().map(|caller| caller.zones);
+                describe(now, *database, session, zones.unwrap_or_default())
+            }));
         }
         sessions
     }
@@ -50,8 +57,8 @@ impl SessionReader {
     /// Returns the visits that have ended since the last call.
     pub fn visits(&mut self, now: Timestamp) -> Vec<Visit> {
         let mut visits = Vec::new();
-        for (database, service, read) in &mut self.services {
-            for (end, session) in service.sessions_ended_after(*read) {
+        for (database, server, read) in &mut self.servers {
+            for (end, session) in server.service.sessions_ended_after(*read) {
                 *read = end.max(*read);
                 if session.behavior.monitor(server_database::NAME).is_some() {
                     visits.push(Visit {
@@ -95,7 +102,12 @@ fn is_ovn_ic(database: IcDatabase, behavior: &Behavior) -> bool {
     has_tables && behavior.is_change_aware && !behavior.has_requested_lock
 }
 
-fn describe(now: Timestamp, database: IcDatabase, session: ClientSession) -> Session {
+fn describe(
+    now: Timestamp,
+    database: IcDatabase,
+    session: ClientSession,
+    zones: Vec<String>,
+) -> Session {
     let behavior = &session.behavior;
     // Each transaction of an ovn-ic has a comment with such a line.
     let mut lines = behavior.comment.lines();
@@ -106,7 +118,7 @@ fn describe(now: Timestamp, database: IcDatabase, session: ClientSession) -> Ses
         id: session_number(database, session.id),
         side: side(database),
         since: now.saturating_sub(milliseconds(session.age)),
-        zones: Vec::new(),
+        zones,
         claimed_zone: claimed_zone.map(str::to_owned),
         rejection: rejection.map(|rejection| Rejection {
             error: rejection.error.clone(),

@@ -3,6 +3,7 @@
 //! A change costs the logarithm of the number of rows. Summaries and issues are made when they are asked for, from what
 //! has changed since, and kept until the next change. So a changed route costs no look at the routes of other zones.
 
+mod advertised;
 mod claims;
 mod issues;
 mod name_order;
@@ -240,6 +241,8 @@ impl Contents {
                         .take_if(|it| it.ports.iter().any(|port| port.name == *name));
                 }
             }
+            // No other zone sees it, so it is no overlap and no subnet.
+            Row::Withheld(_) => {}
         }
     }
 

@@ -131,7 +131,14 @@ fn add_row(
             next_hop,
             origin,
             route_table: table,
+            withheld: false,
         }),
+        Row::Withheld(route) => {
+            add_row(zone, &route, rows, requested_chassis);
+            if let Some(route) = zone.routes.last_mut() {
+                route.withheld = true;
+            }
+        }
         _ => {}
     }
 }

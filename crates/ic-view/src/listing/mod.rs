@@ -97,6 +97,9 @@ pub(crate) struct ListedRoute {
     pub next_hop: String,
     pub origin: String,
     pub route_table: String,
+    /// Whether the guard hides it from the other zones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub withheld: bool,
 }
 
 impl Listing {

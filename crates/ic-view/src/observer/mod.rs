@@ -13,6 +13,7 @@ mod counting;
 mod events;
 mod finding_events;
 mod gateway_changes;
+mod guard;
 mod history;
 mod load;
 mod location;
@@ -46,6 +47,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use crate::clients::Session;
 use crate::contents::Contents;
 use crate::finding::Issue;
+use crate::guard::GuardObserver;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
 use crate::text::Text;
 use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
@@ -91,6 +93,7 @@ pub struct Observer {
     /// Former names of the zones that have changed since the last tick. They are forgotten unless a zone still has them.
     former_names: BTreeSet<String>,
     zones: ZoneList,
+    guard: GuardObserver,
     tracker: Tracker,
     acceptances: Acceptances,
     finding_events: FindingEvents,
@@ -123,6 +126,7 @@ impl Observer {
             last_changes: HashMap::new(),
             former_names: BTreeSet::new(),
             zones: ZoneList::default(),
+            guard: GuardObserver::default(),
             tracker: Tracker::default(),
             acceptances: Acceptances::default(),
             finding_events: FindingEvents::default(),
@@ -144,6 +148,7 @@ impl Observer {
     pub fn commit(&mut self, commit: Commit) {
         let Commit { time, origin, rows } = commit;
         self.acceptances.apply(&rows);
+        self.guard.commit(&self.contents, &rows);
         if self.started.is_none() && origin.is_none() {
             self.contents.apply(rows);
             return;
@@ -210,6 +215,7 @@ impl Observer {
 
     /// Takes the report of a member, or of this server.
     pub fn report(&mut self, now: Timestamp, mut report: MemberReport) {
+        self.guard.report(now, &mut report);
         if report.host == self.host {
             self.load.add(now, &report);
         } else {
@@ -347,6 +353,7 @@ impl Observer {
         }
         let starts = self.peers.finding_starts().chain(&self.former_findings);
         self.tracker.set_known_starts(starts);
+        self.guard.tick(now, &self.contents);
         let issues = self.issues(now, &sightings);
         self.tracker.update(now, issues, &self.acceptances);
         self.add_finding_events(now, is_start);
@@ -384,6 +391,7 @@ impl Observer {
         issues.extend(of_rows.cloned());
         self.contents.forget_fleeting_routes();
         self.add_client_issues(now, sightings, &mut issues);
+        self.guard.explain(now, &mut issues);
         issues
     }
 
@@ -426,6 +434,7 @@ impl Observer {
             findings,
             events: self.events.by_time(),
             load: self.load.series(),
+            guard: self.guard.view(),
         };
         reservations::qualify_verdict(view)
     }

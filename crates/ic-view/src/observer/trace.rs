@@ -17,6 +17,7 @@ impl Observer {
             trace.remedy = finding.remedy.clone();
             trace.commands.clone_from(&finding.commands);
         }
+        self.guard.explain_trace(&self.contents, &mut trace);
         let legs = trace.ways.iter_mut().flat_map(|way| &mut way.legs);
         if let Some(link) = legs.flat_map(|leg| &mut leg.links).find(|it| it.is_missing) {
             link.since = finding.map(|finding| finding.since);

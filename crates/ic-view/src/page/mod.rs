@@ -5,6 +5,7 @@ mod databases;
 mod elements;
 mod events;
 mod findings;
+mod guard;
 mod layout;
 mod marks;
 mod overlap;
@@ -129,6 +130,7 @@ pub fn render(view: &View) -> String {
                     (acceptances::acceptances(view))
                     (trace::form(view))
                     (zones::ZoneTable(&page))
+                    (guard::guard(view))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {
                         span { "The same in a terminal: " code { "ovn-ic-db status" } } " "
@@ -147,6 +149,7 @@ fn header(page: &Page) -> Markup {
     let sections = [
         ("trace", "Trace", !view.zones.is_empty()),
         ("zones", "Zones", !view.zones.is_empty()),
+        ("guard", "Guard", guard::active(view).is_some()),
         ("databases", "Databases", true),
         ("events", "Events", !view.events.is_empty()),
     ];

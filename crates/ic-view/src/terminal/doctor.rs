@@ -44,6 +44,7 @@ pub fn doctor(view: &View) -> String {
         out.push('\n');
         write_item(&mut out, "", &sentence(note, &[]));
     }
+    super::guard::write_hint(&mut out, view);
     write_checks(&mut out, UNSEEN, &unseen::checks(view));
     out
 }

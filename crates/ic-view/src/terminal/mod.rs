@@ -8,6 +8,7 @@ mod acceptances;
 mod doctor;
 mod events;
 mod findings;
+mod guard;
 mod members;
 mod names;
 mod removal;
@@ -26,6 +27,7 @@ mod tests;
 
 pub use doctor::doctor;
 pub use events::{EventLog, events};
+pub use guard::{guard, guard_summary};
 pub use members::members;
 pub use removal::{OtherRows, zone_removal, zone_removal_refusal};
 pub use status::status;

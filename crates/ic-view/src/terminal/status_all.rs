@@ -16,7 +16,7 @@ use crate::view::{FindingKind, Subject, View};
 const SWITCHES: [&str; 5] = ["NAME", "KIND", "TUNNEL KEY", "PORTS", "ROUTES"];
 const GATEWAYS: [&str; 3] = ["GATEWAY", "HOST", "TUNNELS"];
 const PORTS: [&str; 6] = ["PORT", "ON", "GATEWAY", "KEY", "TYPE", "ADDRESS"];
-const ROUTES: [&str; 5] = ["ROUTE", "OVER", "NEXT HOP", "ORIGIN", "TABLE"];
+const ROUTES: [&str; 6] = ["ROUTE", "OVER", "NEXT HOP", "ORIGIN", "TABLE", "GUARD"];
 
 const SWITCH_INDENT: usize = 2;
 const ZONE_INDENT: usize = 4;
@@ -140,5 +140,6 @@ fn route(route: &ListedRoute) -> Vec<Cell> {
         &route.next_hop,
         &route.origin,
         &route.route_table,
+        if route.withheld { "withheld" } else { "" },
     ])
 }

@@ -149,6 +149,18 @@ pub enum FindingKind {
     TunnelMismatch,
     /// A prefix or an address cannot be read.
     InvalidRow,
+    /// The guard withholds routes of a zone, or would.
+    RoutesWithheld,
+    /// The guard refuses writes of a host, or would.
+    WriteRefused,
+    /// The guard closes the connections of a host, or would.
+    HostRefused,
+    /// A rule of the guard does not parse.
+    RuleBroken,
+    /// The two databases have different rules.
+    RulesDiffer,
+    /// A member runs a program without the guard, while the guard is enforcing.
+    MemberUnguarded,
     /// A member waits for an operator's decision.
     DecisionNeeded,
     /// A database has no quorum.
@@ -188,7 +200,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 36] = [
+    pub const ALL: [FindingKind; 42] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -213,6 +225,12 @@ impl FindingKind {
         FindingKind::NoPath,
         FindingKind::TunnelMismatch,
         FindingKind::InvalidRow,
+        FindingKind::RoutesWithheld,
+        FindingKind::WriteRefused,
+        FindingKind::HostRefused,
+        FindingKind::RuleBroken,
+        FindingKind::RulesDiffer,
+        FindingKind::MemberUnguarded,
         FindingKind::DecisionNeeded,
         FindingKind::NoQuorum,
         FindingKind::MemberGone,

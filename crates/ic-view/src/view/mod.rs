@@ -5,6 +5,7 @@
 
 mod evidence;
 mod findings;
+mod guard;
 mod later_versions;
 mod platform;
 mod role;
@@ -17,6 +18,10 @@ use serde::{Deserialize, Serialize};
 use crate::text::Text;
 pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
+pub use guard::{
+    GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
+    WithheldRoute,
+};
 pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
@@ -55,6 +60,8 @@ pub struct View {
     pub events: Vec<Event>,
     /// The last hour's load of this server.
     pub load: Vec<LoadSeries>,
+    /// The guard. `None` if the server has none.
+    pub guard: Option<GuardView>,
 }
 
 impl View {

@@ -1,7 +1,8 @@
 //! Finds a server of a database that has all data and accepts writes: a standalone server, the cluster's leader, or
 //! else a follower, which forwards writes to its leader.
 //!
-//! So a command on a member needs nothing but that member's Unix socket: no addresses, ports or keys of the others.
+//! So a command on a member needs nothing but that member's Unix socket: no addresses, ports or keys of the others. It
+//! prefers that socket to the other members' ports, where the guard does not take it for an operator.
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;
@@ -24,6 +25,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to wait for the Unix sockets of this machine's server, which may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(1);
+
+/// Why a follower is of no use.
+const NO_LEADER: &str = "is not the leader, and does not reach one";
 
 /// Which servers are acceptable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -104,14 +108,21 @@ impl ServerConnection {
                 .all(|remote| matches!(remote, Address::Unix(_)));
             let mut others: Vec<(Candidate, Address)> = Vec::new();
             for (remote, query) in query_all(remotes, database, reply_limit) {
+                let is_local = matches!(remote, Address::Unix(_));
                 let failure = match query.await {
                     Ok(Ok(candidate)) if candidate.leads => {
                         return Ok(candidate.into_connection(remote, LeaderAccess::Direct));
                     }
+                    Ok(Ok(candidate)) if is_local && candidate.is_connected_member => {
+                        all_unreachable = false;
+                        let _ = write!(failures, "\n  {remote}: {NO_LEADER}");
+                        others = vec![(candidate, remote)];
+                        break;
+                    }
                     Ok(Ok(candidate)) => {
                         all_unreachable = false;
                         others.push((candidate, remote.clone()));
-                        "is not the leader, and does not reach one".to_owned()
+                        NO_LEADER.to_owned()
                     }
                     Ok(Err(error)) => {
                         all_unreachable &= is_unreachable(&error);

@@ -1,5 +1,6 @@
 //! OVSDB client of the subcommands: selects servers, connects to them and fetches data.
 
+mod access;
 mod fetch;
 mod leader;
 mod nodes;

@@ -6,6 +6,7 @@ use ic_node::settings;
 use ic_node::settings::Environment;
 use ovsdb_daemon::settings::{Given, Sources, addresses};
 use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_net::client::source;
 
 use super::ServerAddresses;
 use super::remotes::RemotesError;
@@ -30,6 +31,10 @@ impl ServerAddresses {
         let mut own = list("LOCAL_IP")?;
         if own.is_empty() {
             own = list("POD_IP")?;
+        }
+        // The guard admits a member only from the address that it has in the cluster.
+        if let Some(address) = own.first() {
+            source::share(*address);
         }
         let transport = match settings::tls_enabled(environment)? {
             true => Transport::Ssl,

@@ -9,6 +9,7 @@ use ic_schemas::IcDatabase;
 
 mod cluster;
 mod doctor;
+mod guard;
 mod view;
 
 pub use cluster::{
@@ -16,6 +17,7 @@ pub use cluster::{
     TransferLeaderFlags,
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
+pub use guard::{GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
 pub use view::{
     EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
 };
@@ -70,6 +72,8 @@ pub enum Command {
     ///
     /// Exit status: 0 with a path both ways, 1 without one or without an answer, 2 for invalid arguments.
     Trace(TraceFlags),
+    /// Protect zones from each other's mistakes: show and set the rules, and enforce them
+    Guard(Box<GuardFlags>),
     /// Back up the databases of running servers to files
     Backup(BackupFlags),
     /// Restore backups to running servers or to new files
@@ -205,6 +209,9 @@ pub struct RestoreFlags {
     /// Show the changes without making them
     #[arg(long)]
     pub dry_run: bool,
+    /// Also restore the guard's rules and mode, instead of keeping the live ones
+    #[arg(long)]
+    pub with_rules: bool,
     /// Create new database files in this directory instead, for servers that are not running
     #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
     pub to: Option<PathBuf>,

@@ -7,6 +7,7 @@ mod compact;
 mod completions;
 mod doctor;
 mod events;
+mod guard;
 mod health;
 mod man;
 mod pki;
@@ -33,6 +34,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Events(flags)) => events::main(&flags),
         Some(Command::Doctor(flags)) => doctor::main(&flags),
         Some(Command::Trace(flags)) => trace::main(&flags),
+        Some(Command::Guard(flags)) => guard::main(&flags),
         Some(Command::Backup(flags)) => backup::main(&flags),
         Some(Command::Restore(flags)) => restore::main(&flags),
         Some(Command::Compact(flags)) => compact::main(&flags),

@@ -13,6 +13,7 @@ mod ending;
 mod environment;
 mod foreign;
 mod full_disk;
+mod guard;
 mod health;
 mod http;
 mod interconnection;

@@ -6,8 +6,9 @@ use serde_json::json;
 use super::registration::converged;
 use super::routes::new_route;
 use crate::process::wait_for;
+use crate::world::ctl::Ctl;
 use crate::world::database::DEADLINE;
-use crate::world::{Report, World};
+use crate::world::{Report, Side, World};
 
 /// Kills the second zone, checks the first one without it, removes the second zone's rows as Kube-OVN's script does,
 /// and starts the second zone again.
@@ -29,7 +30,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
         world.zones[0].wait_switch("lonely", false)
     })?;
 
-    report.check("clean-up: the commands succeed", || clean_up(world, "az2"))?;
+    report.check("clean-up: the commands succeed", || clean_up(world, 2))?;
     report.check("clean-up: only the other zone remains", || {
         // A follower of a cluster may lag.
         wait_for("one row of each table", DEADLINE, || {
@@ -50,29 +51,28 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     new_route(world, report, "10.33.0.0/24", "after the zone's return")
 }
 
-/// Removes a zone from the southbound database: first the rows that refer to the zone, then the row of the zone.
-fn clean_up(world: &World<'_>, zone: &str) -> Result<()> {
+/// Removes a zone from its own host: first the rows that refer to the zone, then the row of the zone.
+fn clean_up(world: &World<'_>, number: u8) -> Result<()> {
+    let zone = format!("az{number}");
+    let remotes = world.interconnect.remotes_of_zone(number, Side::Southbound);
+    let sbctl = Ctl::new("ovn-ic-sbctl", "ovn-ic", &remotes)?;
     let find = |table: &str, condition: &str| {
-        world.sbctl.run(&format!(
+        sbctl.run(&format!(
             "--format=csv --data=bare --no-heading --columns=_uuid find {table} {condition}"
         ))
     };
     let id = find("availability_zone", &format!("name={zone}"))?;
     let id = id.trim();
     ensure!(id.len() == 36, "expected one zone {zone}, got {id:?}");
-    let name = world
-        .sbctl
-        .run(&format!("get availability_zone {id} name"))?;
+    let name = sbctl.run(&format!("get availability_zone {id} name"))?;
     ensure!(name.trim() == zone, "expected zone {zone}, got {name}");
     for table in ["Gateway", "Route", "Port_Binding"] {
         let rows = find(table, &format!("availability_zone={id}"))?;
         ensure!(!rows.trim().is_empty(), "no {table} of {zone}");
         for row in rows.split_whitespace() {
-            world.sbctl.run(&format!("destroy {table} {row}"))?;
+            sbctl.run(&format!("destroy {table} {row}"))?;
         }
     }
-    world
-        .sbctl
-        .run(&format!("destroy availability_zone {id}"))?;
+    sbctl.run(&format!("destroy availability_zone {id}"))?;
     Ok(())
 }

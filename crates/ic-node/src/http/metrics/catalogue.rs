@@ -76,6 +76,13 @@ catalogue! {
     ZONE_GONE_ACCEPTED: Gauge "ovn_ic_db_zone_gone_accepted" ["zone"]
         "1 if the finding that the zone is gone is accepted, otherwise 0; not there while its connection is unknown.";
 
+    GUARD_MODE: Gauge "ovn_ic_db_guard_mode" ["mode"]
+        "1 for the mode that the guard has, 0 for the others.";
+    GUARD_WITHHELD: Gauge "ovn_ic_db_guard_withheld_routes" ["zone"]
+        "Prefixes of a zone that are withheld, or in mode report would be; not there for a zone without any.";
+    GUARD_REFUSALS: Counter "ovn_ic_db_guard_refusals_total" ["database", "kind", "mode"]
+        "What this server's guard has refused, or in mode report would have.";
+
     TRANSACTIONS: Counter "ovn_ic_db_transactions_total" ["database", "executed", "outcome"]
         "Transactions of this server's clients, executed here or by the leader.";
     MEMBER_TRANSACTIONS: Counter "ovn_ic_db_member_transactions_total" ["database", "outcome"]

@@ -11,17 +11,20 @@ use super::catalogue::{
 use super::exposition::{Exposition, float};
 
 /// Maximum number of zones with samples of their own, as Prometheus keeps a time series for each.
-const MAX_ZONES: usize = 100;
+pub const MAX_ZONES: usize = 100;
 
 /// Maximum length of a zone's name in a label, in bytes. Zones with longer names are among [`OTHER_ZONES`].
 const MAX_NAME: usize = 1000;
 
 /// The label of the zones without samples of their own.
-const OTHER_ZONES: &str = "(others)";
+pub const OTHER_ZONES: &str = "(others)";
 
 /// Adds the metrics of a view.
 pub fn add(exposition: &mut Exposition, view: &View) {
     add_zones(exposition, view);
+    if let Some(guard) = &view.guard {
+        super::guard::add_view(exposition, guard);
+    }
     for kind in FindingKind::ALL {
         let name = kind.name();
         for severity in [Severity::Critical, Severity::Warning] {
@@ -64,8 +67,7 @@ fn add_zones(exposition: &mut Exposition, view: &View) {
     let mut others = ZoneSample::default();
     for zone in gone.into_iter().chain(rest) {
         let sample = ZoneSample::of(zone, accepted.contains(zone.name.as_str()));
-        let is_label = (1..=MAX_NAME).contains(&zone.name.len()) && zone.name != OTHER_ZONES;
-        if is_label && named < MAX_ZONES {
+        if is_label(&zone.name) && named < MAX_ZONES {
             named += 1;
             sample.add_to(exposition, &zone.name);
         } else {
@@ -73,6 +75,11 @@ fn add_zones(exposition: &mut Exposition, view: &View) {
         }
     }
     others.add_to(exposition, OTHER_ZONES);
+}
+
+/// Returns whether a zone's name can be a label.
+pub fn is_label(name: &str) -> bool {
+    (1..=MAX_NAME).contains(&name.len()) && name != OTHER_ZONES
 }
 
 /// What is known of one zone or of several together.

@@ -5,6 +5,7 @@ mod clients;
 mod data;
 mod exposition;
 mod file;
+mod guard;
 mod interconnection;
 mod process;
 mod raft;
@@ -67,6 +68,7 @@ fn add_database(exposition: &mut Exposition, database: IcDatabase, server: &Obse
         clients::add_transactions(exposition, name, &database);
     }
     clients::add_sessions(exposition, name, &server.service);
+    guard::add_refusals(exposition, name, &server.guard);
     if let Some(handle) = &handle {
         file::add(exposition, name, handle);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ic_node::view::RowReader;
 use ic_schemas::IcDatabase;
-use ic_view::input::{Commit, RowChange};
+use ic_view::input::{Commit, Row, RowChange};
 use ic_view::listing::{DatabaseRows, RowsResult};
 use ic_view::observer::Observer;
 use ic_view::view::{Timestamp, View};
@@ -95,6 +95,12 @@ pub fn make_view(
     zone: Option<&str>,
 ) -> Result<View, String> {
     let mut rows = southbound?.rows;
+    // A server without the view has no guard either, and publishes the marked routes.
+    for (_, row) in &mut rows {
+        if let Some(Row::Withheld(route)) = row {
+            *row = Some((**route).clone());
+        }
+    }
     let reports = Reports::of(summaries);
     let mut observer = Observer::new(reports.own.host.clone());
     match northbound {

@@ -135,6 +135,11 @@ async fn export(
     progress.clear();
     let fetched = fetched
         .with_context(|| format!("{}: no answer within {} s", leader.remote, limit.as_secs()))??;
+    // Asked after the fetch, as the guard may have begun to enforce during it.
+    leader
+        .check_unfiltered(limit)
+        .await
+        .context("nothing was written")?;
     Ok(DatabaseExport {
         database,
         remote: leader.remote,

@@ -20,7 +20,7 @@ use crate::client::ServerAddresses;
 use crate::client::view_query::record;
 use crate::command_line::{DatabaseFilter, DecisionFlags};
 use crate::commands::backup;
-use crate::commands::restore::{BackupFile, RestoreTarget, restore_one};
+use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one, rules_of};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
@@ -160,14 +160,19 @@ async fn keep_this(
     limit: Duration,
 ) -> anyhow::Result<String> {
     let UndecidedDatabase { database, file, .. } = undecided;
-    let remotes = ServerAddresses::from_addresses(
-        undecided.servers.clone(),
-        &undecided.keys,
-        &Environment::of_process(),
-    )?;
+    let at = |servers| {
+        ServerAddresses::from_addresses(servers, &undecided.keys, &Environment::of_process())
+    };
+    let mut remotes = at(undecided.servers.clone())?;
     // Detects most errors before anything is changed.
     let backup = read_file(*database, file).context("nothing was changed")?;
-    RestoreTarget::prepare(backup, &remotes, limit).await?;
+    let mut target = RestoreTarget::prepare(backup, RulesSource::Live, &remotes, limit).await?;
+    let access = target.server().guard_access(limit).await?;
+    if access.is_some_and(|access| access.caller.filtered) {
+        // The other cluster's guard takes this host for an operator only at the socket of its own member.
+        let socket = directory.join(Directories::socket_name(*database));
+        remotes = at(vec![Address::Unix(socket.to_string_lossy().into_owned())])?;
+    }
 
     // Clients may write to the file until the server joins the other cluster, so it is read again.
     let renamed = join_other(directory, *database, limit).await?;
@@ -196,7 +201,12 @@ async fn restore_to_other_cluster(
     limit: Duration,
 ) -> anyhow::Result<String> {
     let name = backup.database.database();
-    let mut target = RestoreTarget::prepare(backup, remotes, limit).await?;
+    // Data without rules must not turn off the other cluster's guard.
+    let rules = match rules_of(&backup.version).stored().is_empty() {
+        true => RulesSource::Live,
+        false => RulesSource::Backup,
+    };
+    let mut target = RestoreTarget::prepare(backup, rules, remotes, limit).await?;
     let mut saved: Option<PathBuf> = None;
     let changes = restore_one(&mut target, remotes, limit, |present| {
         let comment = "saved before it was replaced";

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::backup_file::BackupFile;
 use super::convert::convert_losslessly;
 use super::difference::Difference;
+use super::live_rules::{self, RulesSource};
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
 use super::{live_values, size};
@@ -30,6 +31,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// A backup, and the server whose data it replaces.
 pub struct RestoreTarget {
     backup: BackupFile,
+    rules: RulesSource,
     leader: ServerConnection,
     present: Fetched,
     difference: Difference,
@@ -46,6 +48,7 @@ impl RestoreTarget {
     /// server.
     pub async fn prepare(
         backup: BackupFile,
+        rules: RulesSource,
         remotes: &ServerAddresses,
         limit: Duration,
     ) -> anyhow::Result<RestoreTarget> {
@@ -65,6 +68,7 @@ impl RestoreTarget {
         let (wanted, key_changes) = convert_losslessly(&backup.version, present.version.schema())
             .and_then(|wanted| live_values::keep(&present.version, wanted))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
+        let wanted = live_rules::keep(&present.version, wanted, rules)?;
         let difference = Difference::between(&present.version, &wanted);
         let transaction = params(&present, &difference);
         if !difference.is_empty() {
@@ -73,6 +77,7 @@ impl RestoreTarget {
         }
         Ok(RestoreTarget {
             backup,
+            rules,
             leader,
             present,
             difference,
@@ -89,7 +94,18 @@ impl RestoreTarget {
     /// Returns a text with the changes. `done` says whether they have been made.
     pub fn describe(&self, done: bool) -> String {
         let rows = self.difference.describe(&self.present.version, done);
-        rows + &tunnel_keys::describe(&self.key_changes, done)
+        let rules = live_rules::describe(
+            &self.present.version,
+            &self.backup.version,
+            self.rules,
+            done,
+        );
+        rows + &tunnel_keys::describe(&self.key_changes, done) + &rules
+    }
+
+    /// Returns the connection to the server.
+    pub fn server(&mut self) -> &mut ServerConnection {
+        &mut self.leader
     }
 
     /// Sends the transaction and waits for its results.
@@ -114,7 +130,7 @@ impl RestoreTarget {
             path: self.backup.path.clone(),
             version: self.backup.version.clone(),
         };
-        *self = RestoreTarget::prepare(backup, remotes, limit).await?;
+        *self = RestoreTarget::prepare(backup, self.rules, remotes, limit).await?;
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 //! They are not configuration: `ovn-ic` has chosen them, and older values do harm. With another tunnel key on a port in
 //! use, `ovn-controller` of OVN 23.03 drops its traffic until it recomputes all flows.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use ovsdb::json::Document;
 use ovsdb::{Atom, Uuid};
@@ -13,8 +13,8 @@ use serde_json::{Map, Value, json};
 
 use super::tunnel_keys::{self, Binding, KeyChange, Kind};
 
-const NB_GLOBAL: &str = "IC_NB_Global";
-const SB_GLOBAL: &str = "IC_SB_Global";
+pub const NB_GLOBAL: &str = "IC_NB_Global";
+pub const SB_GLOBAL: &str = "IC_SB_Global";
 const ZONES: &str = "Availability_Zone";
 const DATAPATHS: &str = "Datapath_Binding";
 const PORTS: &str = "Port_Binding";
@@ -142,13 +142,13 @@ impl Edits {
 
 /// A row whose columns are read by name.
 #[derive(Clone, Copy)]
-struct NamedRow<'a> {
+pub struct NamedRow<'a> {
     table: &'a ovsdb::TableSchema,
     row: &'a Row,
 }
 
 /// Returns the rows of a table, or none if the schema lacks it.
-fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = NamedRow<'a>> + use<'a> {
+pub fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = NamedRow<'a>> + use<'a> {
     let schema = version.schema();
     schema.find(table).into_iter().flat_map(move |id| {
         let table = schema.table(id);
@@ -160,8 +160,20 @@ fn rows<'a>(version: &'a Version, table: &str) -> impl Iterator<Item = NamedRow<
 }
 
 impl NamedRow<'_> {
-    fn uuid(&self) -> Uuid {
+    pub fn uuid(&self) -> Uuid {
         self.row.uuid()
+    }
+
+    pub fn table_name(&self) -> &str {
+        &self.table.name
+    }
+
+    /// Returns a map of strings, which is empty if the column is missing.
+    pub fn pairs(&self, column: &str) -> BTreeMap<String, String> {
+        let column = self.table.find(column).into_iter();
+        let pairs = column.flat_map(|column| self.row.get(column).pairs());
+        let texts = pairs.filter_map(|(key, value)| key.as_str().zip(value.as_str()));
+        (texts.map(|(key, value)| (key.to_owned(), value.to_owned()))).collect()
     }
 
     fn atom(&self, column: &str) -> Option<&Atom> {

@@ -4,6 +4,7 @@ mod backup_file;
 mod convert;
 mod difference;
 mod into_server;
+mod live_rules;
 mod live_values;
 mod size;
 mod transaction;
@@ -22,6 +23,7 @@ use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
+pub use live_rules::{RulesSource, rules_of};
 use ovsdb_daemon::program;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
@@ -44,10 +46,17 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
     }
     let limit = Duration::from_secs(flags.timeout);
     let dry_run = flags.dry_run;
+    let rules = match flags.with_rules {
+        true => RulesSource::Backup,
+        false => RulesSource::Live,
+    };
     program::block_on(async move {
         let mut targets = Vec::new();
         for backup in backups {
-            targets.push(RestoreTarget::prepare(backup, &remotes, limit).await?);
+            let mut target = RestoreTarget::prepare(backup, rules, &remotes, limit).await?;
+            let checked = target.server().check_unfiltered(limit).await;
+            checked.context("nothing was changed")?;
+            targets.push(target);
         }
         let mut restored: Vec<&str> = Vec::new();
         for target in &mut targets {
@@ -103,6 +112,13 @@ fn restore_to_files(backups: &[BackupFile], to: &Path, dry_run: bool) -> anyhow:
             if dry_run { " would be written to" } else { ":" },
             path.display()
         ));
+        let rules = rules_of(&backup.version);
+        if !rules.stored().is_empty() {
+            program::print(&format!(
+                "  The guard has the rules of the backup, in mode {}.\n",
+                rules.mode()
+            ));
+        }
         if live_values::has_tunnel_keys(&backup.version) {
             program::print(&format!(
                 "  The tunnel keys are those of the backup. If zones use others by now, start the server, and {}.\n",

@@ -1,0 +1,226 @@
+//! The findings of the guard.
+
+use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
+
+use super::refusals::REFUSAL_TIME;
+use super::rule_changes::rule_changes;
+use super::{digest, wording};
+use crate::finding::{Issue, key, key_name, shell_argument};
+use crate::format::{counted, duration};
+use crate::text::Text;
+use crate::view::{Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject};
+
+/// A command writes the two copies of the rules one after the other. They may differ for this long, in milliseconds.
+const COPY_GRACE: u64 = 10_000;
+/// A member announces the guard a moment after it has connected. It may take this long, in milliseconds.
+const ANNOUNCEMENT_GRACE: u64 = 5_000;
+/// Maximum number of broken rules of a database that are findings.
+const MAX_BROKEN: usize = 20;
+/// Maximum number of withheld prefixes that a finding names.
+const MAX_NAMED: usize = 3;
+
+fn command(line: impl Into<String>) -> Command {
+    Command {
+        at: String::new(),
+        line: format!("ovn-ic-db {}", line.into()),
+    }
+}
+
+/// Returns the key of an issue about a name that has no row.
+fn key_of(about: &str, name: &str) -> String {
+    key(about, &[key_name(name, digest([name]))])
+}
+
+/// Returns the finding that routes of a zone are withheld.
+pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
+    let is_enforced = mode == Mode::Enforce;
+    let verb = if is_enforced {
+        "withholds"
+    } else {
+        "would withhold"
+    };
+    let routes = counted(zone.withheld_count, "route");
+    let what = Text::new().plain(format!("The guard {verb} {routes} of "));
+    let remedy = if zone.rule.is_none() {
+        Text::from("Give the zone a rule, or remove it if it does not belong here.")
+    } else if zone.above_limit < zone.withheld_count {
+        Text::from("Stop advertising them in the zone. If they are its own, add them to ")
+            .code("--prefixes")
+            .plain(" of its rule.")
+    } else {
+        Text::from("Advertise fewer routes in the zone, or raise ")
+            .code("--max-prefixes")
+            .plain(" of its rule.")
+    };
+    let severity = match is_enforced && zone.routes == 0 {
+        true => Severity::Critical,
+        false => Severity::Warning,
+    };
+    let (kind, key) = (FindingKind::RoutesWithheld, key_of("withheld", &zone.name));
+    let mut issue = Issue::new(kind, severity, key, what.name(&zone.name), remedy);
+    issue.effect = Text::from(match is_enforced {
+        true => "The other zones do not learn them, and send it no traffic for them.",
+        false => "The other zones learn them, until the guard is enforcing.",
+    });
+    issue.subjects = vec![Subject::Zone(zone.name.clone())];
+    for (index, route) in zone.withheld.iter().take(MAX_NAMED).enumerate() {
+        let (before, separator) = if index == 0 { (": ", "") } else { (", ", " ") };
+        issue.what = issue.what.plain(before).address(&route.network);
+        let evidence = issue.evidence.plain(separator).address(&route.network);
+        issue.evidence = evidence
+            .plain(": ")
+            .append(wording::reason(route))
+            .plain(".");
+        issue.subjects.push(Subject::Subnet {
+            zone: zone.name.clone(),
+            network: route.network.clone(),
+        });
+    }
+    if zone.withheld.is_empty() {
+        issue.evidence = Text::from("It advertises more prefixes than its limit.");
+    }
+    if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
+        issue.what = issue.what.plain(", ...");
+    }
+    issue.commands = vec![command("guard")];
+    issue.since = zone.withheld_since;
+    issue
+}
+
+/// Returns the finding that a client is refused.
+pub fn refused(refusal: &Refusal) -> Issue {
+    let verb = if refusal.enforced {
+        "refuses"
+    } else {
+        "would refuse"
+    };
+    let (kind, about, object) = match refusal.kind {
+        RefusalKind::Write => (FindingKind::WriteRefused, "refused-write", "writes"),
+        RefusalKind::Connection => (FindingKind::HostRefused, "refused-host", "connections"),
+        RefusalKind::Raft => (FindingKind::HostRefused, "refused-node", "Raft connections"),
+    };
+    let what = Text::new().plain(format!("The guard {verb} {object} from "));
+    let mut what = what.address(&refusal.host);
+    if let Some(owner) = &refusal.owner {
+        what = what.plain(" to rows of ").name(owner);
+    }
+    let remedy = match (refusal.kind, &refusal.owner) {
+        (RefusalKind::Raft, _) => Text::from("If the node is to join, add it to ")
+            .code("NODE_IPS")
+            .plain(" of the members, or make it an operator until it has joined."),
+        (RefusalKind::Connection, _) => {
+            Text::from("If it is a host of a zone or of an operator, add it to that rule.")
+        }
+        (RefusalKind::Write, Some(owner)) => Text::from("If it is a host of ")
+            .name(owner)
+            .plain(", add it to that rule. Otherwise correct the zone name that it uses."),
+        (RefusalKind::Write, None) => Text::from(
+            "Make such changes on a member or from an operator's host, or extend the host's rule.",
+        ),
+    };
+    let remedy = match refusal.what.as_str() {
+        "" => remedy,
+        tried => Text::new()
+            .plain(format!("It tried to {tried}. "))
+            .append(remedy),
+    };
+    let key = key_of(about, &refusal.host.replace(':', "."));
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
+        (false, _) => "Nothing is refused until the guard is enforcing.",
+        (true, RefusalKind::Write) => {
+            "If it is an ovn-ic, none of its changes are learned. The other zones are not disturbed."
+        }
+        (true, RefusalKind::Connection) => {
+            "If it is an ovn-ic, its zone neither learns nor advertises changes."
+        }
+        (true, RefusalKind::Raft) => "The node cannot join the cluster.",
+    });
+    issue.evidence = Text::from("Seen: ")
+        .append(wording::refusal(refusal))
+        .plain(format!(
+            ". The finding ends {} after the last attempt.",
+            duration(REFUSAL_TIME)
+        ));
+    // The zone whose rows were protected has no problem.
+    if let [zone] = &refusal.zones[..] {
+        issue.subjects = vec![Subject::Zone(zone.clone())];
+    }
+    issue.commands = vec![command("guard")];
+    issue.since = Some(refusal.first);
+    issue
+}
+
+/// Returns the findings about the stored rules.
+pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
+    let only_northbound = (northbound.broken().iter().take(MAX_BROKEN))
+        .filter(|rule| southbound.broken().iter().all(|it| it.key != rule.key))
+        .map(|rule| broken(rule, "northbound"));
+    let mut issues: Vec<Issue> = (southbound.broken().iter().take(MAX_BROKEN))
+        .map(|rule| broken(rule, "southbound"))
+        .chain(only_northbound)
+        .collect();
+    if let Some(change) = rule_changes(northbound, southbound).first() {
+        let what = Text::from("The two databases have different rules for the guard");
+        let remedy = Text::from("Set the mode again, which copies the southbound rules.");
+        let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
+        let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+        issue.effect = Text::from("Each database goes by its own copy.");
+        issue.evidence = Text::from("The first key that differs is ")
+            .code(change.key)
+            .plain(".");
+        issue.commands = vec![command(format!("guard {}", southbound.mode()))];
+        issue.grace = COPY_GRACE;
+        issues.push(issue);
+    }
+    issues
+}
+
+fn broken(rule: &BrokenRule, database: &str) -> Issue {
+    let what = Text::from("The guard's rule ")
+        .code(&rule.key)
+        .plain(" does not parse");
+    let remedy = Text::new().plain(format!("Replace or remove it: {}.", rule.error));
+    let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.evidence = Text::new()
+        .plain(format!("The {database} database has "))
+        .code(&rule.value)
+        .plain(".");
+    issue.effect = Text::from("It grants nothing while the guard is enforcing.");
+    issue.commands = vec![match rule.zone() {
+        Some(zone) => command(format!("guard remove {}", shell_argument(zone))),
+        None if rule.key == MODE_KEY => command("guard report"),
+        None => command(format!("guard remove {}", shell_argument(&rule.key))),
+    }];
+    if rule.key == MODE_KEY {
+        issue.effect = Text::from("The guard is enforcing.");
+    }
+    issue
+        .subjects
+        .extend(rule.zone().map(|zone| Subject::Zone(zone.to_owned())));
+    issue
+}
+
+/// Returns the finding that a member does not enforce the rules.
+pub fn unguarded(host: &str) -> Issue {
+    let what = Text::from("Member ")
+        .address(host)
+        .plain(" does not have the guard");
+    let remedy = Text::from("Upgrade it, or remove it from the cluster.");
+    let key = key_of("unguarded", &host.replace(':', "."));
+    let mut issue = Issue::new(
+        FindingKind::MemberUnguarded,
+        Severity::Critical,
+        key,
+        what,
+        remedy,
+    );
+    issue.effect =
+        Text::from("Its clients see the withheld routes, and may change the rows of any zone.");
+    issue.evidence = Text::from("It has not announced the guard to the other members.");
+    issue.subjects = vec![Subject::Member(host.to_owned())];
+    issue.commands = vec![command("cluster members")];
+    issue.grace = ANNOUNCEMENT_GRACE;
+    issue
+}

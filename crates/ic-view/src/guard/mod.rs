@@ -1,0 +1,146 @@
+//! The guard as an operator sees it: what it withholds and refuses, and what a change of its rules would do.
+
+mod cutoff;
+mod issues;
+mod refusals;
+mod report;
+mod routes;
+mod rule_changes;
+mod suggest;
+#[cfg(test)]
+mod tests;
+mod trace;
+pub(crate) mod wording;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ic_guard::rules::{Mode, Rules};
+use sha2::{Digest, Sha256};
+
+use crate::contents::Contents;
+use crate::finding::Issue;
+use crate::input::{MemberReport, RowChange};
+use crate::text::Text;
+use crate::view::{Evidence, FindingKind, GuardView, RuleHosts, Timestamp, Writer, Zone};
+use refusals::GuardReports;
+use routes::GuardedRoutes;
+
+pub use cutoff::{Cutoff, cutoff};
+pub use report::{GuardClient, GuardClients, GuardReport};
+pub use rule_changes::{RuleChange, rule_changes};
+pub use suggest::{Advertised, Suggestion, suggest};
+
+/// Follows the guard of the whole cluster.
+#[derive(Debug, Default)]
+pub struct GuardObserver {
+    /// The northbound and the southbound rules. `None` until they are known, and for a server without a guard.
+    rules: Option<[Arc<Rules>; 2]>,
+    rule_issues: Vec<Issue>,
+    routes: GuardedRoutes,
+    reports: GuardReports,
+    view: Option<GuardView>,
+}
+
+impl GuardObserver {
+    /// Takes the northbound and the southbound rules. Returns the events of their change, each with its subject.
+    pub fn set_rules(&mut self, rules: [Arc<Rules>; 2]) -> Vec<(String, Text)> {
+        let is_same = |old: &[Arc<Rules>; 2]| old.iter().zip(&rules).all(|(old, new)| old == new);
+        if self.rules.as_ref().is_some_and(is_same) {
+            return Vec::new();
+        }
+        let [northbound, southbound] = &rules;
+        self.rule_issues = issues::of_rules(northbound, southbound);
+        self.routes.invalidate();
+        self.view = Some(GuardView {
+            mode: southbound.mode().into(),
+            revision: revision(southbound),
+            operators: RuleHosts::of(southbound.operators().values()),
+            ..GuardView::default()
+        });
+        let old = self.rules.as_ref();
+        let events = old.map(|[_, old]| rule_changes::events(old, southbound));
+        self.rules = Some(rules);
+        events.unwrap_or_default()
+    }
+
+    /// Takes changed rows, before `contents` has them.
+    pub fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
+        self.routes.commit(contents, rows);
+    }
+
+    /// Takes the guard's part out of a member's report.
+    pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) {
+        let mut guard = std::mem::take(&mut report.guard);
+        // A server that is starting does not name its program yet.
+        if !guard.has_guard && !report.program.is_empty() {
+            guard.unguarded_members = vec![report.host.clone()];
+        }
+        self.reports.add(now, &report.host, report.time, guard);
+    }
+
+    /// Brings the view up to date.
+    pub fn tick(&mut self, now: Timestamp, contents: &Contents) {
+        if let (Some([_, rules]), Some(view)) = (&self.rules, &mut self.view) {
+            if self.routes.update(now, contents, rules) {
+                view.zones = self.routes.zones();
+            }
+            view.refusals = self.reports.refusals(now, rules);
+        }
+    }
+
+    /// Adds the guard's issues, and removes those that only follow from them.
+    pub fn explain(&self, now: Timestamp, all: &mut Vec<Issue>) {
+        let (Some([_, rules]), Some(view)) = (&self.rules, &self.view) else {
+            return;
+        };
+        let holding = view.zones.iter().filter(|zone| zone.withheld_count > 0);
+        let names: BTreeSet<&str> = holding.clone().map(|zone| zone.name.as_str()).collect();
+        all.retain(|issue| {
+            let mut zones = issue.subjects.iter().filter_map(|subject| subject.zone());
+            issue.kind != FindingKind::NoSubnet || !zones.any(|zone| names.contains(zone))
+        });
+        all.extend(holding.map(|zone| issues::withheld(zone, rules.mode())));
+        all.extend(view.refusals.iter().map(issues::refused));
+        all.extend(self.rule_issues.iter().cloned());
+        if rules.mode() == Mode::Enforce {
+            let members = self.reports.unguarded_members(now).into_iter();
+            all.extend(members.map(|host| issues::unguarded(host)));
+        }
+    }
+
+    /// Returns the guard as of the last tick. `None` if the server has none.
+    pub fn view(&self) -> Option<GuardView> {
+        self.view.clone()
+    }
+
+    /// Returns the clients that the other members have reported.
+    pub fn clients_of_others(&self, now: Timestamp, own: &str) -> BTreeSet<GuardClient> {
+        self.reports.clients(now, own)
+    }
+}
+
+/// Returns the hosts that are known to write a zone. One that was only found by counting may be another zone's.
+fn known_writers(zone: &Zone) -> &[Writer] {
+    match zone.evidence {
+        Some(Evidence::Count) => &[],
+        _ => &zone.writers,
+    }
+}
+
+/// Returns a hash of the stored rules.
+pub fn revision(rules: &Rules) -> String {
+    let texts = rules.stored().iter().flat_map(|(key, value)| [key, value]);
+    format!("{:032x}", digest(texts.map(String::as_str)))
+}
+
+/// Returns a hash that is the same on all members.
+fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> u128 {
+    let mut hash = Sha256::new();
+    for text in texts {
+        hash.update((text.len() as u64).to_be_bytes());
+        hash.update(text);
+    }
+    let bytes = hash.finalize().into_iter().take(16);
+    bytes.fold(0, |number, byte| number << 8 | u128::from(byte))
+}

@@ -1,0 +1,104 @@
+//! What the guards of all members report.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ic_guard::rules::{Mode, Rules};
+
+use super::report::{GuardClient, GuardReport, address_of};
+use crate::view::{Refusal, RefusalKind, Timestamp};
+
+/// A refusal is shown for this long after its last repetition, in milliseconds.
+pub const REFUSAL_TIME: u64 = 300_000;
+/// Maximum number of refusals that are shown. Refused writes come before unknown hosts, then the oldest.
+const MAX_SHOWN: usize = 50;
+/// Maximum number of members whose reports are kept. Further ones are ignored.
+const MAX_MEMBERS: usize = 100;
+/// Maximum number of refusals, and of clients, that are kept of a report.
+const MAX_ENTRIES: usize = 8192;
+/// The clients and members in a report are forgotten after this time, in milliseconds.
+const MAX_REPORT_AGE: u64 = 15_000;
+/// Clocks that differ by less are taken for equal, in milliseconds.
+const MIN_CLOCK_DIFFERENCE: u64 = 5_000;
+
+/// The last report of each member, with the time of its arrival.
+#[derive(Debug, Default)]
+pub struct GuardReports(BTreeMap<String, (Timestamp, GuardReport)>);
+
+impl GuardReports {
+    /// Takes a report that was made when the member's clock showed `clock`.
+    pub fn add(&mut self, now: Timestamp, host: &str, clock: Timestamp, mut report: GuardReport) {
+        (self.0).retain(|_, (time, _)| now.saturating_sub(*time) <= REFUSAL_TIME);
+        if self.0.len() >= MAX_MEMBERS && !self.0.contains_key(host) {
+            return;
+        }
+        report.refusals.truncate(MAX_ENTRIES);
+        report.clients.truncate(MAX_ENTRIES);
+        report.unguarded_members.truncate(MAX_MEMBERS);
+        if clock.abs_diff(now) >= MIN_CLOCK_DIFFERENCE {
+            for refusal in &mut report.refusals {
+                for time in [&mut refusal.first, &mut refusal.last] {
+                    *time = now.saturating_sub(clock.saturating_sub(*time));
+                }
+            }
+        }
+        self.0.insert(host.to_owned(), (now, report));
+    }
+
+    fn recent(&self, now: Timestamp) -> impl Iterator<Item = (&String, &GuardReport)> {
+        (self.0.iter())
+            .filter(move |(_, (time, _))| now.saturating_sub(*time) <= MAX_REPORT_AGE)
+            .map(|(host, (_, report))| (host, report))
+    }
+
+    /// Returns the clients of all members but one.
+    pub fn clients(&self, now: Timestamp, except: &str) -> BTreeSet<GuardClient> {
+        let others = self.recent(now).filter(|(host, _)| *host != except);
+        others.flat_map(|(_, it)| &it.clients).cloned().collect()
+    }
+
+    /// Returns the members that any member knows to lack the guard.
+    pub fn unguarded_members(&self, now: Timestamp) -> BTreeSet<&String> {
+        let reports = self.recent(now);
+        reports.flat_map(|(_, it)| &it.unguarded_members).collect()
+    }
+
+    /// Returns the recent refusals at all members, one for each client and kind, oldest first.
+    pub fn refusals(&self, now: Timestamp, rules: &Rules) -> Vec<Refusal> {
+        let mut merged: BTreeMap<(RefusalKind, &str), Refusal> = BTreeMap::new();
+        let all = self.0.values().flat_map(|(_, report)| &report.refusals);
+        for refusal in all.filter(|refusal| is_current(refusal, now, rules)) {
+            (merged.entry((refusal.kind, &refusal.host)))
+                .and_modify(|sum| {
+                    let count = sum.count.saturating_add(refusal.count);
+                    let first = sum.first.min(refusal.first);
+                    if refusal.last > sum.last {
+                        sum.clone_from(refusal);
+                    }
+                    (sum.count, sum.first) = (count, first);
+                })
+                .or_insert_with(|| refusal.clone());
+        }
+        let mut refusals: Vec<Refusal> = merged.into_values().collect();
+        refusals.sort_by_key(|refusal| (refusal.kind != RefusalKind::Write, refusal.first));
+        refusals.truncate(MAX_SHOWN);
+        refusals.sort_by_key(|refusal| refusal.first);
+        refusals
+    }
+}
+
+/// Returns whether a refusal is recent, and the client still is what it was: a rule that mends it ends the finding.
+fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
+    let mode = match refusal.enforced {
+        true => Mode::Enforce,
+        false => Mode::Report,
+    };
+    let grant = rules.identify(address_of(&refusal.host), refusal.certificate.as_deref());
+    let is_same_client = match (refusal.kind, grant) {
+        (_, Some(grant)) if grant.is_operator => false,
+        (RefusalKind::Raft, _) => true,
+        (RefusalKind::Connection, grant) => grant.is_none(),
+        (RefusalKind::Write, Some(grant)) => grant.zones.iter().eq(&refusal.zones),
+        (RefusalKind::Write, None) => refusal.zones.is_empty(),
+    };
+    rules.mode() == mode && is_same_client && now.saturating_sub(refusal.last) <= REFUSAL_TIME
+}

@@ -1,0 +1,178 @@
+//! Which routes of each zone pass, and which are withheld.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+
+use ic_guard::rules::{Mode, Rules};
+use ipnet::IpNet;
+
+use crate::contents::{Contents, Network, compare_names};
+use crate::input::{Row, RowChange, RowId};
+use crate::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRoute};
+
+/// Maximum number of a zone's withheld prefixes that a view names.
+const MAX_NAMED: usize = 10;
+
+/// The marked routes, and a summary for each zone that is made again when its rows or the rules change.
+#[derive(Debug, Default)]
+pub struct GuardedRoutes {
+    /// The prefixes of the marked routes, by zone and row.
+    marked: HashMap<RowId, HashMap<RowId, Network>>,
+    zone_of_marked: HashMap<RowId, RowId>,
+    summaries: BTreeMap<String, Arc<GuardedZone>>,
+    /// The zones whose routes have changed since the last update.
+    changed: BTreeSet<RowId>,
+    /// Whether the summaries are valid apart from `changed`.
+    is_valid: bool,
+}
+
+impl GuardedRoutes {
+    /// Marks all summaries as outdated.
+    pub fn invalidate(&mut self) {
+        self.is_valid = false;
+        self.changed.clear();
+    }
+
+    /// Takes changed rows, before `contents` has them.
+    pub fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
+        for (id, row) in rows {
+            let unmarked = self.unmark(*id);
+            let zone = row.as_ref().and_then(Row::zone);
+            if let (Some(Row::Withheld(route)), Some(zone)) = (row, zone)
+                && let Row::Route { prefix, .. } = &**route
+            {
+                let routes = self.marked.entry(zone).or_default();
+                routes.insert(*id, Network::new(prefix));
+                self.zone_of_marked.insert(*id, zone);
+            }
+            let former = contents.zone_of(*id).map(|(zone, _)| zone);
+            if former == Some(*id) || matches!(row, Some(Row::Zone { .. })) {
+                // Summaries go by name.
+                self.invalidate();
+            } else if self.is_valid {
+                (self.changed).extend([unmarked, former, zone].into_iter().flatten());
+            }
+        }
+    }
+
+    /// Forgets a marked route. Returns its zone, or `None` if the row is not one.
+    fn unmark(&mut self, id: RowId) -> Option<RowId> {
+        let zone = self.zone_of_marked.remove(&id)?;
+        let routes = self.marked.get_mut(&zone)?;
+        routes.remove(&id);
+        if routes.is_empty() {
+            self.marked.remove(&zone);
+        }
+        Some(zone)
+    }
+
+    /// Makes the outdated summaries again. Returns whether there were any.
+    pub fn update(&mut self, now: Timestamp, contents: &Contents, rules: &Rules) -> bool {
+        let changed = std::mem::take(&mut self.changed).into_iter();
+        let mut names: BTreeSet<String> = (changed.filter_map(|id| contents.zone_of(id)))
+            .map(|(_, name)| name.to_owned())
+            .collect();
+        let was_valid = std::mem::replace(&mut self.is_valid, true);
+        if !was_valid {
+            names.extend(self.summaries.keys().chain(rules.zones().keys()).cloned());
+            if rules.mode() != Mode::Off || !self.marked.is_empty() {
+                names.extend(contents.registered_names().map(str::to_owned));
+            }
+        }
+        for name in &names {
+            let former = self.summaries.remove(name);
+            if let Some(mut zone) = self.summarize(name, contents, rules) {
+                let since = former.and_then(|former| former.withheld_since);
+                zone.withheld_since = (zone.withheld_count > 0).then(|| since.unwrap_or(now));
+                self.summaries.insert(name.clone(), Arc::new(zone));
+            }
+        }
+        !was_valid || !names.is_empty()
+    }
+
+    /// Returns the summaries by name.
+    pub fn zones(&self) -> Vec<Arc<GuardedZone>> {
+        let mut zones: Vec<_> = self.summaries.values().cloned().collect();
+        zones.sort_by(|a, b| compare_names(&a.name, &b.name));
+        zones
+    }
+
+    /// Returns the longest prefix of a zone that contains a network and is withheld or would be, with its length.
+    pub fn withheld_around(
+        &self,
+        name: &str,
+        network: IpNet,
+        contents: &Contents,
+        rules: &Rules,
+    ) -> Option<(u8, WithheldRoute)> {
+        let id = contents.zone_id(name)?;
+        let marked = self.marked.get(&id).into_iter().flat_map(|it| it.values());
+        let passing = contents
+            .networks_of(id)
+            .filter(|_| rules.mode() == Mode::Report);
+        let all = marked.chain(passing.filter(|it| !is_allowed(rules, name, it)));
+        let around = all.filter_map(|it| match it {
+            Network::Prefix(prefix) if prefix.contains(&network) => Some((prefix.prefix_len(), it)),
+            _ => None,
+        });
+        let (length, longest) = around.max()?;
+        Some((length, withheld_route(rules, name, longest)))
+    }
+
+    /// Returns the summary of a zone. `None` if the guard has nothing to say about it.
+    fn summarize(&self, name: &str, contents: &Contents, rules: &Rules) -> Option<GuardedZone> {
+        let (id, rule) = (contents.zone_id(name), rules.zones().get(name));
+        let marked = id.and_then(|id| self.marked.get(&id));
+        if rule.is_none() && marked.is_none() && (id.is_none() || rules.mode() == Mode::Off) {
+            return None;
+        }
+        let routes = id.into_iter().flat_map(|id| contents.networks_of(id));
+        let mut passing: BTreeSet<&Network> = routes.collect();
+        let mut withheld: BTreeSet<&Network> = marked.iter().flat_map(|it| it.values()).collect();
+        // Which prefixes would be above the limit depends on their order of arrival, so `report` only counts them.
+        let mut unnamed = 0;
+        if rules.mode() == Mode::Report {
+            withheld.extend(passing.iter().filter(|it| !is_allowed(rules, name, it)));
+            passing.retain(|network| !withheld.contains(network));
+            let limit = rule.and_then(|rule| rule.max_prefixes);
+            unnamed = limit.map_or(0, |limit| passing.len().saturating_sub(limit as usize));
+        }
+        let (above_limit, forbidden): (Vec<&Network>, Vec<&Network>) =
+            withheld.iter().partition(|it| is_allowed(rules, name, it));
+        let named = forbidden.iter().chain(&above_limit).take(MAX_NAMED);
+        Some(GuardedZone {
+            name: name.to_owned(),
+            rule: rule.map(ShownRule::from),
+            routes: passing.len() - unnamed,
+            withheld_count: withheld.len() + unnamed,
+            above_limit: above_limit.len() + unnamed,
+            withheld: named.map(|it| withheld_route(rules, name, it)).collect(),
+            withheld_since: None,
+        })
+    }
+}
+
+fn is_allowed(rules: &Rules, zone: &str, network: &Network) -> bool {
+    matches!(network, Network::Prefix(prefix) if rules.may_advertise(zone, *prefix))
+}
+
+fn withheld_route(rules: &Rules, zone: &str, network: &Network) -> WithheldRoute {
+    let reason = if !rules.zones().contains_key(zone) {
+        WithheldReason::NoRule
+    } else if is_allowed(rules, zone, network) {
+        WithheldReason::Limit
+    } else {
+        WithheldReason::NotAllowed
+    };
+    let owner = match network {
+        Network::Prefix(prefix) if reason != WithheldReason::Limit => rules
+            .prefix_owners(*prefix)
+            .find(|(owner, _)| *owner != zone),
+        _ => None,
+    };
+    WithheldRoute {
+        network: network.to_string(),
+        reason,
+        owner: owner.map(|(owner, _)| owner.to_owned()),
+    }
+}

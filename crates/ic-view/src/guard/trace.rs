@@ -1,0 +1,93 @@
+//! Adds to a trace the routes of its ends that the guard withholds.
+
+use std::sync::Arc;
+
+use ic_guard::rules::{Mode, route_prefix};
+
+use super::{GuardObserver, issues, wording};
+use crate::contents::Contents;
+use crate::format::counted;
+use crate::text::Text;
+use crate::view::{GuardedZone, Trace};
+
+/// Withheld routes of one end of a trace.
+struct Withholding<'a> {
+    zone: &'a Arc<GuardedZone>,
+    /// What is withheld, as the object of a sentence.
+    routes: Text,
+    /// Whether no other route leads to the end.
+    is_only_way: bool,
+}
+
+impl GuardObserver {
+    /// Names the guard as the cause of a missing path, or notes what it withholds beside the path.
+    pub fn explain_trace(&self, contents: &Contents, trace: &mut Trace) {
+        let Some([_, rules]) = &self.rules else {
+            return;
+        };
+        let verb = match rules.mode() {
+            Mode::Off => return,
+            Mode::Report => "would withhold ",
+            Mode::Enforce => "withholds ",
+        };
+        for (direction, end) in [("from ", trace.from.clone()), ("to ", trace.to.clone())] {
+            let Some(found) = self.withholding(contents, &end) else {
+                continue;
+            };
+            if rules.mode() == Mode::Enforce && found.is_only_way && !trace.has_path {
+                let text = Text::from("There is no path ").plain(direction).name(end);
+                trace.text = text
+                    .plain(": the guard ")
+                    .plain(verb)
+                    .append(found.routes)
+                    .plain(".");
+                let issue = issues::withheld(found.zone, Mode::Enforce);
+                trace.finding = Some(issue.key);
+                (trace.remedy, trace.commands) = (issue.remedy, issue.commands);
+            } else if let Some(way) = trace.ways.first_mut() {
+                way.notes.push(
+                    Text::from("The guard ")
+                        .plain(verb)
+                        .append(found.routes)
+                        .plain("."),
+                );
+            }
+        }
+    }
+
+    /// Returns what is withheld of a zone, or the longest withheld prefix that contains an address or subnet.
+    fn withholding(&self, contents: &Contents, end: &str) -> Option<Withholding<'_>> {
+        let ([_, rules], view) = (self.rules.as_ref()?, self.view.as_ref()?);
+        let mut zones = view.zones.iter().filter(|zone| zone.withheld_count > 0);
+        if contents.zone_id(end).is_some() {
+            let zone = zones.find(|zone| zone.name == end)?;
+            let routes = Text::new().plain(counted(zone.withheld_count, "route"));
+            return Some(Withholding {
+                zone,
+                routes: routes.plain(" of ").name(end),
+                is_only_way: zone.routes == 0,
+            });
+        }
+        let network = route_prefix(end)?;
+        let around = zones.filter_map(|zone| {
+            let (length, route) =
+                (self.routes).withheld_around(&zone.name, network, contents, rules)?;
+            Some((length, route, zone))
+        });
+        let (length, route, zone) = around.max_by_key(|(length, ..)| *length)?;
+        let routes = Text::new()
+            .address(&route.network)
+            .plain(" of ")
+            .name(&zone.name);
+        Some(Withholding {
+            zone,
+            routes: routes
+                .plain(" (")
+                .append(wording::reason(&route))
+                .plain(")"),
+            is_only_way: contents
+                .longest_offer(network)
+                .is_none_or(|offered| offered < length),
+        })
+    }
+}

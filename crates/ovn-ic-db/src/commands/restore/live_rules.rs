@@ -1,0 +1,108 @@
+//! Keeps the guard's rules of a running database, and the marks on its routes.
+//!
+//! Old rules would cut off the zones that have come since, and a backup without rules would publish all withheld routes.
+
+use std::collections::BTreeMap;
+
+use ic_guard::mark::MARK_KEY;
+use ic_guard::rules::{KEY_PREFIX, Mode, Rules};
+use ic_view::guard::rule_changes;
+use ovsdb::Uuid;
+use ovsdb::json::Document;
+use ovsdb_engine::Version;
+use ovsdb_engine::record::{self, Strictness};
+use serde_json::json;
+
+use super::live_values::{NB_GLOBAL, NamedRow, SB_GLOBAL, rows};
+
+const ROUTES: &str = "Route";
+const EXTERNAL_IDS: &str = "external_ids";
+
+/// Whose rules a database has after a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RulesSource {
+    Live,
+    Backup,
+}
+
+type Pairs = BTreeMap<String, String>;
+
+fn global(version: &Version) -> Option<NamedRow<'_>> {
+    rows(version, NB_GLOBAL)
+        .chain(rows(version, SB_GLOBAL))
+        .next()
+}
+
+/// Returns the rules in a database.
+pub fn rules_of(version: &Version) -> Rules {
+    Rules::parse(
+        global(version)
+            .map(|row| row.pairs(EXTERNAL_IDS))
+            .unwrap_or_default(),
+    )
+}
+
+/// Returns the data of a backup with the rules of `source`. Both versions must have the same schema.
+///
+/// The server corrects the marks in the transaction. Live ones are kept here only so that they do not count as changes.
+pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Result<Version> {
+    let rules = match source {
+        RulesSource::Live => rules_of(live),
+        RulesSource::Backup => rules_of(&backup),
+    };
+    let mut record = json!({});
+    let mut set = |row: NamedRow<'_>, pairs: &Pairs| {
+        let pairs = json!(["map", Vec::from_iter(pairs)]);
+        record[row.table_name()][row.uuid().to_string()] = json!({ EXTERNAL_IDS: pairs });
+    };
+    match (global(&backup), global(live)) {
+        (Some(row), _) => {
+            let mut pairs = row.pairs(EXTERNAL_IDS);
+            pairs.retain(|key, _| !key.starts_with(KEY_PREFIX));
+            pairs.extend(rules.stored().clone());
+            set(row, &pairs);
+        }
+        (None, Some(row)) if !rules.stored().is_empty() => set(row, rules.stored()),
+        (None, _) => {}
+    }
+    let live_routes = rows(live, ROUTES).map(|route| (route.uuid(), route));
+    let live_routes: BTreeMap<Uuid, NamedRow<'_>> = live_routes.collect();
+    for route in rows(&backup, ROUTES) {
+        let saved = route.pairs(EXTERNAL_IDS);
+        // A route that returns keeps its mark, so that it does not take another one's place at the limit.
+        let mark = match (rules.mode(), live_routes.get(&route.uuid())) {
+            (Mode::Enforce, Some(live)) => live.pairs(EXTERNAL_IDS).remove_entry(MARK_KEY),
+            (Mode::Enforce, None) => continue,
+            _ => None,
+        };
+        let mut pairs = saved.clone();
+        pairs.remove(MARK_KEY);
+        pairs.extend(mark);
+        if pairs != saved {
+            set(route, &pairs);
+        }
+    }
+    let record = Document::parse(record.to_string())?;
+    Ok(record::replay(backup, record.root(), Strictness::Exact, &mut Uuid::new_v4)?.0)
+}
+
+/// Returns a text that shows how the backup's rules differ from the live ones. Empty if they do not.
+pub fn describe(live: &Version, backup: &Version, source: RulesSource, done: bool) -> String {
+    let (live, backup) = (rules_of(live), rules_of(backup));
+    let changes = rule_changes(&live, &backup);
+    if changes.is_empty() {
+        return String::new();
+    }
+    let mut text = String::from(match (source, done) {
+        (RulesSource::Live, _) => {
+            "  The guard keeps its rules. --with-rules would restore those of the backup:\n"
+        }
+        (RulesSource::Backup, false) => "  The guard would get the rules of the backup:\n",
+        (RulesSource::Backup, true) => "  The guard has the rules of the backup:\n",
+    });
+    text.extend(changes.iter().map(|change| format!("    {change}\n")));
+    if live.mode() == Mode::Enforce && backup.mode() != Mode::Enforce {
+        text += "    These rules are not enforced: with them, all withheld routes are published at once.\n";
+    }
+    text
+}
