@@ -160,7 +160,10 @@ fn zones_and_findings_are_shown() -> Result<()> {
     twin.start_again()?;
     wait_for_finding(http, "zone_twice", "az2", true)?;
     let (status, screen) = command(&remotes, &["doctor"])?;
-    ensure!(status == Some(1) && screen.contains("az-name"), "{screen}");
+    ensure!(
+        status == Some(1) && screen.contains("name=NEW-NAME"),
+        "{screen}"
+    );
     twin.kill()?;
     wait_for_finding(http, "zone_twice", "az2", false)?;
 

@@ -58,7 +58,9 @@ fn add_zones(exposition: &mut Exposition, view: &View) {
     exposition.number(&ZONES, &["unknown"], unknown);
 
     let accepted = view.accepted_findings();
-    let accepted = accepted.filter(|finding| finding.kind == FindingKind::ZoneGone);
+    // A zone that reaches only the southbound database is not connected either.
+    let kinds = [FindingKind::ZoneGone, FindingKind::NorthboundUnreached];
+    let accepted = accepted.filter(|finding| kinds.contains(&finding.kind));
     let subjects = accepted.flat_map(|finding| &finding.subjects);
     let accepted: HashSet<&str> = subjects.filter_map(|subject| subject.zone()).collect();
 
