@@ -30,6 +30,9 @@ const MIN_DEPARTURES: u64 = 3;
 /// Departures that include the leader count when they have gone on for this time, in milliseconds.
 const MIN_STALE_TIME: u64 = 12_000;
 
+/// Time in which the leader reports a client that a follower has just seen leave, in milliseconds.
+const REPORT_DELAY: u64 = 5_000;
+
 /// The recent visits at this member.
 #[derive(Debug, Default)]
 pub struct Visits {
@@ -181,17 +184,16 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: u64) -> Option<Cause> {
         return None;
     }
     let duration = last.saturating_sub(first);
-    // Commands such as `ovn-ic-nbctl` pass the followers too, and then stay at the leader. A session that has ended
-    // before the departures began is the one that the host has lost.
-    let since = first.saturating_add(SETTLE_TIME);
-    let has_stayed = visits.iter().any(|visits| visits.stayed > Some(since));
+    // Commands such as `ovn-ic-nbctl` pass the followers too, and then stay at the leader.
+    let stayed = visits.iter().filter_map(|visits| visits.stayed).max();
+    let in_vain = last.saturating_sub(first.max(stayed.unwrap_or(0)));
     match left().find(|visits| visits.is_at_leader) {
         // Among many commands, a single one may have been interrupted.
         Some(leader) => (duration >= MIN_STALE_TIME
             && now.saturating_sub(leader.last) <= round + BACKOFF
-            && (leader.departures > 1 || !has_stayed))
+            && (leader.departures > 1 || in_vain >= MIN_STALE_TIME))
             .then_some(Cause::StaleData),
-        None => (duration >= round && !has_stayed).then_some(Cause::FollowerOnly),
+        None => (in_vain >= round).then_some(Cause::FollowerOnly),
     }
 }
 
@@ -246,5 +248,6 @@ fn follower_only(clients: Text, databases: &str, platform: Platform, members: &[
         Command::new("the zone", show),
     );
     issue.commands = platform.commands([kube_ovn], [other]);
+    issue.grace = REPORT_DELAY;
     issue
 }
