@@ -1,5 +1,6 @@
 //! A cluster gets the guard by an upgrade, goes back with its rules stored, and is upgraded again.
 
+use std::net::Ipv4Addr;
 use std::process::Command;
 use std::time::Duration;
 
@@ -7,10 +8,12 @@ use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::{Cluster, Kind, Options, Wiring, run};
 use ovn_ic_db_tests::process::{Program, executable, wait_for};
+use ovn_ic_db_tests::relay::Relay;
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::json;
 
 const DEADLINE: Duration = Duration::from_secs(90);
+const AZ1: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 /// Repeats `attempt` until it succeeds, as any of them may meet an election.
@@ -67,13 +70,15 @@ fn add_zone(cluster: &Cluster, name: &str, prefix: &str) -> Result<()> {
     })
 }
 
-/// Waits until az1, which is 127.0.0.1, sees a number of routes at each node.
+/// Waits until az1, which is [`AZ1`], sees a number of routes at each node.
 fn wait_visible(cluster: &Cluster, routes: usize) -> Result<()> {
     for remote in cluster.remotes(Side::Southbound).split(',') {
         let address = remote
             .strip_prefix("tcp:")
             .context("no TCP")?
             .replace(['[', ']'], "");
+        let relay = Relay::from_host(address.parse()?, AZ1)?.remote();
+        let address = relay.trim_start_matches("tcp:");
         eventually(|| {
             let select = json!({"op": "select", "table": "Route", "where": []});
             let results = Client::tcp(address.parse()?)?.transact(SOUTHBOUND, &[select])?;
@@ -101,9 +106,11 @@ fn upgrade_and_go_back(old: Kind) -> Result<()> {
         cluster.wait_until_whole()?;
         add_zone(cluster, "az2", "10.1.0.0/24")?;
         replace(cluster, &[0], Kind::OvnIcDb)?;
+        // The old programs do not choose their source address, so on loopback they all come from this one.
+        expect(cluster, "guard operator --from 127.0.0.1", true, "")?;
         expect(
             cluster,
-            "guard zone az1 --from 127.0.0.1 --prefixes 10.1.0.0/16",
+            &format!("guard zone az1 --from {AZ1} --prefixes 10.1.0.0/16"),
             true,
             "",
         )?;
