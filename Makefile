@@ -1,6 +1,7 @@
 # make run    the program                    make test   everything that must pass
 # make check  format, lints and quick tests, which need no other programs
 # make demo   three zones whose pods ping each other, to play with; as root. OVN=25.03, NODES=3
+# make catalogue  mistakes and unusual set-ups with real packets, against `doctor` and `trace` (docs/dev/packets.md)
 # make world  two zones with real daemons
 # make bench  ours beside Debian's server    make soak   random requests and faults for hours
 # make image  the container images           make dist   all files of a release, in dist/
@@ -20,7 +21,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions build test upgrade-test package-test image dist demo world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint instructions build test upgrade-test package-test image dist demo catalogue world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -105,14 +106,15 @@ SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
 SOAK_SEED ?= $${CARGO_TARGET_DIR:-target}/soak-seed
 
-# First the guard with real packets, in the combinations that `make test` leaves out.
+# First the guard with real packets, in the combinations that `make test` leaves out, and the whole catalogue.
 # Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults
-# in a cluster with writers and monitors, and a large snapshot. The first failure ends it. The next soak begins with the
-# round that failed or was stopped.
+# in a cluster with writers and monitors, a large snapshot, and pairs of the catalogue. The first failure ends it. The next
+# soak begins with the round that failed or was stopped.
 soak: packages
 	$(CARGO) build --release -p ovn-ic-db
 	$(CARGO) test --release -p ovn-ic-db-tests --test packets guard:: -- --ignored
 	@end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
+	CATALOGUE_PAIRS=0 $(MAKE) catalogue || exit 1; \
 	while [ "$$(date +%s)" -lt "$$end" ]; do \
 		seed=$$(cat $(SOAK_SEED) 2>/dev/null || date +%s | tee $(SOAK_SEED)); \
 		DIFFERENTIAL_SEED=$$seed DIFFERENTIAL_SCHEMAS=100 DIFFERENTIAL_STEPS=60000 \
@@ -125,8 +127,13 @@ soak: packages
 		CLUSTER_SNAPSHOT_MB=400 \
 			$(CARGO) test --release -p ovn-ic-db-tests --test cluster snapshot:: -- --nocapture \
 			|| exit 1; \
+		CATALOGUE_ONLY=pairs CATALOGUE_SEED=$$seed $(MAKE) catalogue || exit 1; \
 		echo $$((seed + 100)) > $(SOAK_SEED); \
 	done
+
+catalogue: packages
+	$(CARGO) build --release -p ovn-ic-db
+	$(CARGO) test --release -p ovn-ic-db-tests --test packets catalogue::whole -- --ignored --nocapture
 
 FUZZ_MINUTES ?= 10
 FUZZERS ?=

@@ -17,10 +17,13 @@ use crate::process::require;
 const COMMAND_TIMEOUT: &str = "180";
 
 /// The script of the first process. It prints its ID in the machine's `/proc`, before it replaces that.
+/// Commands run in their host's folder, so each host has its own logs in `/var/log/ovn`.
 const INIT: &str = "
 read -r pid _ </proc/self/stat
 mount -t proc proc /proc
 mount -t tmpfs -o mode=755 world /run
+mount -t tmpfs logs /var/log
+ln -s /proc/self/cwd /var/log/ovn
 mkdir -p /run/world/bin /run/hosts/internet /run/netns
 touch /run/netns/internet
 mount --bind /proc/self/ns/net /run/netns/internet

@@ -90,6 +90,15 @@ start_ic() {
     daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB"
 }
 
+# What remedies ask of the service manager.
+systemctl() {
+    case $* in
+    "stop ovn-ic") stop ovn-ic ;;
+    "start ovn-ic") start_ic ;;
+    *) echo "the world has no systemctl $*" >&2 && false ;;
+    esac
+}
+
 start_controller() {
     daemon ovn-controller ovn-controller
 }

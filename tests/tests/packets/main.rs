@@ -1,4 +1,7 @@
 //! Pods of three zones ping each other through real OVN and Open vSwitch. See `docs/dev/packets.md`.
 
+mod catalogue;
+mod entry;
 mod guard;
+mod judge;
 mod stories;

@@ -61,6 +61,11 @@ fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
             .all(|it| topology.gateway(it).is_err());
     let has_neighbor = topology.has_neighbor(zone);
     let ports = topology.ports(zone).iter().filter(|port| {
+        // It has no router port that could be bound, and its own issue says so.
+        let mut strays = contents.survey.strays.iter();
+        if port.addresses.ips().next().is_none() && strays.any(|it| it.port.id == port.id) {
+            return false;
+        }
         let is_needed = port.is_routed
             && (needs_any || hops.contains(&port.id))
             && (topology.is_shared(&port.switch) || !has_neighbor);
