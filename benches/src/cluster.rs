@@ -248,7 +248,8 @@ impl Cluster {
         Ok(answer["result"][0]["rows"][0].clone())
     }
 
-    fn ask(&self, member: usize, request: &[u8], expect: Expect) -> Result<Value> {
+    /// Sends a request to a member on a new connection, and returns the reply.
+    pub fn ask(&self, member: usize, request: &[u8], expect: Expect) -> Result<Value> {
         let mut swarm = Swarm::new(self.endpoint(member))?;
         let connection = swarm.add()?;
         Ok(serde_json::from_slice(

@@ -1,12 +1,14 @@
 //! One client's connection: unsent bytes, and a partly received message.
 
 use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use memchr::memmem;
 use mio::event::Source;
 use mio::{Interest, Registry, Token};
+use socket2::{Domain, Socket, Type};
 
 use crate::contender::Endpoint;
 use crate::frame::Framer;
@@ -49,11 +51,15 @@ impl Connection {
         Ok(Self::new(stream))
     }
 
-    /// Starts to connect, and does not wait. If the server refuses, the connection appears closed.
-    pub fn dial(endpoint: &Endpoint) -> io::Result<Self> {
+    /// Starts to connect, and does not wait. If the server refuses, the connection appears closed. `source` is
+    /// the address to connect from, or `None` for any.
+    pub fn dial(endpoint: &Endpoint, source: Option<Ipv4Addr>) -> io::Result<Self> {
         Ok(Self::new(match endpoint {
             Endpoint::Tcp(address) => {
-                let stream = mio::net::TcpStream::connect(*address)?;
+                let stream = match source {
+                    Some(source) => dial_from(source, *address)?,
+                    None => mio::net::TcpStream::connect(*address)?,
+                };
                 stream.set_nodelay(true)?;
                 Stream::Tcp(stream)
             }
@@ -210,6 +216,22 @@ impl Source for Connection {
     }
     fn deregister(&mut self, registry: &Registry) -> io::Result<()> {
         self.stream.as_source().deregister(registry)
+    }
+}
+
+/// Returns a socket with a source address.
+pub fn socket_at(source: Ipv4Addr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.bind(&SocketAddr::from((source, 0)).into())?;
+    Ok(socket)
+}
+
+fn dial_from(source: Ipv4Addr, server: SocketAddr) -> io::Result<mio::net::TcpStream> {
+    let socket = socket_at(source)?;
+    socket.set_nonblocking(true)?;
+    match socket.connect(&server.into()) {
+        Err(error) if error.raw_os_error() != Some(nix::libc::EINPROGRESS) => Err(error),
+        _ => Ok(mio::net::TcpStream::from_std(socket.into())),
     }
 }
 

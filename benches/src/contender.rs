@@ -43,11 +43,13 @@ pub struct Programs {
     ovsdb_server: PathBuf,
     /// Path of ovn-ic-db. `None` means that `ovsdb-server` runs in all roles.
     ovn_ic_db: Option<PathBuf>,
+    /// Whether ovn-ic-db with the guard off takes the role of `ovsdb-server`, and enforces rules in its own.
+    pub compares_guard: bool,
 }
 
 impl Programs {
     /// Finds both programs. With `same`, `ovsdb-server` runs in all roles.
-    pub fn find(ovsdb_server: PathBuf, same: bool) -> Result<Self> {
+    pub fn find(ovsdb_server: PathBuf, same: bool, compares_guard: bool) -> Result<Self> {
         let version = Command::new(&ovsdb_server).arg("--version").output();
         version.with_context(|| {
             let program = ovsdb_server.display();
@@ -57,6 +59,7 @@ impl Programs {
             return Ok(Self {
                 ovsdb_server,
                 ovn_ic_db: None,
+                compares_guard,
             });
         }
         let ovn_ic_db = match std::env::var_os("OVN_IC_DB_BIN") {
@@ -72,6 +75,7 @@ impl Programs {
         Ok(Self {
             ovsdb_server,
             ovn_ic_db: Some(ovn_ic_db),
+            compares_guard,
         })
     }
 
@@ -82,10 +86,7 @@ impl Programs {
 
     /// Returns the first line that the program prints for `--version`.
     pub fn version(&self, role: Role) -> Result<String> {
-        let mut command = match (role, &self.ovn_ic_db) {
-            (Role::OvsdbServer, _) | (_, None) => Command::new(&self.ovsdb_server),
-            (_, Some(ovn_ic_db)) => Command::new(ovn_ic_db),
-        };
+        let mut command = Command::new(self.ovn_ic_db(role).unwrap_or(&self.ovsdb_server));
         let output = command.arg("--version").output()?;
         Ok(output
             .stdout
@@ -103,8 +104,8 @@ impl Programs {
     /// Returns the path of ovn-ic-db if that program runs in this role, or `None` if `ovsdb-server` does.
     pub fn ovn_ic_db(&self, role: Role) -> Option<&Path> {
         match role {
-            Role::OvsdbServer => None,
-            Role::OvnIcDb | Role::OvnIcDbDurable => self.ovn_ic_db.as_deref(),
+            Role::OvsdbServer if !self.compares_guard => None,
+            _ => self.ovn_ic_db.as_deref(),
         }
     }
 

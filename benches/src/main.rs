@@ -35,7 +35,10 @@ fn main() -> ExitCode {
     let outcome = measure(&options, &mut figures);
     // After a failure, the measurements made until then are printed too.
     if figures.iter().next().is_some() {
-        println!("{}", table::render(&figures, options.markdown));
+        println!(
+            "{}",
+            table::render(&figures, options.markdown, &|role| options.name_of(role))
+        );
     }
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -49,7 +52,7 @@ fn main() -> ExitCode {
 fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
     let chosen = chosen(options)?;
     allow_many_files()?;
-    let programs = Programs::find(options.reference.clone(), options.same)?;
+    let programs = Programs::find(options.reference.clone(), options.same, options.guard)?;
     print_setting(options, &programs)?;
     turns(options, &programs, &SELF_CHECK, 1, figures)?;
     for scenario in chosen {
@@ -97,8 +100,9 @@ fn chosen(options: &Options) -> Result<Vec<&'static Scenario>> {
             );
         }
     }
-    let wanted = |scenario: &&Scenario| {
-        options.only.is_empty() || options.only.iter().any(|name| name == scenario.name)
+    let wanted = |scenario: &&Scenario| match options.guard {
+        true => scenario.name == "zones",
+        false => options.only.is_empty() || options.only.iter().any(|name| name == scenario.name),
     };
     Ok(ALL.iter().filter(wanted).collect())
 }
@@ -121,7 +125,7 @@ fn turns(
             if roles.contains(&Role::OvnIcDbDurable) && programs.same() {
                 continue;
             }
-            let names: Vec<&str> = roles.iter().map(|role| role.name()).collect();
+            let names: Vec<&str> = roles.iter().map(|role| options.name_of(*role)).collect();
             let names = names.join(" and ");
             eprintln!("{} {round}/{rounds}: {names}", scenario.name);
             let mut run = Run {

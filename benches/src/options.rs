@@ -7,6 +7,7 @@ use clap::Parser;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
 use crate::closed_loop::Span;
+use crate::contender::Role;
 
 /// Run ovn-ic-db and Debian's ovsdb-server in turn under the same loads, and print their figures and the ratio.
 #[derive(Debug, Clone, Parser)]
@@ -57,6 +58,10 @@ pub struct Options {
     #[arg(long)]
     pub same: bool,
 
+    /// Run the scenario `zones` with ovn-ic-db in both roles: with the guard off, and enforcing a rule for each zone.
+    #[arg(long, conflicts_with_all = ["only", "same", "unix"])]
+    pub guard: bool,
+
     /// The `ovsdb-server` to compare with: a name in PATH, or the path of another version.
     #[arg(long, value_name = "PROGRAM", default_value = "ovsdb-server")]
     pub reference: PathBuf,
@@ -103,6 +108,15 @@ pub struct ZoneSizes {
 }
 
 impl Options {
+    /// Returns the name of what runs in a role.
+    pub fn name_of(&self, role: Role) -> &'static str {
+        match (self.guard, role) {
+            (true, Role::OvsdbServer) => "guard off",
+            (true, _) => "guard enforce",
+            (false, role) => role.name(),
+        }
+    }
+
     pub fn zone_sizes(&self) -> ZoneSizes {
         let zones = match (self.zones.is_empty(), self.quick) {
             (false, _) => self.zones.iter().copied().map(usize::from).collect(),

@@ -23,14 +23,17 @@ const GENERATOR_BOUND: f64 = 0.9;
 
 /// Returns the table of all figures. In columns with two values, the first is of `ovsdb-server` and the second of
 /// ovn-ic-db. "longest" is the longest time from request to reply in all rounds.
-pub fn render(figures: &Figures, markdown: bool) -> String {
-    let mut lines = vec![HEADINGS.map(str::to_owned).to_vec()];
+pub fn render(figures: &Figures, markdown: bool, name_of: &dyn Fn(Role) -> &'static str) -> String {
+    let names = [Role::OvsdbServer, Role::OvnIcDb].map(name_of);
+    let mut headings = HEADINGS;
+    headings[2..4].copy_from_slice(&names);
+    let mut lines = vec![headings.map(str::to_owned).to_vec()];
     let mut remarks = Vec::new();
     for figure in figures.iter() {
         for ovn_ic_db in [Role::OvnIcDb, Role::OvnIcDbDurable] {
             if figure.rounds.contains_key(&ovn_ic_db) {
                 lines.push(line(figure, ovn_ic_db));
-                remarks.extend(remark(figure, ovn_ic_db));
+                remarks.extend(remark(figure, ovn_ic_db, names));
             }
         }
     }
@@ -92,7 +95,7 @@ fn line(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
     ]
 }
 
-fn remark(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
+fn remark(figure: &Figure, ovn_ic_db: Role, names: [&str; 2]) -> Vec<String> {
     let mut remarks = Vec::new();
     if !figure.turns.is_empty() {
         remarks.push(format!(
@@ -101,10 +104,7 @@ fn remark(figure: &Figure, ovn_ic_db: Role) -> Vec<String> {
             figure.turns.len()
         ));
     }
-    for (role, program) in [
-        (Role::OvsdbServer, "ovsdb-server"),
-        (ovn_ic_db, "ovn-ic-db"),
-    ] {
+    for (role, program) in [Role::OvsdbServer, ovn_ic_db].into_iter().zip(names) {
         let generator = figure
             .median(role, |measurement| Some(measurement.generator))
             .unwrap_or(0.0);
@@ -211,7 +211,7 @@ mod tests {
             meaning.clone(),
             Measurement::new(2500.0).generator(0.95),
         );
-        let text = render(&figures, true);
+        let text = render(&figures, true, &Role::name);
         assert!(
             text.contains("| update 1x1 | txn/s | 1000 | 2500 | 2.50 | 2.50 to 2.50 |"),
             "{text}"
@@ -221,7 +221,7 @@ mod tests {
             "{text}"
         );
         assert!(text.contains("ovsdb-server closed 2 connections"), "{text}");
-        assert!(render(&figures, false).lines().count() > 2);
+        assert!(render(&figures, false, &Role::name).lines().count() > 2);
     }
 
     #[test]
@@ -235,7 +235,7 @@ mod tests {
         let late = Measurement::unfinished().remark("too late");
         figures.add(Role::OvsdbServer, meaning.clone(), late);
         figures.add(Role::OvnIcDb, meaning, Measurement::new(12.0));
-        let text = render(&figures, true);
+        let text = render(&figures, true, &Role::name);
         assert!(
             text.contains("| cold start | s | unfinished | 12.0 | - | - |"),
             "{text}"

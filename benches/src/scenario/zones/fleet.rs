@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use mio::{Events, Interest, Poll, Token};
 
+use super::guard;
 use super::redial::{End, Redial, Silence, Watch};
 use super::requests;
 use super::skim::Skimmer;
@@ -26,6 +27,8 @@ pub struct Fleet {
     poll: Poll,
     events: Events,
     endpoints: Vec<Endpoint>,
+    /// Whether each zone connects from an address of its own.
+    has_hosts: bool,
     clients: Vec<Client>,
     /// The zones without a connection, by the time of their next try.
     dials: BinaryHeap<Reverse<(Instant, usize)>>,
@@ -60,11 +63,12 @@ struct Link {
 }
 
 impl Fleet {
-    pub fn new(endpoints: Vec<Endpoint>) -> Result<Self> {
+    pub fn new(endpoints: Vec<Endpoint>, has_hosts: bool) -> Result<Self> {
         Ok(Self {
             poll: Poll::new()?,
             events: Events::with_capacity(16 << 10),
             endpoints,
+            has_hosts,
             clients: Vec::new(),
             dials: BinaryHeap::new(),
             readable: Vec::new(),
@@ -227,7 +231,9 @@ impl Fleet {
 
     fn dial(&mut self, number: usize) -> Result<()> {
         let client = &mut self.clients[number];
-        let mut connection = match Connection::dial(&self.endpoints[client.redial.remote()]) {
+        let source = self.has_hosts.then(|| guard::host(number));
+        let mut connection = match Connection::dial(&self.endpoints[client.redial.remote()], source)
+        {
             Ok(connection) => connection,
             Err(error) => {
                 use ErrorKind::{ConnectionRefused, NotFound, WouldBlock};

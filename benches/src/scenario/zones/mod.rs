@@ -10,6 +10,7 @@
 //! delay and bandwidth.
 
 mod fleet;
+mod guard;
 mod redial;
 mod requests;
 mod skim;
@@ -21,6 +22,7 @@ use anyhow::{Context, Result};
 
 use super::Run;
 use crate::cluster::Cluster;
+use crate::contender::Role;
 use crate::figure::{self, Measurement};
 use crate::process_stat::{Busy, peak_resident};
 use fleet::Fleet;
@@ -59,7 +61,8 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
     let mut trial = Trial::start(run, zones, nodes)?;
     let cold_start = trial.cold_start()?;
     let mut is_current = cold_start.is_finished();
-    if !is_current {
+    // In a gentle start one zone writes the rows of all.
+    if !is_current && !trial.is_guarded {
         drop(trial);
         trial = Trial::start(run, zones, nodes)?;
         is_current = trial.gentle_start()?;
@@ -68,7 +71,12 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
         true => trial.new_routes(run.zones.new_routes)?,
         false => Measurement::unfinished().remark("not even a gentle start made all zones current"),
     };
-    let (recovery, bytes) = match new_route.is_finished() {
+    let beside_twin = match run.programs.compares_guard && zones > 1 {
+        true if new_route.is_finished() => Some(trial.beside_twin(run.zones.new_routes)?),
+        true => Some(Measurement::unfinished()),
+        false => None,
+    };
+    let (recovery, bytes) = match beside_twin.as_ref().unwrap_or(&new_route).is_finished() {
         true => trial.death()?,
         false => (Measurement::unfinished(), Measurement::unfinished()),
     };
@@ -85,6 +93,13 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
     };
     run.cost(format!("{name}: cold start"), "s", cold_start);
     run.cost(format!("{name}: new route, p99"), "ms", new_route);
+    if let Some(measured) = beside_twin {
+        run.cost(
+            format!("{name}: new route beside a refused twin, p99"),
+            "ms",
+            measured,
+        );
+    }
     run.cost(format!("{name}: current after {death}"), "s", recovery);
     run.cost(format!("{name}: received after {death}"), "MiB", bytes);
     run.cost(format!("{name}: peak memory"), "MiB", memory);
@@ -96,6 +111,8 @@ struct Trial {
     fleet: Fleet,
     zones: usize,
     deadline: Duration,
+    /// Whether the guard is enforcing.
+    is_guarded: bool,
     /// The member that was killed and not restarted.
     dead: Option<usize>,
     /// The most resident memory of each member, in bytes.
@@ -107,8 +124,17 @@ impl Trial {
         // The one row is the datapath of the transit switch.
         let cluster = Cluster::start(run.programs, run.role, &run.dir, nodes, 1, run.unix)?;
         let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
+        let is_guarded = run.programs.compares_guard && run.role != Role::OvsdbServer;
+        if is_guarded {
+            let first = (0..zones * ROUTES_PER_ZONE).map(|route| route / ROUTES_PER_ZONE);
+            let count = run.zones.new_routes;
+            let new = (0..2 * count).map(|route| route % count * zones / count);
+            let in_outage = 0..zones.min(ROUTES_IN_OUTAGE);
+            guard::enforce(&cluster, zones, first.chain(new).chain(in_outage))?;
+        }
         Ok(Self {
-            fleet: Fleet::new(endpoints.collect())?,
+            fleet: Fleet::new(endpoints.collect(), run.programs.compares_guard)?,
+            is_guarded,
             cluster,
             zones,
             deadline: run.zones.deadline,
@@ -181,6 +207,20 @@ impl Trial {
             .server_time(used.server.as_secs_f64() / count as f64)
             .generator(used.generator_share(begun.elapsed()))
             .lost(self.fleet.lost - lost))
+    }
+
+    /// Measures new routes while the guard refuses a twin. Without the guard there is none, as it would delete routes.
+    fn beside_twin(&mut self, count: usize) -> Result<Measurement> {
+        if !self.is_guarded {
+            return self.new_routes(count);
+        }
+        let twin = guard::Twin::start(&self.cluster.endpoint(self.fleet.leader()))?;
+        let measured = self.new_routes(count)?;
+        let refused = twin.stop()?;
+        Ok(match measured.is_finished() {
+            true => measured.remark(format!("the twin was refused {refused} times")),
+            false => measured,
+        })
     }
 
     /// Kills the leader, or kills and restarts the only server. Returns the time from the end of its process until all

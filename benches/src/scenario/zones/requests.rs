@@ -70,8 +70,7 @@ pub fn advertise(zone: usize, routes: Range<usize>) -> String {
     let (own, router, next_hop) = (uuid(zone), router(zone), transit_address(zone));
     let mut operations = String::new();
     for route in routes {
-        // Octets from 100 to 199 give all prefixes the same length.
-        let [a, b, c] = [10_000, 100, 1].map(|unit| 100 + route / unit % 100);
+        let [a, b, c] = octets(route);
         let source = uuid(3 << 32 | route);
         let _ = write!(
             operations,
@@ -79,6 +78,11 @@ pub fn advertise(zone: usize, routes: Range<usize>) -> String {
         );
     }
     transact(&operations)
+}
+
+/// Returns the last three octets of a route's prefix. Those from 100 to 199 give all prefixes the same length.
+pub fn octets(route: usize) -> [usize; 3] {
+    [10_000, 100, 1].map(|unit| 100 + route / unit % 100)
 }
 
 /// Returns the number of the route in `marked`, which starts with [`ROUTE_MARK`] and has [`MARKED_LENGTH`] bytes.
@@ -96,7 +100,7 @@ pub fn route_number(marked: &[u8]) -> u32 {
     }
 }
 
-fn transact(operations: &str) -> String {
+pub fn transact(operations: &str) -> String {
     format!(
         r#"{{"method":"transact","params":["{DATABASE}"{operations},{{"op":"comment","comment":"ovn-ic"}}],"id":{WRITE_ID}}}"#
     )
