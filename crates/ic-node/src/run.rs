@@ -440,7 +440,12 @@ fn observe(
 ) -> Arc<ObservedServer> {
     let context = server.context();
     let nodes = settings.cluster.iter().flat_map(|it| &it.nodes.all);
-    let guard = Guard::install(database, context, &nodes.copied().collect::<Vec<_>>());
+    let guard = Guard::install(
+        database.database(),
+        &context.service,
+        &context.databases,
+        &nodes.copied().collect::<Vec<_>>(),
+    );
     tokio::spawn(Arc::clone(&guard).keep_up());
     Arc::new(ObservedServer {
         service: Arc::clone(&context.service),

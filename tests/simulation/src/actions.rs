@@ -176,6 +176,9 @@ impl Cluster {
                 self.add().create_joining(remotes);
             }
             Action::Join => {}
+            Action::Guard { member, step } => {
+                self.zones.run(step, &self.members[member], &self.trace)
+            }
             Action::Leave { member } => self.remove(member, member),
             Action::Kick { member, by } => self.remove(member, by),
             Action::Wipe { member } => self.wipe(member),

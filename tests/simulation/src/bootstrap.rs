@@ -69,6 +69,7 @@ pub fn new_cluster(
     server_id: Uuid,
     local_address: String,
     election_timer: u64,
+    has_guard: bool,
 ) -> NewLogFile {
     let spec = NewClusterSpec {
         start_after: Position::default(),
@@ -81,7 +82,10 @@ pub fn new_cluster(
         comment: None,
     };
     let schema = Schema::from_text(schema("1.0.0", 0).as_bytes()).expect("a schema");
-    let version = Version::empty(Arc::new(schema));
+    let version = match has_guard {
+        true => crate::guarded::first_version(),
+        false => Version::empty(Arc::new(schema)),
+    };
     NewLogFile::new_cluster(spec, &version).expect("an address")
 }
 
@@ -132,6 +136,7 @@ impl NodeSettings {
                     server_id,
                     local_address,
                     self.election_timer,
+                    false,
                 );
                 let file = match local {
                     LocalFile::Missing(lock) => ClusterFile::create(fs, lock, &contents)?,

@@ -13,6 +13,7 @@ use crate::checks::promises::Promises;
 use crate::checks::steady_leader::Steadiness;
 use crate::clients::{Clients, TransactionKind, has_accounts};
 use crate::draws::draws;
+use crate::guarded::GuardedZones;
 use crate::legacy::LegacyMember;
 use crate::member::Member;
 use crate::network::SimulatedNetwork;
@@ -49,6 +50,8 @@ pub struct Cluster {
     pub(crate) session_clients: BTreeMap<usize, Arc<SessionClient>>,
     pub(crate) locks: Locks,
     pub(crate) conversions: Conversions,
+    pub(crate) zones: GuardedZones,
+    has_guard: bool,
     pub(crate) network: SimulatedNetwork,
     pub(crate) seed: u64,
     /// Whether the accounts exist, which transactions change.
@@ -66,7 +69,7 @@ pub struct Cluster {
 
 /// Plays a story, ends all faults, and checks that the cluster recovers.
 pub async fn play(story: &Story, trace: Trace) {
-    let mut cluster = Cluster::new(story.seed, trace);
+    let mut cluster = Cluster::new(story.seed, story.has_guard(), trace);
     match story.bootstrap {
         Some(leader_ip) => cluster.bootstrap(story, leader_ip),
         None => cluster.create(story).await,
@@ -97,7 +100,7 @@ fn transfer_time(story: &Story) -> Duration {
 }
 
 impl Cluster {
-    fn new(seed: u64, trace: Trace) -> Cluster {
+    fn new(seed: u64, has_guard: bool, trace: Trace) -> Cluster {
         let promises = Arc::new(Promises::new(trace.clone()));
         let clients = Clients {
             known: Arc::default(),
@@ -115,6 +118,8 @@ impl Cluster {
             session_clients: BTreeMap::new(),
             locks: Locks::default(),
             conversions: Conversions::default(),
+            zones: GuardedZones::default(),
+            has_guard,
             network,
             seed,
             has_accounts: false,
@@ -130,7 +135,8 @@ impl Cluster {
     async fn create(&mut self, story: &Story) {
         let cluster_id = Uuid::new_v4();
         for number in 0..story.members {
-            let member = self.add();
+            self.add();
+            let member = &self.members[number];
             if number == 0 {
                 let address = member.address.clone();
                 member.create(&new_cluster(
@@ -138,6 +144,7 @@ impl Cluster {
                     Uuid::new_v4(),
                     address,
                     story.election_timer,
+                    self.has_guard,
                 ));
             }
         }
@@ -223,6 +230,7 @@ impl Cluster {
         let (disk, path) = (member.disk.clone(), member.path.clone());
         self.promises.watch(member.number, disk, path);
         member.start = Some(Instant::now());
+        member.has_guard = self.has_guard;
         self.members.push(member);
         &self.members[self.members.len() - 1]
     }
@@ -257,6 +265,7 @@ impl Cluster {
             self.next_check = now + CHECK_INTERVAL;
             self.reconnect_clients();
             self.check_steady_leader();
+            GuardedZones::check(&self.members, &self.trace);
             if !self.has_accounts {
                 self.create_accounts();
             }

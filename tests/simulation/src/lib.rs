@@ -11,6 +11,7 @@ mod clients;
 mod cluster;
 mod database;
 mod draws;
+mod guarded;
 pub mod legacy;
 mod logs;
 mod member;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use ic_node::guard::{self, Guard};
 use ovsdb::Uuid;
 use ovsdb_file::testing::{SimulatedDisk, Writeback};
 use ovsdb_file::{FileSystem, Options};
@@ -12,10 +13,11 @@ use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
 use ovsdb_raft::node::NodeConfig;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::status::{MemberState, MemberStatus};
-use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
+use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, GUARD, PRE_VOTE};
 use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
+use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::service::Service;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -50,6 +52,8 @@ pub struct Member {
     pub start: Option<Instant>,
     /// Whether it left the cluster or was removed. Such a member is not started again.
     pub removed: bool,
+    /// Whether its processes have the guard.
+    pub has_guard: bool,
     /// The number of processes so far.
     starts: u64,
     /// The number of lost disks.
@@ -104,6 +108,7 @@ impl Member {
             starting: None,
             start: None,
             removed: false,
+            has_guard: false,
             starts: 0,
             wiped: 0,
             crash: None,
@@ -147,7 +152,10 @@ impl Member {
             listen: vec![std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into()],
             wire,
             log: Options::default(),
-            announcement: Announcement::new([EXTENSION_MESSAGES, PRE_VOTE]),
+            announcement: match self.has_guard {
+                true => guard::announcement(),
+                false => Announcement::new([EXTENSION_MESSAGES, PRE_VOTE]),
+            },
         };
         self.starts += 1;
         let (fs, path) = (self.disk.mount(), self.path.clone());
@@ -331,7 +339,19 @@ async fn start_process(
             Some(node) => node.find_cluster(fs.clone(), &path, &settings).await?,
             None => (ClusterFile::open(fs.clone(), fs.lock(&path)?)?, None),
         };
-        let service = Service::new()?;
+        let (service, databases) = (Service::new()?, Arc::<Databases>::default());
+        if settings.announcement.has_feature(GUARD) {
+            let guard = Guard::install(DATABASE, &service, &databases, &[]);
+            let (databases, lifetime) = (databases.clone(), lifetime.clone());
+            tokio::spawn(async move {
+                let _databases = databases;
+                tokio::select! {
+                    biased;
+                    () = lifetime.wait_for_end() => {}
+                    () = guard.keep_up() => {}
+                }
+            });
+        }
         let clustered = ClusteredDatabase::start(
             service.clone(),
             Arc::default(),
@@ -341,6 +361,7 @@ async fn start_process(
             connections,
         )
         .await?;
+        databases.add(DATABASE, DatabaseHandle::Member(clustered.clone()));
         anyhow::Ok((service, clustered))
     };
     let (service, clustered) = start.await.inspect_err(|_| lifetime.end(false))?;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bootstrap::LeaderIp;
 use crate::clients::TransactionKind;
+use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
 
 /// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/stories`.
@@ -36,6 +37,13 @@ pub struct Story {
     pub disk: u64,
     /// The steps, ordered by time.
     pub steps: Vec<Step>,
+}
+
+impl Story {
+    /// Returns whether the members have the guard, and the tables for it.
+    pub fn has_guard(&self) -> bool {
+        (self.steps.iter()).any(|step| matches!(step.action, Action::Guard { .. }))
+    }
 }
 
 /// An action and its time.
@@ -69,6 +77,8 @@ pub enum Action {
     WriteAsOwner { client: usize, number: i64 },
     /// A client converts the database to a schema with this number of unused columns.
     Convert { member: usize, columns: usize },
+    /// The operator or a zone acts under the guard.
+    Guard { member: usize, step: GuardStep },
     /// A process is killed, or its host loses power, instead of a write or sync.
     Crash {
         member: usize,
@@ -185,6 +195,7 @@ impl fmt::Display for Action {
             }
             Action::Compact { member } => write!(f, "{member} compacts its log"),
             Action::Transfer { member } => write!(f, "{member} transfers the leadership"),
+            Action::Guard { member, step } => write!(f, "{step:?} at {member}"),
             Action::Join => write!(f, "another server joins"),
             Action::Leave { member } => write!(f, "{member} leaves"),
             Action::Kick { member, by } => write!(f, "{by} removes {member}"),

@@ -48,6 +48,18 @@ fn cluster_recovers_from_schema_conversions() {
 }
 
 #[test]
+fn guard_keeps_changing_rules_under_faults() {
+    let tally = check_range("guard", 0..20);
+    for event in [
+        "transactions that the guard has refused",
+        "transactions that the guard has allowed",
+        "monitors of zones that have resumed",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
 fn new_cluster_recovers_from_faults() {
     check_seeds("bootstrap");
 }

@@ -10,12 +10,11 @@ mod upkeep;
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
 
 use ic_guard::judge::{Judge, RulesCache};
 use ic_guard::rules::{Mode, Rules};
-use ic_schemas::IcDatabase;
-use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 use ovsdb_raft::node::Node;
@@ -53,7 +52,8 @@ pub struct Caller {
 }
 
 pub struct Guard {
-    database: IcDatabase,
+    /// The name of the database.
+    database: &'static str,
     /// The service and its databases own the guard.
     service: Weak<Service>,
     databases: Weak<Databases>,
@@ -61,6 +61,8 @@ pub struct Guard {
     nodes: BTreeSet<IpAddr>,
     /// The addresses of the present members. It is a copy, as the writer asks for them and must not wait for Raft.
     members: Mutex<BTreeSet<IpAddr>>,
+    /// Whether this member has known no leader for long, so that its rules and members may be out of date.
+    is_left_behind: AtomicBool,
     rules: Mutex<RulesCache>,
     judge: Mutex<Judge>,
     refusals: Mutex<Refusals>,
@@ -69,7 +71,7 @@ pub struct Guard {
 
 impl std::fmt::Debug for Guard {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(out, "Guard({})", self.database.short())
+        write!(out, "Guard({})", self.database)
     }
 }
 
@@ -88,26 +90,32 @@ fn ip_of(address: &str) -> Option<IpAddr> {
 impl Guard {
     /// Makes a guard the policy of a server that has neither its database nor clients yet. `nodes` are the addresses in
     /// `NODE_IPS`. The caller must run [`Guard::keep_up`].
-    pub fn install(database: IcDatabase, server: &ServerContext, nodes: &[IpAddr]) -> Arc<Guard> {
+    pub fn install(
+        database: &'static str,
+        service: &Arc<Service>,
+        databases: &Arc<Databases>,
+        nodes: &[IpAddr],
+    ) -> Arc<Guard> {
         let guard = Arc::new(Guard {
             database,
-            service: Arc::downgrade(&server.service),
-            databases: Arc::downgrade(&server.databases),
+            service: Arc::downgrade(service),
+            databases: Arc::downgrade(databases),
             nodes: nodes.iter().map(IpAddr::to_canonical).collect(),
             members: Mutex::default(),
+            is_left_behind: AtomicBool::new(false),
             rules: Mutex::default(),
             judge: Mutex::default(),
             refusals: Mutex::default(),
             log_limit: LogRateLimiter::new(),
         });
-        server.service.set_policy(guard.clone());
+        service.set_policy(guard.clone());
         guard
     }
 
     /// Returns the rules of the committed version. There are none while the database has no data.
     pub fn rules(&self) -> Arc<Rules> {
         let service = self.service.upgrade();
-        let database = service.and_then(|it| it.database(self.database.database()));
+        let database = service.and_then(|it| it.database(self.database));
         database.map_or_else(Arc::default, |it| self.rules_of(&it.committed().version))
     }
 
@@ -157,7 +165,7 @@ impl Guard {
     }
 
     fn handle(&self) -> Option<DatabaseHandle> {
-        self.databases.upgrade()?.get(self.database.database())
+        self.databases.upgrade()?.get(self.database)
     }
 
     fn node(&self) -> Option<Arc<Node>> {

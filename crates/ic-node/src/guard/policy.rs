@@ -1,6 +1,7 @@
 //! The guard's answers to the server.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::SystemTime;
 
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
@@ -72,11 +73,7 @@ impl Guard {
             } else {
                 "would be refused"
             };
-            tracing::warn!(
-                db = self.database.short(),
-                "{outcome}: {}",
-                details.escape_debug()
-            );
+            tracing::warn!(db = self.database, "{outcome}: {}", details.escape_debug());
         }
         details
     }
@@ -88,6 +85,10 @@ impl PeerAdmission for Guard {
         if rules.mode() == Mode::Off || self.may_be_server(&rules, peer) {
             return true;
         }
+        // The leader may have joined while this member was away, and only the leader can tell it so.
+        if is_new && self.is_left_behind.load(Ordering::Relaxed) {
+            return true;
+        }
         if is_new || rules.mode() == Mode::Enforce {
             self.refuse(RefusalKind::Raft, &rules, peer, None);
         }
@@ -97,7 +98,7 @@ impl PeerAdmission for Guard {
 
 impl Policy for Guard {
     fn database(&self) -> &str {
-        self.database.database()
+        self.database
     }
 
     fn lock_name(&self) -> &str {

@@ -1,10 +1,12 @@
 //! What the guard does between requests: it follows the rules and the members.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ic_guard::judge::CHECK_MARKS;
 use ic_guard::rules::{Mode, Rules};
+use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
 use ovsdb_server::service::Service;
 use serde_json::json;
@@ -17,6 +19,9 @@ use super::{Guard, ip_of};
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Minimum time between two checks of all marks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time without a leader after which the Raft port accepts any host, though still no request to join.
+const MAX_LEADERLESS: Duration = Duration::from_secs(15);
 
 /// The last check of all marks since this server became the leader.
 struct Check {
@@ -32,7 +37,7 @@ impl Guard {
     /// with the service.
     pub async fn keep_up(self: Arc<Self>) {
         let mut known = Arc::<Rules>::default();
-        let mut check = None;
+        let (mut check, mut leader_known) = (None, Instant::now());
         loop {
             let (rules, has_other_members) = (self.rules(), self.update_members());
             // A client that has changed its own access gets the reply meanwhile.
@@ -51,7 +56,13 @@ impl Guard {
                     .retain(|it| mode != Mode::Off && it.is_enforced == is_enforced);
             }
             let leads = self.handle().is_some_and(|database| database.leads());
-            if (!leads || mode == Mode::Off)
+            if !self.lacks_leader() {
+                leader_known = Instant::now();
+            }
+            let is_left_behind = leader_known.elapsed() > MAX_LEADERLESS;
+            self.is_left_behind.store(is_left_behind, Ordering::Relaxed);
+            // A follower judges for a leader without the guard.
+            if (mode == Mode::Off || !leads && self.unguarded_members(true).is_empty())
                 && let Some(mut judge) = self.judge.try_lock()
             {
                 judge.forget();
@@ -62,6 +73,14 @@ impl Guard {
             }
             known = rules;
         }
+    }
+
+    fn lacks_leader(&self) -> bool {
+        let Some(DatabaseHandle::Member(member)) = self.handle() else {
+            return false;
+        };
+        let leadership = member.leadership().borrow().clone();
+        leadership.leading.is_none() && leadership.leader.is_none()
     }
 
     /// Copies the addresses of the members. Returns whether they have changed.
@@ -86,7 +105,7 @@ impl Guard {
         {
             return;
         }
-        let Some(database) = service.database(self.database.database()) else {
+        let Some(database) = service.database(self.database) else {
             return;
         };
         let version = database.committed().version.clone();
@@ -98,7 +117,7 @@ impl Guard {
         if !is_due {
             return;
         }
-        let params = json!([self.database.database(), {"op": "comment", "comment": CHECK_MARKS}]);
+        let params = json!([self.database, {"op": "comment", "comment": CHECK_MARKS}]);
         // Without a quorum there is no result, and sessions still have to be closed meanwhile.
         let execute = own_transaction::execute(&database, &version, params.to_string());
         let is_done = tokio::time::timeout(CHECK_INTERVAL, execute)

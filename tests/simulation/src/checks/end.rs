@@ -130,7 +130,9 @@ impl Cluster {
             return Some(format!("the members have different schemas: {schemas:?}"));
         }
         let mut clients = self.session_clients.values();
-        clients.find_map(|client| client.missing(&self.members))
+        clients
+            .find_map(|client| client.missing(&self.members))
+            .or_else(|| self.zones.missing(&self.members))
     }
 
     fn schema_versions(&self) -> Vec<String> {

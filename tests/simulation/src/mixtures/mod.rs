@@ -9,6 +9,7 @@ pub use self::table::MIXTURES;
 use crate::bootstrap::LeaderIp;
 use crate::clients::TransactionKind;
 use crate::draws::draws;
+use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
 use crate::story::{Action, Step, Story};
 
@@ -56,6 +57,7 @@ enum Kind {
     Monitor,
     WriteAsOwner,
     Convert,
+    Guard,
     Crash,
     Restart,
     Block,
@@ -172,6 +174,10 @@ impl Mixture {
             Kind::Convert => Action::Convert {
                 member,
                 columns: random.index(4),
+            },
+            Kind::Guard => Action::Guard {
+                member,
+                step: GuardStep::draw(random),
             },
             Kind::Crash => Action::Crash {
                 member,

@@ -5,7 +5,7 @@ mod client;
 mod conversions;
 mod locks;
 mod monitored;
-mod protocol;
+pub mod protocol;
 
 pub use client::{SessionClient, serve};
 pub use conversions::Conversions;
