@@ -32,12 +32,9 @@ impl ClusteredDatabase {
             let is_member = node.is_member(node.identity().server_id);
             let committed = database.committed();
             let unsupported = (database.policy()).filter(|_| !self.has_feature(leader, GUARD));
-            // A leader that would not apply the policy gets only changes, which this server has judged. Transactions that
-            // were sent before the policy was enforced keep that way open, as they may have to be sent again.
-            let must_judge = unsupported.is_some_and(|it| it.is_enforced(&committed.version))
-                && !core.forwarding.has_sent();
             let leader = LeaderConnection {
-                is_legacy: must_judge || !self.has_extensions(leader),
+                lacks_policy: unsupported.is_some_and(|it| it.is_enforced(&committed.version)),
+                is_legacy: !self.has_extensions(leader),
                 link: node.link_to(leader).filter(|_| is_member),
             };
             match core.next_send_step(leader, committed.version.schema(), Instant::now()) {

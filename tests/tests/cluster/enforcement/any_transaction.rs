@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::zones::{
     DATABASE, Routes, SIDE, commit, connect, delete, host, id, insert, register, route, set_rule,
+    wait_for_row,
 };
 
 const ROUNDS: u8 = 30;
@@ -251,7 +252,15 @@ fn zone_changes_and_sees_nothing_of_another() -> Result<()> {
                 let counts = attempt(cluster, random)?;
                 (succeeded, refused) = (succeeded + counts.0, refused + counts.1);
                 assert_eq!(protected(&mut operator)?, before, "round {round}");
-                cluster.wait_until_even()?;
+                // A member that has this change has all before it.
+                let count = json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", "az1"]], "row": {"nb_ic_cfg": round}});
+                commit(&mut one, &[count])?;
+                wait_for_row(
+                    cluster,
+                    SIDE,
+                    "Availability_Zone",
+                    json!([["name", "==", "az1"], ["nb_ic_cfg", "==", round]]),
+                )?;
                 for (zone, client, routes) in &mut watchers {
                     if random.u8(..3) == 0 {
                         *client = connect(cluster, host(*zone), random.usize(..3))?;

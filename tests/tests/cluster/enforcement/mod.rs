@@ -17,7 +17,7 @@ use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::{Value, json};
 
 use self::zones::{
-    DATABASE, Routes, SIDE, commit, connect, delete, host, register, route, set_rule,
+    DATABASE, Routes, SIDE, commit, connect, delete, host, register, route, set_rule, wait_for_row,
 };
 
 fn follower(cluster: &Cluster) -> Result<usize> {
@@ -28,6 +28,15 @@ fn wait_until_closed(client: &mut Client) -> Result<()> {
     // An inactivity probe is answered, so it does not end the session.
     while client.receive_or_end()?.is_some() {}
     Ok(())
+}
+
+/// Waits until a member has the announcements of all others but `count`.
+fn wait_for_unguarded(client: &mut Client, count: usize) -> Result<Value> {
+    wait_for("the members' announcements", TIMEOUT, || {
+        let access = client.call("ovn_ic_db.access", json!([]))?;
+        let unguarded = access["members_without_guard"].as_array().map(Vec::len);
+        Ok((unguarded == Some(count)).then_some(access))
+    })
 }
 
 fn error_of(client: &mut Client, method: &str, params: Value) -> String {
@@ -138,8 +147,7 @@ fn check_refusals(cluster: &Cluster, two: &mut Client, member: usize) -> Result<
 
     let mut neighbor = connect(cluster, cluster.network().address((member + 1) % 3), member)?;
     neighbor.call("ovn_ic_db.report", json!([]))?;
-    let access = neighbor.call("ovn_ic_db.access", json!([]))?;
-    assert_eq!(access["members_without_guard"], json!([]));
+    let access = wait_for_unguarded(&mut neighbor, 0)?;
     assert_eq!(access["unlisted_member_sources"], json!([]));
     assert!(error_of(&mut neighbor, "lock", json!(["ovn_ic_sb"])).contains("may not take a lock"));
     let results = neighbor.transact(DATABASE, &[route(1, "10.1.9.0/24")])?;
@@ -204,11 +212,7 @@ fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
         )?;
         set_rule(cluster, SIDE, "mode", "enforce")?;
         let (mut one, mut two) = (connect(cluster, host(1), 1)?, connect(cluster, host(2), 1)?);
-        let access = two.call("ovn_ic_db.access", json!([]))?;
-        assert_eq!(
-            access["members_without_guard"].as_array().map(Vec::len),
-            Some(1)
-        );
+        wait_for_unguarded(&mut two, 1)?;
         let results = two.transact(DATABASE, &[delete("Route", "10.1.0.0/24")])?;
         assert_eq!(error_in(&results), Some("permission error"));
         commit(&mut two, &[route(2, "0.0.0.0/1")])?;
@@ -221,7 +225,12 @@ fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
             &mut connect(cluster, host(2), 0)?,
             &[route(2, "128.0.0.0/1")],
         )?;
-        cluster.wait_until_even()?;
+        wait_for_row(
+            cluster,
+            SIDE,
+            "Route",
+            json!([["ip_prefix", "==", "128.0.0.0/1"]]),
+        )?;
         cluster.node_mut(0).stop()?;
         wait_for("the leaked route to be withheld", TIMEOUT, || {
             let mut routes = Routes::new();

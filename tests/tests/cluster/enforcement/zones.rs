@@ -6,7 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::Cluster;
+use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::status::error_in;
+use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
@@ -82,7 +84,25 @@ pub fn set_rule(cluster: &Cluster, side: Side, key: &str, value: &str) -> Result
         results = operator.transact(side.database(), &[insert(table, table, json!({})), mutate])?;
     }
     ensure!(error_in(&results).is_none(), "{results:?}");
-    cluster.wait_until_even()
+    wait_for_row(
+        cluster,
+        side,
+        table,
+        json!([["external_ids", "includes", ["map", [[key, value]]]]]),
+    )
+}
+
+/// Waits until every member has applied a row that satisfies a condition.
+pub fn wait_for_row(cluster: &Cluster, side: Side, table: &str, condition: Value) -> Result<()> {
+    let select = [json!({"op": "select", "table": table, "where": condition})];
+    for member in cluster.working() {
+        let mut client = cluster.client(member, side)?;
+        wait_for(&format!("{condition} at member {member}"), TIMEOUT, || {
+            let results = client.transact(side.database(), &select)?;
+            Ok(results[0]["rows"][0].is_object().then_some(()))
+        })?;
+    }
+    Ok(())
 }
 
 /// Registers the zones 1 and 2, each with a rule. The guard is still off.

@@ -59,6 +59,7 @@ impl Server {
             core: Core::new(INCARNATION),
             leader: LeaderConnection {
                 is_legacy: false,
+                lacks_policy: false,
                 link: Some(ConnectionId(1)),
             },
             data: thousand_rows(),
@@ -90,6 +91,7 @@ impl Server {
                         .map(|role| format!("role: {role:?}")),
                 );
             }
+            "policy-unsupported" => self.leader.lacks_policy = true,
             "connected" => self.leader.link = Some(ConnectionId(line.number(1))),
             "disconnected" => self.leader.link = None,
             "leader-exits" => core.disconnected(LEADER),

@@ -20,6 +20,9 @@ use crate::job::Job;
 pub struct LeaderConnection {
     /// Whether the leader is an `ovsdb-server`.
     pub is_legacy: bool,
+    /// Whether the leader would not apply the policy that is enforced. Like an `ovsdb-server` it then gets only changes,
+    /// but transactions that it was forwarded before may have to be sent again.
+    pub lacks_policy: bool,
     /// The connection, or `None` if there is none.
     pub link: Option<ConnectionId>,
 }
@@ -60,7 +63,7 @@ impl Core {
         if self.has_rejected() {
             return SendStep::Retry;
         }
-        if leader.is_legacy {
+        if leader.is_legacy || leader.lacks_policy {
             let jobs = self.forwarding.take_unsent();
             if !jobs.is_empty() {
                 return SendStep::QueueForLegacy(jobs);
@@ -86,7 +89,11 @@ impl Core {
         if let Some(request) = self.legacy.next_message() {
             return SendStep::SendChanges(link, request);
         }
-        if leader.is_legacy || self.proposals.is_open_before(term) || self.legacy.is_busy() {
+        let must_wait = match leader.lacks_policy {
+            true => !self.forwarding.has_sent(),
+            false => self.legacy.is_busy(),
+        };
+        if leader.is_legacy || self.proposals.is_open_before(term) || must_wait {
             return SendStep::Wait;
         }
         self.forwarding.use_connection(link);
