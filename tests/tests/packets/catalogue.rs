@@ -100,11 +100,10 @@ fn choose(entries: &[Entry]) -> Result<Vec<Vec<&Entry>>> {
         let pair = |names: &String| names.splitn(2, '+').map(find).collect();
         return only.iter().map(pair).collect();
     }
-    let settled = entries.iter().filter(|entry| !entry.is_open);
-    let singles = settled.clone().filter(|_| only.is_empty());
+    let singles = entries.iter().filter(|_| only.is_empty());
     let mut chosen: Vec<_> = singles.map(|entry| vec![entry]).collect();
     let mut random = fastrand::Rng::with_seed(number("CATALOGUE_SEED", 1)?);
-    let mut pairable: Vec<&Entry> = settled.filter(|entry| !entry.is_alone).collect();
+    let mut pairable: Vec<&Entry> = entries.iter().filter(|entry| !entry.is_alone).collect();
     for _ in 0..number("CATALOGUE_PAIRS", 20)? {
         random.shuffle(&mut pairable);
         chosen.push(pairable[..2].to_vec());

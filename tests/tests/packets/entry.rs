@@ -26,8 +26,6 @@ pub struct Entry {
     pub is_quick: bool,
     /// Whether it needs all three zones, and so is in no pair.
     pub is_alone: bool,
-    /// Whether the product is known to disagree with the packets. Such an entry is only played by name.
-    pub is_open: bool,
     /// The only release of OVN that behaves so, or `None` if both do.
     pub release: Option<Ovn>,
     lines: Vec<&'static str>,
@@ -86,8 +84,7 @@ pub fn catalogue() -> Result<Vec<Entry>> {
             };
             let (name, marks) = head.split_once(' ').unwrap_or((head, ""));
             let marks: Vec<&str> = marks.split_whitespace().collect();
-            let is_known =
-                |mark: &&str| ["quick", "alone", "open", "23.03", "25.03"].contains(mark);
+            let is_known = |mark: &&str| ["quick", "alone", "23.03", "25.03"].contains(mark);
             ensure!(marks.iter().all(is_known), "unknown mark in: {line}");
             ensure!(entries.iter().all(|it| it.name != name), "{name} twice");
             entries.push(Entry {
@@ -95,7 +92,6 @@ pub fn catalogue() -> Result<Vec<Entry>> {
                 class,
                 is_quick: marks.contains(&"quick"),
                 is_alone: marks.contains(&"alone"),
-                is_open: marks.contains(&"open"),
                 release: marks.iter().find_map(|mark| Ovn::parse(mark).ok()),
                 lines: Vec::new(),
             });

@@ -389,6 +389,9 @@ impl Observer {
         let of_rows = self.contents.issues();
         let of_rows = of_rows.iter().filter(|issue| !is_consequence(issue));
         issues.extend(of_rows.cloned());
+        for issue in &mut issues {
+            zone_issues::defer_missing_port(issue, &self.zones);
+        }
         self.contents.forget_fleeting_routes();
         self.add_client_issues(now, sightings, &mut issues);
         self.guard.explain(now, &mut issues);

@@ -1,6 +1,7 @@
 //! Zones that share no switch with another one, and spokes without a way back.
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use ovsdb_util::text::shell_word;
 
@@ -9,7 +10,7 @@ use super::named_zones::{NamedZone, names, zones_key};
 use super::zones::{find, together_if_many};
 use super::{MISSING_GRACE, list};
 use crate::contents::Contents;
-use crate::contents::paths::OneWay;
+use crate::contents::paths::{OneWay, TransitPort};
 use crate::finding::Issue;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Platform, Severity};
@@ -157,6 +158,21 @@ fn connect_commands(
     let networks = used
         .cloned()
         .unwrap_or_else(|| contents.switches.networks(switch));
+    // With one network at two ports, the router would send to the other zones through either of them.
+    let is_in_the_way = |port: &&Arc<TransitPort>| {
+        let mut own = port.addresses.networks.iter();
+        own.any(|own| {
+            networks
+                .iter()
+                .any(|new| own.trunc().contains(new) || new.contains(own))
+        })
+    };
+    let former = contents.topology.routed(zone.id).filter(is_in_the_way);
+    let removals = former.take(mend::MAX_MENDED).map(|port| {
+        let (lrp, lsp) = (mend::router_port(port), shell_word(&port.name));
+        format!("ovn-nbctl lrp-del {lrp} -- lsp-del {lsp}")
+    });
+    let removals: Vec<String> = removals.collect();
     let addresses = networks.into_iter().filter_map(|it| free.draw(switch, it));
     let addresses: Vec<String> = addresses.map(|it| it.to_string()).collect();
     let gateways = contents
@@ -181,7 +197,8 @@ fn connect_commands(
             "ovn-nbctl lsp-set-addresses {lsp} router -- lsp-set-options {lsp} router-port={lrp}"
         ),
     ];
-    lines.map(|line| zone.command(line)).into()
+    let lines = removals.into_iter().chain(lines);
+    lines.map(|line| zone.command(line)).collect()
 }
 
 /// Returns an issue for each spoke that its hub leads other spokes to, but not back.
