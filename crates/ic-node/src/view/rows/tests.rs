@@ -1,4 +1,3 @@
-
 use std::sync::Arc;
 
 use ic_schemas::{IcDatabase, SchemaPolicy};

@@ -29,7 +29,11 @@ pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<I
         .map(|(zone, it)| (*zone, it.as_ref()));
     let mut zones: BTreeMap<RowId, BTreeSet<(HopFault, &Entrance)>> = BTreeMap::new();
     for (zone, entrance) in present.chain(deleted) {
-        if let Err(fault) = contents.topology.next_hop(zone, entrance) {
+        // No router learns what a zone has left behind on a switch without ports when it moved to another one.
+        let topology = &contents.topology;
+        let is_unused = topology.zones_on(&entrance.switch).next().is_none()
+            && topology.routed(zone).next().is_some();
+        if !is_unused && let Err(fault) = topology.next_hop(zone, entrance) {
             zones.entry(zone).or_default().insert((fault, entrance));
         }
     }
