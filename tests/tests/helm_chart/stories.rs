@@ -18,7 +18,7 @@ fn image(name: &str) -> String {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn pods_run_only_on_the_hosts_of_nodes() -> Result<()> {
     with_masters(5, |release| {
         release.check_rejected(&[&nodes(&[0, 1, 7])], "no Kubernetes node has the address")?;
@@ -40,7 +40,7 @@ fn pods_run_only_on_the_hosts_of_nodes() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn node_names_place_pods_without_lookup() -> Result<()> {
     with_masters(5, |release| {
         let (plane, hosts) = (&release.plane, [0, 2, 4]);
@@ -54,7 +54,7 @@ fn node_names_place_pods_without_lookup() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn corrected_image_rolls_out_and_a_healthy_cluster_keeps_its_quorum() -> Result<()> {
     with_masters(3, |release| {
         let three = nodes(&THREE);
@@ -101,7 +101,7 @@ fn grow(release: &Release) -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn one_node_becomes_three_with_its_data() -> Result<()> {
     with_masters(4, |release| {
         for _ in 0..2 {
@@ -113,7 +113,7 @@ fn one_node_becomes_three_with_its_data() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
     with_masters(4, |release| {
         release.upgrade(&[&nodes(&THREE)])?;
@@ -156,7 +156,7 @@ fn install_earlier(release: &Release, hosts: &[usize]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
     with_masters(4, |release| {
         install_earlier(release, &THREE)?;
@@ -174,7 +174,7 @@ fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn earlier_single_node_becomes_three_with_its_data() -> Result<()> {
     with_masters(4, |release| {
         install_earlier(release, &[1])?;
@@ -183,7 +183,7 @@ fn earlier_single_node_becomes_three_with_its_data() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make kubernetes-test"]
+#[ignore = "needs a control plane: make kubernetes-test"]
 fn server_may_change_only_the_leader_labels_of_its_own_pod() -> Result<()> {
     with_masters(3, |release| {
         let plane = &release.plane;

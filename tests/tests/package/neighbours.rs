@@ -142,7 +142,7 @@ fn debian_12_shares_the_machine() -> Result<()> {
 }
 
 #[test]
-#[ignore = "part of `make package-test`"]
+#[ignore = "too slow for make test: make package-test"]
 fn debian_13_shares_the_machine() -> Result<()> {
     DebianHost::test("trixie", shared_machine)
 }

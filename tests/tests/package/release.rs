@@ -10,7 +10,7 @@ use ovn_ic_db_tests::process::require;
 use crate::{TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
-#[ignore = "part of `make package-test`"]
+#[ignore = "too slow for make test: make package-test"]
 fn lintian_finds_no_error() -> Result<()> {
     let lintian = require("lintian", "lintian")?;
     let directory = tempfile::tempdir()?;
@@ -71,13 +71,13 @@ fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "part of `make package-test`"]
+#[ignore = "too slow for make test: make package-test"]
 fn debian_12_upgrades_a_standalone_server_and_goes_back() -> Result<()> {
     DebianHost::test("bookworm", |host| upgrade_and_way_back(host, ""))
 }
 
 #[test]
-#[ignore = "part of `make package-test`"]
+#[ignore = "too slow for make test: make package-test"]
 fn debian_13_upgrades_a_member_and_goes_back() -> Result<()> {
     DebianHost::test("trixie", |host| {
         upgrade_and_way_back(host, "NODE_IPS=$(hostname -i) LOCAL_IP=$(hostname -i)")

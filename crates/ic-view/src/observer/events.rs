@@ -118,7 +118,7 @@ impl EventLog {
     pub fn add(&mut self, now: Timestamp, time: Timestamp, subject: &str, mut what: Text) {
         let mut subject = subject.to_owned();
         shorten_event(&mut subject, &mut what);
-        // Numbers also grow over a restart, so that who asks for later events does not miss any.
+        // Numbers also grow over a restart, so that a client that asks for later events misses none.
         self.last_number = now.max(self.last_number.saturating_add(1));
         self.events.push_back(Event {
             number: self.last_number,

@@ -1,4 +1,4 @@
-//! What the observer is told and asked about the guard.
+//! The inputs and queries of the observer that concern the guard.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
