@@ -87,7 +87,7 @@ fn troubles_are_the_issues_of_the_view() {
         zone az3
         port az1 ts2 169.254.101.41 lost
         port az2 gone 169.254.102.42
-        route az1 other 10.9.0.0/16 169.254.103.41";
+        route az1 ts 10.9.0.0/16 169.254.103.41";
     let northbound = read("n", "switch ts\nswitch ts2\nswitch ts3");
     let troubles = Listing::of(&northbound, &read("s", southbound)).troubles;
     let expected = [
