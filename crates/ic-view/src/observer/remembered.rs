@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Observer;
 use crate::input::FindingStart;
 use crate::view::Timestamp;
 
@@ -52,4 +53,48 @@ pub struct RememberedZone {
     pub connected_since: Option<Timestamp>,
     /// Since when it has not been connected. `None` if it is.
     pub gone_since: Option<Timestamp>,
+}
+
+impl Observer {
+    /// Returns what is to be kept over a restart.
+    pub fn remembered(&self) -> Remembered {
+        let zones = self.presence.iter().filter(|(_, presence)| {
+            presence.since.is_some() || presence.host().is_some() || presence.is_reported()
+        });
+        let mut zones: Vec<RememberedZone> = zones
+            .map(|(name, presence)| RememberedZone {
+                name: name.clone(),
+                host: presence.host().unwrap_or_default().to_owned(),
+                former_hosts: presence.hosts.iter().skip(1).cloned().collect(),
+                counted_hosts: presence.counted_hosts.clone(),
+                last_write: self.last_changes.get(name).copied().unwrap_or(0),
+                connected_since: presence.since,
+                gone_since: presence.gone_since(),
+            })
+            .collect();
+        if zones.len() > MAX_ZONES {
+            zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
+            zones.truncate(MAX_ZONES);
+        }
+        let findings = self.tracker.starts();
+        Remembered {
+            zones,
+            findings,
+            ..Remembered::default()
+        }
+    }
+
+    /// Takes what was kept over a restart, before the first tick. Other versions of the format are ignored.
+    pub fn remember(&mut self, remembered: Remembered) {
+        if remembered.version != VERSION {
+            return;
+        }
+        for zone in remembered.zones.into_iter().take(MAX_ZONES) {
+            if zone.last_write > 0 {
+                self.last_changes.insert(zone.name.clone(), zone.last_write);
+            }
+            self.presence.restore(zone);
+        }
+        self.former_findings = remembered.findings;
+    }
 }

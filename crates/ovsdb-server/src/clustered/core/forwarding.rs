@@ -6,7 +6,7 @@
 //!
 //! # Protocol
 //!
-//! 1. The follower numbers its transactions and gives each an ID. It sends them to the leader in a [`ForwardRequest`].
+//! 1. The follower numbers its transactions and gives each an ID. It sends them to the leader in a `ForwardRequest`.
 //!    Each number stands for one transaction only.
 //! 2. The leader executes each number at most once in its term (see [`requests`](super::requests)). Its reply has a
 //!    result for each transaction, and the log index up to which the follower must apply the log first.
@@ -36,25 +36,18 @@
 //! The queue holds the jobs, but never calls their callbacks. The caller does that for each [`ForwardResolution`].
 
 mod leader_change;
+mod next_request;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
-use std::time::Instant;
 
-use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb::{Error, Uuid};
 use ovsdb_raft::wire::transport::ConnectionId;
 
 use self::leader_change::{Attempts, LogEvidence};
-use super::super::protocol::{ClientPermissions, ForwardRequest, ForwardedTransaction};
 use crate::job::Job;
 use crate::locks::SessionId;
 
 pub use self::leader_change::LoggedExecution;
-
-/// Maximum number of transactions in a request. Further ones are in the next request.
-const MAX_REQUEST_TRANSACTIONS: usize = 512;
-/// Maximum total length of the transactions in a request, in bytes. A longer transaction has a request of its own.
-const MAX_REQUEST_BYTES: usize = 1 << 20;
 
 /// Length of results, in bytes, from which on the leader is told at once that they have arrived. It keeps them until
 /// the next request otherwise, and they count as memory of its clients.
@@ -201,116 +194,6 @@ impl ForwardQueue {
         }
     }
 
-    /// Returns the next request for the leader of `term`, or `None` if there is nothing to send now.
-    ///
-    /// Also returns the transactions that must not be sent:
-    ///
-    /// - those that need a lock which their session has lost;
-    /// - those that were parsed for another schema than `schema`. An earlier leader may have canceled them because of a
-    ///   conversion, and may have executed later ones of the same session;
-    /// - those whose client has disconnected.
-    pub fn next_message(
-        &mut self,
-        term: u64,
-        schema: &Arc<Schema>,
-        now: Instant,
-    ) -> (Option<ForwardRequest>, Vec<ForwardResolution>) {
-        let acknowledges = self.must_acknowledge() && term == self.sent_term;
-        self.unacknowledged = 0;
-        let first_sent = self.numbers.keys().next().copied();
-        let mut request = ForwardRequest {
-            incarnation: self.incarnation,
-            term,
-            first_unanswered: first_sent.unwrap_or(self.next_number),
-            all: Vec::new(),
-        };
-        let mut resolutions = Vec::new();
-        let mut bytes = 0;
-        while let Some(number) = self.resend.first().copied() {
-            let order = self.numbers.get(&number).copied();
-            if let Some(order) = order
-                && let Some(entry) = self.entries.get(&order)
-                && entry.job.is_abandoned(now)
-            {
-                let entry = self.remove(order);
-                resolutions.extend(entry.map(|entry| ForwardResolution::Unknown(entry.job)));
-                continue;
-            }
-            let entry = order.and_then(|order| self.entries.get(&order));
-            // A transaction of another term is not sent again before `term_ended` has decided on it.
-            if let Some(entry) = entry.filter(|entry| entry.sent == Some((term, number))) {
-                if !fits(&request, bytes, entry) {
-                    return (Some(request), resolutions);
-                }
-                bytes += entry.job.text.len();
-                request.all.push(forwarded_transaction(entry, number, now));
-            }
-            self.resend.remove(&number);
-        }
-        // Transactions that another leader received may have to be executed again, before all later ones.
-        let must_wait = self.has_sent() && self.sent_term != term || term < self.applied_term;
-        while !must_wait && let Some(order) = self.unsent.first().copied() {
-            let Some(entry) = self.entries.get_mut(&order) else {
-                self.unsent.remove(&order);
-                continue;
-            };
-            let job = &entry.job;
-            let misses_lock = job
-                .transaction
-                .asserted_locks()
-                .any(|lock| !(job.owns_lock)(lock));
-            let has_other_schema = !Arc::ptr_eq(job.transaction.schema(), schema);
-            if misses_lock || has_other_schema || job.is_abandoned(now) {
-                let entry = self.remove(order);
-                resolutions.extend(entry.map(|entry| ForwardResolution::Again(entry.job)));
-                continue;
-            }
-            if !fits(&request, bytes, entry) {
-                break;
-            }
-            self.unsent.remove(&order);
-            let number = self.next_number;
-            self.next_number += 1;
-            debug_assert_eq!(entry.sent, None, "a transaction has one number at a time");
-            debug_assert!(
-                self.numbers.is_empty() || self.sent_term == term,
-                "transactions are open at one leader only"
-            );
-            entry.sent = Some((term, number));
-            self.numbers.insert(number, order);
-            self.is_leader_gone &= self.sent_term == term;
-            self.sent_term = term;
-            bytes += entry.job.text.len();
-            request.all.push(forwarded_transaction(entry, number, now));
-        }
-        debug_assert!(request.all.is_sorted_by(|a, b| a.number < b.number));
-        debug_assert!(
-            request
-                .all
-                .first()
-                .is_none_or(|first| first.number >= request.first_unanswered),
-            "the leader would skip the transaction"
-        );
-        self.debug_check();
-        let is_due = acknowledges || !request.all.is_empty();
-        (is_due.then_some(request), resolutions)
-    }
-
-    /// Removes the transaction of a request that is longer than a member accepts, and returns an error as its result.
-    /// Such a request has only one transaction, see `MAX_REQUEST_BYTES`.
-    pub fn too_long(&mut self, message: &ForwardRequest, length: usize) -> Vec<ForwardResolution> {
-        let details = format!("a transaction of {length} bytes is too long for the leader");
-        let error = Error::new(Tag::ResourcesExhausted, details);
-        let mut resolutions = Vec::new();
-        for transaction in &message.all {
-            let order = self.numbers.get(&transaction.number).copied();
-            if let Some(entry) = order.and_then(|order| self.remove(order)) {
-                resolutions.push(ForwardResolution::Refused(entry.job, error.clone()));
-            }
-        }
-        resolutions
-    }
-
     /// Schedules all unanswered transactions to be sent again, because the connection was lost or the leader has
     /// rejected them.
     pub fn send_again(&mut self) {
@@ -435,27 +318,5 @@ impl ForwardQueue {
         let mut resolutions = self.take_executed();
         resolutions.extend(self.take_as_unknown(|_| true));
         resolutions
-    }
-}
-
-/// Returns whether a request with transactions of `bytes` in total has room for another one.
-fn fits(request: &ForwardRequest, bytes: usize, entry: &QueuedForward) -> bool {
-    let all = &request.all;
-    all.is_empty()
-        || all.len() < MAX_REQUEST_TRANSACTIONS && bytes + entry.job.text.len() <= MAX_REQUEST_BYTES
-}
-
-fn forwarded_transaction(entry: &QueuedForward, number: u64, now: Instant) -> ForwardedTransaction {
-    let elapsed = (now - entry.job.arrived).as_millis();
-    ForwardedTransaction {
-        number,
-        id: entry.id,
-        elapsed: u64::try_from(elapsed).unwrap_or(u64::MAX),
-        permissions: ClientPermissions {
-            read_only: entry.job.read_only,
-            role: entry.job.role.clone(),
-            sender: entry.job.oversight.sender.clone(),
-        },
-        text: entry.job.text.clone(),
     }
 }

@@ -1,7 +1,9 @@
 //! `ovn-ic-db run`: serves both interconnection databases in one process.
 
+mod loading;
+
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -17,7 +19,6 @@ use ovsdb_server::admission::Admission;
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
-use ovsdb_server::standalone::DatabaseFile;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
@@ -25,20 +26,14 @@ use crate::directories::Directories;
 use crate::guard::Guard;
 use crate::hints;
 use crate::http::{HttpContext, HttpServer};
-use crate::member::file;
-use crate::member::file::LocalFile;
 use crate::member::leadership_transfer;
 use crate::member::pending_decisions;
 use crate::member::pending_decisions::Decisions;
-use crate::member::{ClusterMember, Host, ThisHost};
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
-use crate::repair;
 use crate::schemas::Schemas;
-use crate::settings::{self, ClusterSettings, ConsoleOutput, Environment, Settings};
-use crate::standalone;
+use crate::settings::{self, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
-use crate::transit_switches::reconciler::SwitchReconciler;
 use crate::view::{Interconnection, InterconnectionConfig};
 
 /// Reply to the control command `version`.
@@ -208,7 +203,7 @@ async fn serve(
         *labels = PodLabels::start(pod, settings.leader_probe_interval, databases);
     }
     let (failed, mut failures) = mpsc::channel(1);
-    load(
+    loading::load(
         settings,
         directories,
         tls,
@@ -280,119 +275,6 @@ fn open_resources(
     })
 }
 
-/// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
-async fn load(
-    settings: &Settings,
-    directories: &Directories,
-    tls: &Option<Arc<Tls>>,
-    servers: &mut [DatabaseServer],
-    decisions: &[Arc<Decisions>; 2],
-    schemas: &Arc<Schemas>,
-    failed: &mpsc::Sender<anyhow::Error>,
-) -> anyhow::Result<()> {
-    // Both files are checked before either is changed.
-    let cluster = settings.cluster.clone();
-    let [northbound, southbound] = IcDatabase::BOTH
-        .map(|database| open_file(database, directories.database(database), cluster.clone()));
-    let (northbound, southbound) = tokio::join!(northbound, southbound);
-    for (database, opened) in IcDatabase::BOTH.into_iter().zip([&northbound, &southbound]) {
-        let error = match opened {
-            Ok(LocalFile::Damaged(file)) if cluster.is_none() => Some(&file.error),
-            other => other.as_ref().err(),
-        };
-        repair::note_start(
-            directories,
-            database,
-            error.is_some_and(hints::is_repairable),
-        );
-    }
-    if let (Err(_), Err(error)) = (&northbound, &southbound) {
-        // The program exits with the first error, so the second one is logged here.
-        let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound);
-        span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
-    }
-    let found = [northbound?, southbound?];
-    for local_file in &found {
-        if let LocalFile::Standalone(file) = local_file {
-            schemas.add_file(file.version());
-        }
-    }
-    let databases = IcDatabase::BOTH.into_iter().zip(decisions);
-    for (((database, decisions), local_file), server) in databases.zip(found).zip(servers) {
-        match local_file {
-            LocalFile::Missing(_) | LocalFile::Standalone(_) if settings.cluster.is_none() => {
-                // Releases the lock, which is acquired again below.
-                drop(local_file);
-                serve_standalone(
-                    settings,
-                    database,
-                    directories.database(database),
-                    schemas,
-                    server,
-                )
-                .await?;
-            }
-            local_file => {
-                // Clients are accepted before the server has joined a cluster.
-                server.accept();
-                let context = Arc::clone(server.context());
-                let member = ClusterMember::new(
-                    database,
-                    directories,
-                    settings,
-                    tls.clone(),
-                    decisions.clone(),
-                    context,
-                    Arc::new(ThisHost),
-                )
-                .with_schemas(Arc::clone(schemas));
-                let task = member.start(local_file).await?;
-                let failed = failed.clone();
-                server.spawn(async move {
-                    let error = task.await;
-                    // The receiver is gone if the other database has failed first.
-                    let _ = failed.send(error).await;
-                });
-            }
-        }
-    }
-    Ok(())
-}
-
-async fn serve_standalone(
-    settings: &Settings,
-    database: IcDatabase,
-    path: PathBuf,
-    schemas: &Arc<Schemas>,
-    server: &mut DatabaseServer,
-) -> anyhow::Result<()> {
-    let file = prepare_standalone(database, path, Arc::clone(schemas)).await?;
-    let path = file.path().to_owned();
-    let span = ovsdb_daemon::logging::of_database(database);
-    let opened = span.in_scope(|| server.add(file, settings.durability))?;
-    if database == IcDatabase::Northbound {
-        let mut reconciler = SwitchReconciler::new(
-            Arc::clone(&opened),
-            settings.transit_switches.clone(),
-            settings.leader_probe_interval,
-        );
-        reconciler.start().await;
-        server.spawn(reconciler.run());
-    }
-    let version = opened.committed().version.clone();
-    let (schema, rows) = (version.schema(), version.row_count());
-    tracing::info!(
-        db = database.short(),
-        "{}: {}, schema {}, {rows} rows, on {}",
-        schema.name,
-        path.display(),
-        schema.version,
-        server.addresses()
-    );
-    server.accept();
-    Ok(())
-}
-
 /// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
 fn connections_column(database: IcDatabase) -> String {
     let table = match database {
@@ -400,31 +282,6 @@ fn connections_column(database: IcDatabase) -> String {
         IcDatabase::Southbound => "IC_SB_Global",
     };
     format!("db:{},{table},connections", database.database())
-}
-
-async fn open_file(
-    database: IcDatabase,
-    path: PathBuf,
-    cluster: Option<ClusterSettings>,
-) -> anyhow::Result<LocalFile> {
-    let open = move || file::open(ThisHost.file_system(), database, &path, cluster.as_ref());
-    tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
-        .await?
-}
-
-async fn prepare_standalone(
-    database: IcDatabase,
-    path: PathBuf,
-    schemas: Arc<Schemas>,
-) -> anyhow::Result<DatabaseFile> {
-    let prepare = move || {
-        let found = standalone::open_existing(database, &path)?;
-        standalone::prepare(database, Path::new(&path), found, &schemas)
-    };
-    tokio::task::spawn_blocking(move || {
-        ovsdb_daemon::logging::of_database(database).in_scope(prepare)
-    })
-    .await?
 }
 
 fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
