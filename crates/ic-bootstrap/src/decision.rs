@@ -31,6 +31,8 @@ pub enum BootstrapEvent {
         /// Whether its connection is open.
         connected: bool,
     },
+    /// A node keeps closing connections without a message, as a member does whose guard does not know this node.
+    ClosesConnections(IpAddr),
     /// A connection attempt failed.
     Unreachable {
         /// The node.

@@ -215,6 +215,12 @@ impl Discovery {
             self.send_request(*link);
         }
         if let Some(event) = self.links.translate(&event) {
+            if let BootstrapEvent::ClosesConnections(node) = event {
+                tracing::warn!(
+                    db = &*self.config.db,
+                    "cluster: {node} closes each connection at once; if its guard is enforcing, add this node to its NODE_IPS and restart it"
+                );
+            }
             self.update(event);
         }
         let Decision::Join {

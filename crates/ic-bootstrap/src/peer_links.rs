@@ -4,15 +4,20 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use ovsdb_raft::wire::Address;
-use ovsdb_raft::wire::transport::{self, ConnectionId, PeerRejection};
+use ovsdb_raft::wire::transport::{self, CloseReason, ConnectionId, PeerRejection};
 
 use crate::decision::BootstrapEvent;
 use crate::node_report::NodeReport;
+
+/// Number of connections in a row that a node must close without a message to count as a guarded member.
+const MIN_SILENT_CLOSES: u32 = 3;
 
 /// The peer nodes of the open connections.
 #[derive(Debug, Default)]
 pub struct PeerLinks {
     links: BTreeMap<ConnectionId, PeerLink>,
+    /// For the nodes that this one has dialled: how many connections each has closed since its last message.
+    silent_closes: BTreeMap<IpAddr, u32>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -20,6 +25,8 @@ struct PeerLink {
     node: IpAddr,
     /// Whether this node made the connection.
     outgoing: bool,
+    /// Whether no message has come on it.
+    is_silent: bool,
 }
 
 impl PeerLinks {
@@ -33,12 +40,21 @@ impl PeerLinks {
                 ..
             } => {
                 let (node, outgoing) = (ip(address)?, *outgoing);
-                self.links.insert(*link, PeerLink { node, outgoing });
+                self.links.insert(
+                    *link,
+                    PeerLink {
+                        node,
+                        outgoing,
+                        is_silent: true,
+                    },
+                );
                 // An incoming peer's first message shows which node it is.
                 outgoing.then_some(BootstrapEvent::Connected(node))
             }
             transport::ConnectionEvent::Received { link, message, .. } => {
                 let link = self.links.get_mut(link)?;
+                link.is_silent = false;
+                self.silent_closes.remove(&link.node);
                 let Some((own_address, report)) = NodeReport::from_message(message) else {
                     return Some(BootstrapEvent::BehavesAsMember {
                         node: link.node,
@@ -57,10 +73,21 @@ impl PeerLinks {
                     incoming: !link.outgoing,
                 })
             }
-            transport::ConnectionEvent::Disconnected { link, .. } => {
-                let node = self.links.remove(link)?.node;
-                let is_connected = self.links.values().any(|link| link.node == node);
-                (!is_connected).then_some(BootstrapEvent::Disconnected(node))
+            transport::ConnectionEvent::Disconnected { link, why, .. } => {
+                let link = self.links.remove(link)?;
+                let node = link.node;
+                if self.links.values().any(|link| link.node == node) {
+                    return None;
+                }
+                let by_peer = matches!(why, CloseReason::ByPeer | CloseReason::Failed(_));
+                if link.outgoing && link.is_silent && by_peer {
+                    let closes = self.silent_closes.entry(node).or_default();
+                    *closes = closes.saturating_add(1);
+                    if *closes == MIN_SILENT_CLOSES {
+                        return Some(BootstrapEvent::ClosesConnections(node));
+                    }
+                }
+                Some(BootstrapEvent::Disconnected(node))
             }
             // A server runs there and cannot report its state. It can have a cluster. An administrator has to correct
             // the certificates before a new cluster is created.
@@ -80,10 +107,11 @@ impl PeerLinks {
             }),
             transport::ConnectionEvent::Unreachable {
                 address, refused, ..
-            } => Some(BootstrapEvent::Unreachable {
-                node: ip(address)?,
-                refused: *refused,
-            }),
+            } => {
+                let (node, refused) = (ip(address)?, *refused);
+                self.silent_closes.remove(&node);
+                Some(BootstrapEvent::Unreachable { node, refused })
+            }
             transport::ConnectionEvent::Refused { .. } => None,
         }
     }
@@ -97,7 +125,6 @@ fn ip(address: &str) -> Option<IpAddr> {
 #[cfg(test)]
 mod tests {
     use ovsdb_raft::wire::message::{AddServerRequest, BecomeLeader};
-    use ovsdb_raft::wire::transport::CloseReason;
     use ovsdb_raft::wire::{Body, Head, Message};
     use uuid::Uuid;
 
@@ -204,6 +231,19 @@ mod tests {
             Some(BootstrapEvent::Disconnected(node(2)))
         );
         assert_eq!(links.translate(&disconnected(2)), None);
+    }
+
+    #[test]
+    fn node_that_keeps_closing_without_a_message_may_be_guarded() {
+        let mut links = PeerLinks::default();
+        let closes = (1..=7).filter(|&link| {
+            links.translate(&connected(link, "tcp:10.0.0.2:6647", true));
+            if link == 3 {
+                links.translate(&received(link, None, request("tcp:10.0.0.2:6647")));
+            }
+            links.translate(&disconnected(link)) == Some(BootstrapEvent::ClosesConnections(node(2)))
+        });
+        assert_eq!(closes.collect::<Vec<_>>(), [6]);
     }
 
     #[test]

@@ -181,6 +181,9 @@ impl Bootstrap {
                 }
                 self.update_peer(node, |peer| peer.behaves_as_member(cluster, connected));
             }
+            BootstrapEvent::ClosesConnections(node) => {
+                self.update_peer(node, |peer| peer.behaves_as_member(None, false));
+            }
             BootstrapEvent::Disconnected(node) => {
                 self.update_peer(node, |peer| peer.disconnected(now));
                 self.peers.retain(|_, peer| peer.listed || peer.connected);
