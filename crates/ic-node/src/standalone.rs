@@ -69,7 +69,8 @@ pub fn prepare(
     };
     let path = file.path().to_owned();
     let (old, new) = (&conversion.from, &schema.version);
-    match convert(&mut file, &conversion) {
+    let checked = schemas.check_other(database, file.version(), &conversion);
+    match checked.and_then(|()| convert(&mut file, &conversion)) {
         Ok(copy) => tracing::info!(
             db,
             "{}: converted from schema {old} to {new}; the old file was saved as {}",

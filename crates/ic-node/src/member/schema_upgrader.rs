@@ -31,7 +31,7 @@ pub struct SchemaUpgrader<'a> {
     database: IcDatabase,
     path: &'a Path,
     member: &'a ClusteredDatabase,
-    schemas: &'a Schemas,
+    schemas: &'a Arc<Schemas>,
 }
 
 impl<'a> SchemaUpgrader<'a> {
@@ -40,7 +40,7 @@ impl<'a> SchemaUpgrader<'a> {
         database: IcDatabase,
         path: &'a Path,
         member: &'a ClusteredDatabase,
-        schemas: &'a Schemas,
+        schemas: &'a Arc<Schemas>,
     ) -> SchemaUpgrader<'a> {
         SchemaUpgrader {
             database,
@@ -148,9 +148,11 @@ impl<'a> SchemaUpgrader<'a> {
         conversion: Conversion,
     ) -> anyhow::Result<PathBuf> {
         let path = self.path.to_owned();
-        let trial = conversion.clone();
+        let (trial, schemas, database) =
+            (conversion.clone(), Arc::clone(self.schemas), self.database);
         let back_up = move || -> anyhow::Result<PathBuf> {
             trial.apply(&version)?;
+            schemas.check_other(database, &version, &trial)?;
             before_conversion::keep_contents(
                 &path,
                 &version,

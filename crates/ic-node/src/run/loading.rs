@@ -94,6 +94,7 @@ pub(super) async fn load(
             }
         }
     }
+    schemas.forget_files();
     Ok(())
 }
 

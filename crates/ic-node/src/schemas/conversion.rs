@@ -57,6 +57,11 @@ impl Conversion {
         Err(Error::new(Tag::ConstraintViolation, details))
     }
 
+    /// Returns whether the counters of `--wait=sb` are removed from this data.
+    pub fn drops_counters(&self, version: &Version) -> bool {
+        has_counters(version.schema()) && !has_counters(&self.to)
+    }
+
     /// Returns the converted data.
     ///
     /// # Errors
@@ -65,6 +70,12 @@ impl Conversion {
         self.check(version)?;
         convert(version, Arc::clone(&self.to), &mut Uuid::new_v4)
     }
+}
+
+fn has_counters(schema: &Schema) -> bool {
+    schema
+        .all_tables()
+        .any(|(_, table)| table.find(COUNTERS[0]).is_some())
 }
 
 /// Returns the tables and columns that contain data but do not exist in `schema`, with their numbers of rows. Counters

@@ -7,6 +7,7 @@ pub mod conversion;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use anyhow::Context;
 use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
 use ic_view::input::{ConversionFailure, SchemaReport};
 use ovsdb_engine::Version;
@@ -14,7 +15,7 @@ use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;
 use parking_lot::Mutex;
 
-use self::conversion::Conversion;
+use self::conversion::{Conversion, selected_schema};
 
 /// Name of the fact by which a member announces its schema settings. A member without settings omits it, so that it
 /// agrees with earlier versions.
@@ -25,6 +26,8 @@ pub struct Schemas {
     setting: SchemaPolicy,
     /// Whether a standalone file showed Incus at startup.
     had_incus: AtomicBool,
+    /// The rows of the standalone files at startup, until both are served.
+    files: Mutex<Vec<Version>>,
     /// The servers of both databases. The northbound rows also decide about the southbound schema.
     services: OnceLock<Vec<Arc<Service>>>,
     /// Why the last conversion of each database has failed.
@@ -36,6 +39,7 @@ impl Schemas {
         Schemas {
             setting,
             had_incus: AtomicBool::new(false),
+            files: Mutex::default(),
             services: OnceLock::new(),
             failures: Mutex::default(),
         }
@@ -50,6 +54,54 @@ impl Schemas {
     pub fn add_file(&self, version: &Version) {
         self.had_incus
             .fetch_or(shows_incus(version), Ordering::Relaxed);
+        self.files.lock().push(version.clone());
+    }
+
+    /// Frees the rows of the standalone files.
+    pub fn forget_files(&self) {
+        self.files.lock().clear();
+    }
+
+    /// Checks that the counters of `--wait=sb` leave both databases or neither. With counters in only one, each `ovn-ic`
+    /// from OVN 24.03 on can write without end. Blocks.
+    ///
+    /// # Errors
+    /// If the conversion drops them, and the other database cannot follow.
+    pub fn check_other(
+        &self,
+        database: IcDatabase,
+        version: &Version,
+        conversion: &Conversion,
+    ) -> anyhow::Result<()> {
+        if !conversion.drops_counters(version) {
+            return Ok(());
+        }
+        let other = match database {
+            IcDatabase::Northbound => IcDatabase::Southbound,
+            IcDatabase::Southbound => IcDatabase::Northbound,
+        };
+        let in_file = || {
+            let files = self.files.lock();
+            files
+                .iter()
+                .find(|it| *it.schema().name == *other.database())
+                .cloned()
+        };
+        // A database that does not exist yet is created with the selected schema.
+        let Some(rows) = self.served(other).or_else(in_file) else {
+            return Ok(());
+        };
+        let schema = selected_schema(self.setting, other)?;
+        if let Some(conversion) = Conversion::of(self.setting, &rows, &schema) {
+            let context = || {
+                format!(
+                    "{} would keep the counters of --wait=sb alone",
+                    other.database()
+                )
+            };
+            conversion.apply(&rows).with_context(context)?;
+        }
+        Ok(())
     }
 
     /// Returns the policy for files that are created or converted at startup.

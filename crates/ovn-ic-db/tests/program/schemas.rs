@@ -79,25 +79,38 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
     insert(&program, "sb", "Availability_Zone", &row)?;
     program.stop()?;
 
+    // The southbound has room for its rows, but must not lose the counters alone.
     program = program.set(SETTING, "23.03");
     program.start()?;
-    assert_eq!(served_schemas(&program)?, [LATEST[0], "1.1.1"]);
-    ensure!(program.ctl("sb", &["show"])?.contains("az1"));
-    assert_eq!(
-        backups(&program)?,
-        ["ovn_ic_sb_db.db.backup2.7.0-4014616205"]
-    );
+    assert_eq!(served_schemas(&program)?, LATEST);
+    assert_eq!(backups(&program)?, [""; 0]);
     let shown = wait_for_doctor(&mut program, "The northbound cannot be converted")?;
     ensure!(
         shown.contains("it would lose 1 rows of Transit_Router"),
         "{shown}"
+    );
+    ensure!(shown.contains("would keep the counters"), "{shown}");
+    let delete = json!({"op": "delete", "table": "Transit_Router", "where": []});
+    program
+        .client("nb")?
+        .transact("OVN_IC_Northbound", &[delete])?;
+    program.stop()?;
+
+    program.start()?;
+    assert_eq!(served_schemas(&program)?, ["1.0.0", "1.1.1"]);
+    ensure!(program.ctl("sb", &["show"])?.contains("az1"));
+    let backups = backups(&program)?;
+    ensure!(
+        backups.len() == 2
+            && backups.contains(&"ovn_ic_sb_db.db.backup2.7.0-4014616205".to_owned()),
+        "{backups:?}"
     );
     program.stop()?;
 
     program = program.set(SETTING, "latest");
     program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
     program.start()?;
-    assert_eq!(served_schemas(&program)?, [LATEST[0], "1.1.1"]);
+    assert_eq!(served_schemas(&program)?, ["1.0.0", "1.1.1"]);
     Ok(())
 }
 
