@@ -81,9 +81,9 @@ pub(super) fn parse_value(value: &str) -> (ZoneRule, Option<String>) {
 
 fn add_item(rule: &mut ZoneRule, name: &str, item: &str) -> Result<(), String> {
     match name {
-        "from" => rule.hosts.from.push(parse_network(item)?),
+        "from" => add_network(&mut rule.hosts.from, item)?,
         "certificate" => rule.hosts.certificates.push(decode(item)?),
-        "prefixes" => rule.prefixes.push(parse_network(item)?),
+        "prefixes" => add_network(&mut rule.prefixes, item)?,
         "switches" => rule.switches.push(decode(item)?),
         "max-prefixes" => match (item.parse(), rule.max_prefixes) {
             (Ok(limit), None) => rule.max_prefixes = Some(limit),
@@ -93,6 +93,21 @@ fn add_item(rule: &mut ZoneRule, name: &str, item: &str) -> Result<(), String> {
         _ => return Err(format!("\"{name}\" is not a known part of a rule")),
     }
     Ok(())
+}
+
+/// Adds a network. If only its length cannot be read, it fails and adds the network that was most likely meant, so that
+/// a typing error does not free it for others: the address without its zero bytes at the end, at most a /16 or /48.
+fn add_network(networks: &mut Vec<IpNet>, item: &str) -> Result<(), String> {
+    let parsed = parse_network(item);
+    let likely = || {
+        let host = parse_network(item.split_once('/')?.0).ok()?;
+        let shortest = if host.addr().is_ipv6() { 48 } else { 16 };
+        let lengths = (shortest..=host.prefix_len()).step_by(8);
+        let mut all = lengths.filter_map(|length| IpNet::new(host.addr(), length).ok());
+        all.find(|network| *network == network.trunc())
+    };
+    networks.extend(parsed.as_ref().ok().copied().or_else(likely));
+    parsed.map(drop)
 }
 
 fn encode(name: &str) -> String {

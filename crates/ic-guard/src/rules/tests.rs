@@ -146,3 +146,20 @@ fn patterns_match_whole_names() {
         assert_eq!(matches_pattern(pattern, name), expected, "{pattern} {name}");
     }
 }
+
+#[test]
+fn mistyped_length_frees_neither_hosts_nor_prefixes() {
+    let rules = Rules::parse([
+        ("guard.operator.x", "from=10.0.0.0/16"),
+        (
+            "guard.zone.a",
+            "from=10.0.1.1/33,10.0.3.0/244 prefixes=10.16.0.0/166",
+        ),
+        ("guard.zone.b", "from=10.0.2.1"),
+    ]);
+    assert_eq!(rules.broken().len(), 1);
+    let identities = ["10.0.1.1", "10.0.3.9", "10.0.1.2"].map(|it| identity(&rules, it, None));
+    assert_eq!(identities, ["unknown", "unknown", "operator"]);
+    assert!(!rules.may_advertise("b", net("10.16.0.0/25")));
+    assert!(rules.may_advertise("b", net("10.17.0.0/16")));
+}
