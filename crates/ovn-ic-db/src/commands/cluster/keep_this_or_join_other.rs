@@ -20,7 +20,7 @@ use crate::client::ServerAddresses;
 use crate::client::view_query::record;
 use crate::command_line::{DatabaseFilter, DecisionFlags};
 use crate::commands::backup;
-use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one, rules_of};
+use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
@@ -201,12 +201,7 @@ async fn restore_to_other_cluster(
     limit: Duration,
 ) -> anyhow::Result<String> {
     let name = backup.database.database();
-    // Data without rules must not turn off the other cluster's guard.
-    let rules = match rules_of(&backup.version).stored().is_empty() {
-        true => RulesSource::Live,
-        false => RulesSource::Backup,
-    };
-    let mut target = RestoreTarget::prepare(backup, rules, remotes, limit).await?;
+    let mut target = RestoreTarget::prepare(backup, RulesSource::Stricter, remotes, limit).await?;
     let mut saved: Option<PathBuf> = None;
     let changes = restore_one(&mut target, remotes, limit, |present| {
         let comment = "saved before it was replaced";

@@ -23,6 +23,18 @@ const EXTERNAL_IDS: &str = "external_ids";
 pub enum RulesSource {
     Live,
     Backup,
+    /// Those of the backup, unless that would weaken the guard.
+    Stricter,
+}
+
+impl RulesSource {
+    fn is_backup(self, live: &Rules, backup: &Rules) -> bool {
+        match self {
+            RulesSource::Live => false,
+            RulesSource::Backup => true,
+            RulesSource::Stricter => !backup.stored().is_empty() && backup.mode() >= live.mode(),
+        }
+    }
 }
 
 type Pairs = BTreeMap<String, String>;
@@ -46,9 +58,10 @@ pub fn rules_of(version: &Version) -> Rules {
 ///
 /// The server corrects the marks in the transaction. Live ones are kept here only so that they do not count as changes.
 pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Result<Version> {
-    let rules = match source {
-        RulesSource::Live => rules_of(live),
-        RulesSource::Backup => rules_of(&backup),
+    let (of_live, of_backup) = (rules_of(live), rules_of(&backup));
+    let rules = match source.is_backup(&of_live, &of_backup) {
+        true => of_backup,
+        false => of_live,
     };
     let mut record = json!({});
     let mut set = |row: NamedRow<'_>, pairs: &Pairs| {
@@ -93,12 +106,16 @@ pub fn describe(live: &Version, backup: &Version, source: RulesSource, done: boo
     if changes.is_empty() {
         return String::new();
     }
-    let mut text = String::from(match (source, done) {
-        (RulesSource::Live, _) => {
+    let is_backup = source.is_backup(&live, &backup);
+    if source == RulesSource::Stricter && !is_backup {
+        return "  The guard keeps the rules of the other cluster.\n".to_owned();
+    }
+    let mut text = String::from(match (is_backup, done) {
+        (false, _) => {
             "  The guard keeps its rules. --with-rules would restore those of the backup:\n"
         }
-        (RulesSource::Backup, false) => "  The guard would get the rules of the backup:\n",
-        (RulesSource::Backup, true) => "  The guard has the rules of the backup:\n",
+        (true, false) => "  The guard would get the rules of the backup:\n",
+        (true, true) => "  The guard has the rules of the backup:\n",
     });
     text.extend(changes.iter().map(|change| format!("    {change}\n")));
     if live.mode() == Mode::Enforce && backup.mode() != Mode::Enforce {

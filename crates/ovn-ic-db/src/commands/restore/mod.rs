@@ -23,7 +23,8 @@ use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
-pub use live_rules::{RulesSource, rules_of};
+pub use live_rules::RulesSource;
+use live_rules::rules_of;
 use ovsdb_daemon::program;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
