@@ -149,7 +149,10 @@ groups:
           description: "A rule does not parse, or a member runs a program without the guard. `ovn-ic-db guard` says which."
 
       - alert: OvnIcDbGuardWithholds
-        expr: max by (job, zone) (ovn_ic_db_guard_withheld_routes) > 0 and on (job) ovn_ic_db_guard_mode{mode="enforce"} == 1
+        expr: >-
+          max by (job, zone) (ovn_ic_db_guard_withheld_routes) > 0 and on (job) ovn_ic_db_guard_mode{mode="enforce"} == 1
+          unless on (job) (ovn_ic_db_accepted_findings{kind="routes_withheld"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind="routes_withheld"} > 0)
         for: 1m
         labels:
           severity: warning
@@ -158,7 +161,10 @@ groups:
           description: "The other zones do not learn them. `ovn-ic-db guard` says why."
 
       - alert: OvnIcDbGuardRefuses
-        expr: sum by (job, kind) (increase(ovn_ic_db_guard_refusals_total{mode="enforce"}[10m])) > 0
+        expr: >-
+          sum by (job, kind) (increase(ovn_ic_db_guard_refusals_total{mode="enforce"}[10m])) > 0
+          unless on (job) (ovn_ic_db_accepted_findings{kind=~"write_refused|host_refused"} > 0
+            unless on (job, instance) ovn_ic_db_findings{kind=~"write_refused|host_refused"} > 0)
         labels:
           severity: warning
         annotations:

@@ -130,6 +130,11 @@ pub fn shell_argument(name: &str) -> String {
     }
 }
 
+/// Returns the key of an issue about a name that has no row.
+pub fn key_of(about: &str, name: &str) -> String {
+    key(about, &[key_name(name, crate::guard::digest([name]))])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

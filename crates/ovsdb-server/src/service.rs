@@ -32,7 +32,7 @@ use crate::report::{ContextProvider, Rate, SessionRegistry};
 use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
 
-pub use clients::{ClientSession, client_host};
+pub use clients::{ClientSession, LOCAL_SOCKET, client_host};
 
 /// Maximum delay of the first reply about `_Server` while a database has no leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(1);

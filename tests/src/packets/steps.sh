@@ -90,11 +90,17 @@ start_ic() {
     daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB"
 }
 
+is_running() {
+    [ -e "$HOME/$1.pid" ] && kill -0 "$(<"$HOME/$1.pid")" 2>/dev/null
+}
+
 # What remedies ask of the service manager.
 systemctl() {
     case $* in
     "stop ovn-ic") stop ovn-ic ;;
-    "start ovn-ic") start_ic ;;
+    "stop ovn-controller") stop_controller ;;
+    "start ovn-ic") is_running ovn-ic || start_ic ;;
+    "start ovn-controller") is_running ovn-controller || start_controller ;;
     *) echo "the world has no systemctl $*" >&2 && false ;;
     esac
 }

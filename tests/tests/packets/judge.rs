@@ -158,9 +158,7 @@ fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
             "" => NODE,
             at => script.typed_at.as_deref().unwrap_or(at),
         };
-        // The node may be a follower, whose Unix sockets OVN's tools do not accept.
-        let remotes = "export OVN_IC_NB_DB=$NB_REMOTES OVN_IC_SB_DB=$SB_REMOTES";
-        world.run(host, &format!("{remotes}\n{line}"))?;
+        world.run(host, &line)?;
     }
     for step in &script.mends {
         world.run(&step.host, &step.line)?;

@@ -9,7 +9,7 @@ use ic_view::clients::{Rejection, Session, Side, Visit};
 use ic_view::view::Timestamp;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
-use ovsdb_server::service::ClientSession;
+use ovsdb_server::service::{ClientSession, LOCAL_SOCKET};
 
 use super::follow::session_number;
 use super::milliseconds;
@@ -60,7 +60,9 @@ impl SessionReader {
         for (database, server, read) in &mut self.servers {
             for (end, session) in server.service.sessions_ended_after(*read) {
                 *read = end.max(*read);
-                if session.behavior.monitor(server_database::NAME).is_some() {
+                // A tool on this node, such as a probe, cannot be given the address of the leader.
+                let is_remote = session.host != LOCAL_SOCKET;
+                if is_remote && session.behavior.monitor(server_database::NAME).is_some() {
                     visits.push(Visit {
                         side: side(*database),
                         has_stayed: session.behavior.monitor(database.database()).is_some(),

@@ -339,13 +339,14 @@ impl Contents {
         let mut is_joined_anew = false;
         if self.link_issues.is_none() {
             let topology = Topology::new(self);
-            is_joined_anew = topology.joined != self.topology.joined;
+            is_joined_anew = topology.joined != self.topology.joined
+                || topology.abandoned != self.topology.abandoned;
             self.topology = topology;
             self.survey = Survey::new(self);
             self.link_issues = Some(issues::find_link_issues(self));
         }
         self.overlaps
-            .update(&self.routes, &self.topology.joined, is_joined_anew);
+            .update(&self.routes, &self.topology, is_joined_anew);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ic_guard::rules::route_prefix;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 const LINK_LOCAL: [IpNet; 2] = [
@@ -45,14 +46,7 @@ pub enum Network {
 impl Network {
     /// Reads a network such as `10.16.0.1/16`, or an address.
     pub fn new(text: &str) -> Network {
-        let prefix = match text.contains('/') {
-            true => parse_subnet(text).ok(),
-            false => text.parse::<IpAddr>().ok().map(IpNet::from),
-        };
-        match prefix {
-            Some(prefix) => Network::Prefix(prefix.trunc()),
-            None => Network::Text(text.into()),
-        }
+        route_prefix(text).map_or_else(|| Network::Text(text.into()), Network::Prefix)
     }
 
     /// Returns whether this is a part of 169.254.0.0/16 or fe80::/10. No `ovn-ic` learns such routes.

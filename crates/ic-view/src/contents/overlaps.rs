@@ -11,7 +11,7 @@ use ipnet::IpNet;
 
 use super::claims::count_key;
 use super::network::Network;
-use super::paths::JoinedSwitches;
+use super::paths::Topology;
 use super::routes::{Origin, Route, Routes};
 use crate::input::RowId;
 
@@ -86,8 +86,9 @@ impl Overlaps {
         }
     }
 
-    /// Compares what has changed since the last call. `is_joined_anew` says that `joined` is not that of the last call.
-    pub fn update(&mut self, routes: &Routes, joined: &JoinedSwitches, is_joined_anew: bool) {
+    /// Compares what has changed since the last call. `is_joined_anew` says that other switches are joined or
+    /// abandoned than at the last call.
+    pub fn update(&mut self, routes: &Routes, topology: &Topology, is_joined_anew: bool) {
         let all_changed = std::mem::take(&mut self.all_changed);
         let mut prefixes: Vec<IpNet> = Vec::new();
         if all_changed {
@@ -108,7 +109,7 @@ impl Overlaps {
         prefixes.dedup();
         let mut comparison = Comparison {
             routes,
-            joined,
+            topology,
             owners: HashMap::new(),
         };
         for prefix in prefixes {
@@ -159,7 +160,7 @@ impl Overlaps {
         })
     }
 
-    /// Returns the conflicts of the routes with this prefix.
+    /// Returns the conflicts of the routes with this prefix, sorted by zone.
     pub fn conflicts_at(&self, prefix: IpNet) -> &[Conflict] {
         self.meetings.get(&prefix).map_or(&[], |it| &it.conflicts)
     }
@@ -189,7 +190,7 @@ type Owners<'a> = BTreeMap<(&'a str, &'a str), BTreeSet<RowId>>;
 
 struct Comparison<'a> {
     routes: &'a Routes,
-    joined: &'a JoinedSwitches,
+    topology: &'a Topology,
     /// The owners of the subnets that were needed so far. One subnet can contain all other routes.
     owners: HashMap<IpNet, Owners<'a>>,
 }
@@ -236,19 +237,20 @@ impl<'a> Comparison<'a> {
         outer: IpNet,
         counts: impl Fn(RowId) -> bool,
     ) -> Option<RowId> {
-        let routes = self.routes;
+        let (routes, topology) = (self.routes, self.topology);
+        let is_learned = |it: &&Route| !topology.is_abandoned(it.zone, &it.entrance.switch);
         let owners = self.owners.entry(outer).or_insert_with(|| {
             let mut owners = Owners::new();
-            for subnet in routes.connected_at(outer) {
+            for subnet in routes.connected_at(outer).filter(is_learned) {
                 let key = (&*subnet.entrance.table, &*subnet.entrance.switch);
                 owners.entry(key).or_default().insert(subnet.zone);
             }
             owners
         });
-        if owners.is_empty() {
+        if owners.is_empty() || !is_learned(&route) {
             return None;
         }
-        let switches = self.joined.with(&route.entrance.switch);
+        let switches = topology.joined.with(&route.entrance.switch);
         let zones = switches.filter_map(|switch| owners.get(&(&*route.entrance.table, switch)));
         let mut zones = zones.flatten().copied();
         zones.find(|owner| *owner != route.zone && counts(*owner))

@@ -1,13 +1,14 @@
-//! Which clients the rules cut off while they are enforced.
+//! Which clients and routes the rules cut off while they are enforced.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 
 use ic_guard::rules::Rules;
 
 use super::known_writers;
 use super::report::GuardClient;
-use crate::format::short_name;
-use crate::view::{Connection, View, Zone};
+use crate::format::{counted, short_name};
+use crate::view::{Connection, GuardView, View, Zone};
 
 /// What enforcing the rules does to today's clients. Each entry is a sentence without a full stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,6 +17,8 @@ pub struct Cutoff {
     pub obstacles: Vec<String>,
     /// What cuts off other clients, or zones that are away.
     pub warnings: Vec<String>,
+    /// The zones that the guard does not confine, as they are connected from an operator's host.
+    pub unconfined: Vec<String>,
 }
 
 /// Returns what enforcing the rules does. `registered` has the zones of the database, which the view may lack yet.
@@ -49,6 +52,17 @@ pub fn cutoff(
         located.extend(hosts.iter().copied());
         let is_gone = zone.is_some_and(|zone| matches!(zone.connection, Connection::Gone { .. }));
         let shown = short_name(name);
+        let is_operator = |it: &&GuardClient| it.address().is_some() && it.is_operator(rules);
+        let mut sessions = hosts.iter().filter_map(|host| clients.get(host));
+        if let Some(client) = sessions
+            .find(|all| all.iter().all(is_operator))
+            .and_then(|all| all.first())
+        {
+            cutoff.unconfined.push(format!(
+                "zone {shown} is connected from {}, an operator's host: it learns all withheld routes, and may change all rows",
+                client.host
+            ));
+        }
         if !rules.zones().contains_key(name) {
             match is_gone {
                 true => cutoff.warnings.push(format!(
@@ -110,4 +124,26 @@ fn describe(client: &GuardClient) -> String {
         Some(name) => format!("{} (certificate {})", client.host, short_name(name)),
         None => client.host.clone(),
     }
+}
+
+/// Returns a sentence for each zone of which a change of the rules withholds or publishes routes.
+pub fn route_changes(before: &GuardView, after: &GuardView) -> Vec<String> {
+    let former: HashMap<&str, usize> = before
+        .zones
+        .iter()
+        .map(|it| (&*it.name, it.withheld_count))
+        .collect();
+    let changes = after.zones.iter().filter_map(|zone| {
+        let (old, new) = (*former.get(zone.name.as_str())?, zone.withheld_count);
+        let (name, routes) = (short_name(&zone.name), counted(old.abs_diff(new), "route"));
+        match new.cmp(&old) {
+            Ordering::Equal => None,
+            Ordering::Less => Some(format!("this publishes {routes} of {name}")),
+            Ordering::Greater if zone.routes == 0 => {
+                Some(format!("this withholds all routes of {name}"))
+            }
+            Ordering::Greater => Some(format!("this withholds {routes} of {name}")),
+        }
+    });
+    changes.collect()
 }

@@ -4,8 +4,8 @@ use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
 
 use super::refusals::REFUSAL_TIME;
 use super::rule_changes::rule_changes;
-use super::{digest, wording};
-use crate::finding::{Issue, key, key_name, shell_argument};
+use super::wording;
+use crate::finding::{Issue, key_of, shell_argument};
 use crate::format::{counted, duration};
 use crate::text::Text;
 use crate::view::{Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject};
@@ -24,11 +24,6 @@ fn command(line: impl Into<String>) -> Command {
         at: String::new(),
         line: format!("ovn-ic-db {}", line.into()),
     }
-}
-
-/// Returns the key of an issue about a name that has no row.
-fn key_of(about: &str, name: &str) -> String {
-    key(about, &[key_name(name, digest([name]))])
 }
 
 /// Returns the finding that routes of a zone are withheld.
@@ -107,7 +102,7 @@ pub fn refused(refusal: &Refusal) -> Issue {
     let remedy = match (refusal.kind, &refusal.owner) {
         (RefusalKind::Raft, _) => Text::from("If the node is to join, add it to ")
             .code("NODE_IPS")
-            .plain(" of the members, or make it an operator until it has joined."),
+            .plain(" of the members. If it runs no zone, you can instead make it an operator until it has joined."),
         (RefusalKind::Connection, _) => {
             Text::from("If it is a host of a zone or of an operator, add it to that rule.")
         }
@@ -189,8 +184,11 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
         .plain(".");
     issue.effect = Text::from("It grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
-        Some(zone) => command(format!("guard remove {}", shell_argument(zone))),
-        None if rule.key == MODE_KEY => command("guard report"),
+        Some(zone) => command(format!(
+            "guard zone {} --from NETWORKS --prefixes NETWORKS",
+            shell_argument(zone)
+        )),
+        None if rule.key == MODE_KEY => command("guard enforce"),
         None => command(format!("guard remove {}", shell_argument(&rule.key))),
     }];
     if rule.key == MODE_KEY {

@@ -26,7 +26,7 @@ use crate::view::{Evidence, FindingKind, GuardView, RuleHosts, Timestamp, Writer
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 
-pub use cutoff::{Cutoff, cutoff};
+pub use cutoff::{Cutoff, cutoff, route_changes};
 pub use report::{GuardClient, GuardClients, GuardReport};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
@@ -135,7 +135,7 @@ pub fn revision(rules: &Rules) -> String {
 }
 
 /// Returns a hash that is the same on all members.
-fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> u128 {
+pub(crate) fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> u128 {
     let mut hash = Sha256::new();
     for text in texts {
         hash.update((text.len() as u64).to_be_bytes());

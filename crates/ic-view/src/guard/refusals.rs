@@ -66,7 +66,9 @@ impl GuardReports {
     pub fn refusals(&self, now: Timestamp, rules: &Rules) -> Vec<Refusal> {
         let mut merged: BTreeMap<(RefusalKind, &str), Refusal> = BTreeMap::new();
         let all = self.0.values().flat_map(|(_, report)| &report.refusals);
-        for refusal in all.filter(|refusal| is_current(refusal, now, rules)) {
+        let members: BTreeSet<&String> = self.recent(now).map(|(host, _)| host).collect();
+        let has_joined = |it: &Refusal| it.kind != RefusalKind::Write && members.contains(&it.host);
+        for refusal in all.filter(|it| is_current(it, now, rules) && !has_joined(it)) {
             (merged.entry((refusal.kind, &refusal.host)))
                 .and_modify(|sum| {
                     let count = sum.count.saturating_add(refusal.count);

@@ -70,7 +70,10 @@ pub fn suggest(
 
 fn add_prefixes(suggestion: &mut Suggestion, prefixes: &BTreeSet<IpNet>, has_rule: bool) {
     let rule = &mut suggestion.rule;
-    rule.prefixes.extend(prefixes);
+    // A rule without prefixes allows more than any list.
+    if !has_rule || !rule.prefixes.is_empty() {
+        rule.prefixes.extend(prefixes);
+    }
     rule.prefixes = IpNet::aggregate(&rule.prefixes);
     let count = u32::try_from(prefixes.len()).unwrap_or(u32::MAX);
     if rule.max_prefixes.map_or(!has_rule, |limit| limit < count) {

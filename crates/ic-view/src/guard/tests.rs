@@ -220,7 +220,7 @@ fn wrong_rules_and_members_are_findings() {
             "{kind:?}"
         );
     }
-    assert!(screen(&view).contains("$ ovn-ic-db guard remove '<az1>'"));
+    assert!(screen(&view).contains("$ ovn-ic-db guard zone '<az1>' --from"));
 }
 
 /// Parses `HOST` or `HOST/CERTIFICATE`.

@@ -55,6 +55,7 @@ impl Observer {
                 issues.extend(self.write_loops.issue(zone));
             }
         }
+        issues.extend(self.write_loops.datapath_issue());
         issues.extend(departures);
         let shortages = self.shortages.iter();
         issues.extend(shortages.map(|shortage| zone_issues::shortage(shortage, &self.zones)));

@@ -7,7 +7,7 @@ use super::Observer;
 use super::location::{Census, KnownZone, Location, locate};
 use super::northbound::{Unreached, unreached};
 use super::presence::{Observation, Presence, PresenceChange, ZonePresence};
-use super::zone_issues::listed;
+use super::zone_issues::{GONE, listed, zone_key};
 use crate::clients::{ClientReport, Side};
 use crate::input::Sighting;
 use crate::text::Text;
@@ -82,6 +82,18 @@ impl Observer {
         })
     }
 
+    /// Takes over which zones the other members have reported as not connected. This one has not seen them leave, and
+    /// would count a standby for them. Later it goes by the sessions alone, so that no finding outlives its cause.
+    fn adopt_reported_zones(&mut self, zones: &[Arc<Zone>]) {
+        let starts = self.peers.finding_starts();
+        let starts: HashMap<&str, Timestamp> = starts.map(|it| (&*it.key, it.since)).collect();
+        for zone in zones {
+            if let Some(&since) = starts.get(zone_key(GONE, zone).as_str()) {
+                self.presence.set_reported(&zone.name, since);
+            }
+        }
+    }
+
     /// Brings the connections of the zones up to date, and returns what has changed.
     pub(super) fn update_connections(
         &mut self,
@@ -94,6 +106,9 @@ impl Observer {
             self.presence.set_invisible();
             return Vec::new();
         }
+        if self.presence.is_catching_up(now) {
+            self.adopt_reported_zones(zones);
+        }
         let known = known_zones(zones, &self.presence);
         let census = locate(now, &known, sightings);
         let unreached = match self.sees_clients(now, Side::Northbound) {
@@ -101,6 +116,8 @@ impl Observer {
             false => Unreached::default(),
         };
         self.shortages = shortages(now, &known, &census, &unreached, &former);
+        let worsened = worsened(&known, &census, &former, &self.shortages);
+        self.shortages.extend(worsened);
         let missed = identified_as_missing(zones, &census, &former);
         let pasts = pasts(sightings);
         let counted = census.counted.iter();
@@ -152,6 +169,7 @@ fn known_zones<'a>(zones: &'a [Arc<Zone>], presence: &'a Presence) -> Vec<KnownZ
             counted_hosts: presence.map_or(&[], |it| &it.counted_hosts),
             identified: presence.map_or(0, |it| it.identified),
             is_reported: presence.is_some_and(ZonePresence::is_reported),
+            gone_since: presence.and_then(ZonePresence::gone_since),
         }
     };
     zones.iter().map(known).collect()
@@ -189,9 +207,12 @@ fn shortages(
             own == hosts.first().copied() || zone.counted_hosts == hosts
         };
         let known = names.clone().filter_map(|name| starts.get(&(side, name)));
+        // If some of the zones that were gone are back, the others have been missing all along.
+        let gone = indexes.iter().filter_map(|&index| zones[index].gone_since);
+        let gone = gone.max().filter(|_| side == Side::Southbound);
         Shortage {
             side,
-            since: known.copied().min().unwrap_or(now),
+            since: known.copied().chain(gone).min().unwrap_or(now),
             zones: names.map(str::to_owned).collect(),
             missing,
             has_common_host: hosts.len() == 1 && indexes.iter().all(is_at_host),
@@ -208,6 +229,31 @@ fn shortages(
         shortages.push(shortage(Side::Northbound, candidates, missing, hosts));
     }
     shortages
+}
+
+/// Returns the former shortages of which more zones lack a session now. Each lasts until these are reported themselves.
+fn worsened(
+    zones: &[KnownZone],
+    census: &Census,
+    former: &[Shortage],
+    present: &[Shortage],
+) -> Vec<Shortage> {
+    let at_southbound = |it: &&Shortage| it.side == Side::Southbound;
+    let located = zones.iter().zip(&census.locations);
+    let ended =
+        located.filter(|(zone, it)| !zone.is_reported && matches!(it, Location::Ended { .. }));
+    let ended: BTreeSet<&String> = ended.map(|(zone, _)| &zone.rows.name).collect();
+    let continued: BTreeSet<&String> = present
+        .iter()
+        .filter(at_southbound)
+        .flat_map(|it| &it.zones)
+        .collect();
+    let worsened = former.iter().filter(at_southbound).filter(|shortage| {
+        let names = shortage.zones.iter();
+        names.clone().filter(|it| ended.contains(it)).count() > shortage.missing
+            && !names.clone().any(|it| continued.contains(it))
+    });
+    worsened.cloned().collect()
 }
 
 /// Returns the zones that have turned out to be the missing ones of a shortage, each with its start. If more zones lack

@@ -10,7 +10,7 @@ use super::zone_list::ZoneList;
 use crate::clients::Counters;
 use crate::finding::Issue;
 use crate::text::Text;
-use crate::view::{Command, FindingKind, Platform, Severity, Subject, Timestamp};
+use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp};
 
 /// A zone whose counter has not changed for this time does not count any more, in milliseconds.
 const MAX_PAUSE: u64 = 5_000;
@@ -89,7 +89,7 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
         "The northbound database asks for {requested}, which they have passed already. That happens if it alone was \
          lost, or replaced by an older backup."
     ));
-    let set = format!("ovn-ic-nbctl set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
+    let set = format!("{IC_NBCTL} set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
     issue.commands = vec![Command::new("", set)];
     issue.grace = RUNAWAY_GRACE;
     issue

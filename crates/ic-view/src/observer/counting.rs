@@ -1,7 +1,7 @@
 //! Counts the sessions that cannot be named against the zones that have none.
 //!
 //! Enough such sessions make the zones connected "by count". They do not bring back a zone that has been reported as
-//! not connected, as any of them may be the standby of another zone.
+//! not connected, as any of them may be the standby of another zone, unless they come from where it was counted before.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -94,12 +94,14 @@ pub fn count<'a>(
 ) -> Census<'a> {
     let mut census = Census::default();
     let (strangers, mut extras) = (unnamed.strangers, unnamed.extras);
+    let returned = returned(zones, &located, &strangers);
     let mut nearby: HashMap<usize, Vec<&str>> = HashMap::new();
     // The zones that are left for sessions from other hosts, and the groups that are short of sessions.
     let mut rest = Group {
         zones: waiting(zones, &located, 0..zones.len()),
         sessions: strangers,
     };
+    rest.zones.extend(returned);
     let mut short = Vec::new();
     for mut group in merge(unnamed.shared) {
         let hosts = group.hosts();
@@ -175,6 +177,34 @@ fn waiting(
     let candidates = candidates.filter(|&zone| located[zone].is_none());
     let waiting = candidates.filter(|&zone| are_all_reported || !zones[zone].is_reported);
     waiting.collect()
+}
+
+/// Returns the reported zones for which enough new sessions have come from the hosts that they were counted at.
+fn returned(
+    zones: &[KnownZone],
+    located: &[Option<Location>],
+    strangers: &[&Sighting],
+) -> Vec<usize> {
+    let mut groups: HashMap<&[String], Vec<usize>> = HashMap::new();
+    for zone in (0..zones.len()).filter(|&zone| located[zone].is_none()) {
+        groups
+            .entry(zones[zone].counted_hosts)
+            .or_default()
+            .push(zone);
+    }
+    groups.retain(|hosts, group| {
+        let last_end = group
+            .iter()
+            .filter_map(|&zone| zones[zone].gone_since)
+            .max();
+        last_end.is_some_and(|end| {
+            let new = strangers
+                .iter()
+                .filter(|it| hosts.contains(&it.host) && start(it) >= end);
+            new.count() >= group.len()
+        })
+    });
+    groups.into_values().flatten().collect()
 }
 
 /// Joins the groups that have zones in common, as behind a load balancer with several addresses.

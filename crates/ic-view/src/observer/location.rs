@@ -29,6 +29,8 @@ pub struct KnownZone<'a> {
     pub identified: Timestamp,
     /// Whether it has been reported as not connected.
     pub is_reported: bool,
+    /// Since when, if it has.
+    pub gone_since: Option<Timestamp>,
 }
 
 /// Where a zone's `ovn-ic` is.

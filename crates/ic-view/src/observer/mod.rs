@@ -179,12 +179,12 @@ impl Observer {
             }
         }
         // An ovn-ic writes the rows of its own zone alone. Who writes several is a person or a tool.
+        if let Some(row) = repeatable.filter(|_| names.len() <= 1) {
+            self.write_loops.add(time, names.first().copied(), row);
+        }
         if let [name] = names.as_slice() {
             if let Some(origin) = &origin {
                 self.writers.record(time, origin, name);
-            }
-            if let Some(row) = repeatable {
-                self.write_loops.add(time, name, row);
             }
             if let Some(rows) = written {
                 self.contests

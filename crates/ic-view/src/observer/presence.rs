@@ -9,6 +9,9 @@ use crate::view::{Connection, Evidence, Timestamp};
 /// leader.
 pub const MAX_INTERRUPTION: u64 = 30_000;
 
+/// Time in which the first reports of the other members arrive, in milliseconds.
+const CATCH_UP_TIME: u64 = 5_000;
+
 /// Time over which interruptions are counted, in milliseconds.
 const COUNT_TIME: u64 = 600_000;
 
@@ -125,6 +128,20 @@ impl Presence {
             ..ZonePresence::default()
         };
         self.zones.insert(zone.name, presence);
+    }
+
+    /// Returns whether the sessions of the zones have only just become visible.
+    pub fn is_catching_up(&self, now: Timestamp) -> bool {
+        self.visible_since
+            .is_none_or(|since| now.saturating_sub(since) <= CATCH_UP_TIME)
+    }
+
+    /// Records that another member has reported a zone as not connected, unless a session is known to be its.
+    pub fn set_reported(&mut self, zone: &str, since: Timestamp) {
+        let presence = self.zones.entry(zone.to_owned()).or_default();
+        if !presence.is_reported() && presence.evidence.is_none_or(|it| it == Evidence::Count) {
+            (presence.announced, presence.lost) = (Some(false), Some(since));
+        }
     }
 
     /// Forgets a zone that is not registered any more.

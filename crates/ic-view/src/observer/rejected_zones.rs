@@ -7,10 +7,10 @@ use super::zone_issues;
 use super::zone_list::ZoneList;
 use crate::clients::{RejectedSession, Rejection};
 use crate::contents::Contents;
-use crate::finding::{Issue, shell_argument};
+use crate::finding::{Issue, key_of, shell_argument};
 use crate::input::RowId;
 use crate::text::Text;
-use crate::view::{Command, Connection, FindingKind, Severity, Timestamp, Zone};
+use crate::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};
 
 /// Rejections count when the first one is this old, in milliseconds. Zones that race for a tunnel key succeed sooner.
 const MIN_AGE: u64 = 8_000;
@@ -108,6 +108,13 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     let kind = FindingKind::WritesRejected;
     let mut issue = match zone {
         Some(zone) => zone_issues::issue(kind, "rejected", zone, what, remedy),
+        // Its first transaction would have registered it.
+        None if !session.zone.is_empty() => {
+            let key = key_of("rejected", &session.zone);
+            let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+            issue.subjects = vec![Subject::Zone(session.zone.clone())];
+            issue
+        }
         None => {
             // An IPv6 address has colons, which a key must not have.
             let host = session
@@ -156,6 +163,11 @@ fn explain(
         _ => (None, "Change one of the two."),
     };
     issue.details.push(duplicate.values.to_owned());
+    if let Some(zone) = zones.iter().find(|zone| zone.name == session.zone) {
+        let commands = gateway_commands(duplicate.table).iter();
+        let commands = commands.map(|line| Command::new(&zone.name, *line));
+        issue.commands.extend(zone.platform.commands([], commands));
+    }
     if let Some(noun) = noun {
         let what = issue.what.clone().plain(noun).name(value);
         issue.what = what.plain(" is taken");
@@ -185,6 +197,21 @@ fn explain(
             .append(issue.remedy.clone());
         let remove = format!("ovn-ic-db zone remove {}", shell_argument(&holder.name));
         issue.commands.insert(0, Command::new("", remove));
+    }
+}
+
+/// Returns the commands that give a gateway of plain OVN another value for a table's index.
+fn gateway_commands(table: &str) -> &'static [&'static str] {
+    match table {
+        "Encap" => {
+            &["ovs-vsctl set Open_vSwitch . external_ids:ovn-encap-ip=ADDRESS  # on its gateway"]
+        }
+        "Gateway" => &[
+            "systemctl stop ovn-controller  # on its gateway",
+            "ovs-vsctl set Open_vSwitch . external_ids:system-id=NEW-ID  # also in /etc/openvswitch/system-id.conf",
+            "systemctl start ovn-controller",
+        ],
+        _ => &[],
     }
 }
 

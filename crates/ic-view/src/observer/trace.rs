@@ -10,6 +10,12 @@ impl Observer {
     /// # Errors
     /// A sentence that says why the two cannot be traced.
     pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
+        if self.members.databases(now).iter().any(|it| it.removed) {
+            let text = Text::from(
+                "This node was removed from its cluster, so its rows are old: ask a member with ",
+            );
+            return Err(text.code("--host").plain("."));
+        }
         let mut trace = self.contents.trace(now, from, to)?;
         let finding = self.finding_of(&trace);
         if let Some(finding) = finding {

@@ -1,7 +1,8 @@
 //! Clients that connect and leave at once, again and again.
 //!
 //! OVN's programs read a member's role and log index first. They leave a follower to look for the leader. They leave the
-//! leader only if they have seen a higher index before, which means that its data is older than theirs.
+//! leader if they have seen a higher index before, which means that its data is older than theirs, or if they look for
+//! the other database at this port. The server cannot tell these two apart.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -198,10 +199,12 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: u64) -> Option<Cause> {
 }
 
 fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
-    let what = clients.plain(" refuse this cluster's data as stale");
-    let remedy = Text::from(
-        "If the databases were rebuilt, first restore a backup or create the transit switches: ",
-    )
+    let what = clients.plain(" refuse this cluster's data as stale, or use the wrong port");
+    let remedy = Text::from("If their log says ")
+        .code("does not have")
+        .plain(", exchange their northbound and southbound ports. If it says ")
+        .code("stale data")
+        .plain(" and the databases were rebuilt, first restore a backup or create the transit switches: ")
     .plain("a zone drops the switches that it does not find here. Then restart each ")
     .code("ovn-ic")
     .plain(".");
@@ -210,13 +213,14 @@ fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
     issue.effect = Text::from("Their zones keep the routes that they have, and learn no changes.");
     issue.evidence = Text::new().plain(format!(
         "They leave the leader of {databases} as soon as they have read its log index, again and again. They have \
-         seen a higher one."
+         seen a higher one, or expect the other database."
     ));
     let restart = "kubectl -n kube-system rollout restart deploy/ovn-ic-controller";
-    issue.commands = platform.commands(
+    issue.commands = platform.ovn_ic_log("the zone");
+    issue.commands.extend(platform.commands(
         [Command::new("each zone", restart)],
         [Command::new("each zone", "systemctl restart ovn-ic")],
-    );
+    ));
     issue
 }
 

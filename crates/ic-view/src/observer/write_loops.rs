@@ -10,7 +10,7 @@ use crate::finding::Issue;
 use crate::format::count;
 use crate::input::{Row, RowChange};
 use crate::text::Text;
-use crate::view::{FindingKind, Timestamp, Zone};
+use crate::view::{FindingKind, Platform, Severity, Timestamp, Zone};
 
 /// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
 const MAX_ROWS: usize = 8;
@@ -28,9 +28,14 @@ const MIN_RATE: u64 = 2;
 /// What stays the same when a row is deleted and inserted again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Identity<T> {
-    Route { prefix: T, switch: T },
+    Route {
+        prefix: T,
+        switch: T,
+    },
     Port(T),
     Gateway(T),
+    /// By the name of its switch. Empty for a router.
+    Datapath(T),
 }
 
 /// The row that stands for a commit.
@@ -40,7 +45,8 @@ pub struct WrittenRow(Identity<String>);
 /// The rows that each zone has written lately.
 #[derive(Debug, Default)]
 pub struct WriteLoops {
-    zones: BTreeMap<String, Vec<Series>>,
+    /// Datapaths belong to no zone, and stand under `None`.
+    zones: BTreeMap<Option<String>, Vec<Series>>,
 }
 
 #[derive(Debug)]
@@ -62,6 +68,7 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         Row::Route { prefix, switch, .. } => Some(Identity::Route { prefix, switch }),
         Row::Port { name, .. } => Some(Identity::Port(name)),
         Row::Gateway { chassis, .. } => Some(Identity::Gateway(chassis)),
+        Row::Datapath { switch, .. } => Some(Identity::Datapath(switch)),
         _ => None,
     });
     Some(WrittenRow(match identities.min()? {
@@ -71,16 +78,19 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         },
         Identity::Port(name) => Identity::Port(name.clone()),
         Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
+        Identity::Datapath(switch) => Identity::Datapath(switch.clone()),
     }))
 }
 
 impl WriteLoops {
-    /// Records a commit of a zone's rows.
-    pub fn add(&mut self, time: Timestamp, zone: &str, row: WrittenRow) {
-        let all = match self.zones.get_mut(zone) {
-            Some(all) => all,
-            None => self.zones.entry(zone.to_owned()).or_default(),
+    /// Records a commit of a zone's rows, or of no zone's.
+    pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
+        let owner = match (&row.0, zone) {
+            (Identity::Datapath(_), _) => None,
+            (_, Some(zone)) => Some(zone.to_owned()),
+            (_, None) => return,
         };
+        let all = self.zones.entry(owner).or_default();
         if let Some(series) = all.iter_mut().find(|series| series.row == row) {
             series.writes += 1;
             series.last = series.last.max(time);
@@ -117,29 +127,65 @@ impl WriteLoops {
         });
     }
 
+    fn oldest_loop(&self, owner: &Option<String>) -> Option<&Series> {
+        let all = self.zones.get(owner)?.iter();
+        all.filter(|series| series.last.saturating_sub(series.first) >= MIN_DURATION)
+            .min_by_key(|series| (series.first, &series.row.0))
+    }
+
+    /// Returns the finding that zones undo each other's changes of a datapath, or `None` if they do not.
+    pub fn datapath_issue(&self) -> Option<Issue> {
+        let series = self.oldest_loop(&None)?;
+        let what = Text::from("The datapath of ");
+        let what = match &series.row.0 {
+            Identity::Datapath(switch) if !switch.is_empty() => what.name(switch),
+            _ => what.plain("a transit router"),
+        };
+        let remedy = Text::from("See that each ")
+            .code("ovn-ic")
+            .plain(" uses this northbound database. With transit routers, all need a release that knows them.");
+        let (what, key) = (
+            what.plain(" is rewritten without end"),
+            "datapath-loop".to_owned(),
+        );
+        let mut issue = Issue::new(
+            FindingKind::WriteLoop,
+            Severity::Critical,
+            key,
+            what,
+            remedy,
+        );
+        issue.commands = Platform::Unknown.ovn_ic_log("each zone");
+        Some(series.explain(issue))
+    }
+
     /// Returns the finding that a zone is in a loop, or `None` if it is not.
     pub fn issue(&self, zone: &Zone) -> Option<Issue> {
-        let all = self.zones.get(&zone.name)?.iter();
-        let series = all
-            .filter(|series| series.last.saturating_sub(series.first) >= MIN_DURATION)
-            .min_by_key(|series| (series.first, &series.row.0))?;
+        let series = self.oldest_loop(&Some(zone.name.clone()))?;
         let what = Text::new().name(&zone.name).plain(" rewrites its ");
         let what = match &series.row.0 {
             Identity::Route { prefix, .. } => what.plain("route ").address(prefix),
             Identity::Port(name) => what.plain("port ").name(name),
             Identity::Gateway(chassis) => what.plain("gateway ").name(chassis),
+            Identity::Datapath(_) => return None,
         };
         let (what, remedy) = (what.plain(" without end"), remedy(zone, &series.row));
         let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
+        issue.commands = zone.platform.ovn_ic_log(&zone.name);
+        Some(series.explain(issue))
+    }
+}
+
+impl Series {
+    fn explain(&self, mut issue: Issue) -> Issue {
         issue.effect = Text::from(
             "The other zones may not learn it. The databases and each ovn-ic must process all these changes.",
         );
-        let rate = count(series.rate);
+        let rate = count(self.rate);
         issue.evidence =
             Text::new().plain(format!("It is written at least {rate} times a second."));
-        issue.commands = zone.platform.ovn_ic_log(&zone.name);
-        issue.since = Some(series.first);
-        Some(issue)
+        issue.since = Some(self.first);
+        issue
     }
 }
 

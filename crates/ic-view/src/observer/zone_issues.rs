@@ -10,6 +10,9 @@ use crate::format::age;
 use crate::text::Text;
 use crate::view::{Command, Connection, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
+/// The beginning of the key of the finding that a zone is not connected.
+pub const GONE: &str = "gone";
+
 /// Maximum number of zones or hosts that a sentence names.
 const MAX_NAMES: usize = 3;
 
@@ -66,7 +69,7 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
         .code("ovn-ic")
         .plain(" does not connect. If ");
     let remedy = remedy.name(name).plain(" is gone permanently, remove it.");
-    let mut issue = issue(FindingKind::ZoneGone, "gone", zone, what, remedy);
+    let mut issue = issue(FindingKind::ZoneGone, GONE, zone, what, remedy);
     issue.effect = Text::from(EFFECT);
     issue.evidence = match presence.host() {
         Some(host) => Text::from("It last connected from ")
@@ -93,6 +96,10 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
         let more = " An ovn-ic there reaches the northbound database, but not the southbound one.";
         issue.evidence = issue.evidence.plain(more);
         issue.remedy = reach_remedy(zone.platform, Side::Southbound);
+    }
+    if zone.possible_hosts.is_empty() && !is_northbound_only {
+        let start = Command::new(name, "systemctl start ovn-ic  # if it does not run");
+        issue.commands.extend(zone.platform.commands([], [start]));
     }
     let remove = format!("ovn-ic-db zone remove --dry-run {}", shell_argument(name));
     issue.commands.push(Command::new("", remove));
@@ -201,9 +208,21 @@ pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) 
 
 /// Returns a critical issue about one zone.
 pub fn issue(kind: FindingKind, about: &str, zone: &Zone, what: Text, remedy: Text) -> Issue {
-    let id = row_id(zone).unwrap_or_default();
-    let key = key(about, &[key_name(&zone.name, id)]);
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::new(
+        kind,
+        Severity::Critical,
+        zone_key(about, zone),
+        what,
+        remedy,
+    );
     issue.subjects = vec![Subject::Zone(zone.name.clone())];
     issue
+}
+
+/// Returns the key of an issue about one zone.
+pub fn zone_key(about: &str, zone: &Zone) -> String {
+    key(
+        about,
+        &[key_name(&zone.name, row_id(zone).unwrap_or_default())],
+    )
 }

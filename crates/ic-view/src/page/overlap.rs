@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use maud::{Markup, html};
 
+use crate::contents::parse_subnet;
 use crate::format;
 use crate::view::{Finding, FindingKind, Subject};
 
@@ -23,13 +24,12 @@ struct Range {
 
 impl Range {
     fn parse(network: &str) -> Option<Range> {
-        let (address, prefix) = network.split_once('/')?;
-        let prefix: u8 = prefix.parse().ok()?;
-        let (first, bits, is_v6) = match address.parse().ok()? {
-            IpAddr::V4(address) => (u128::from(address.to_bits()), 32, false),
-            IpAddr::V6(address) => (address.to_bits(), 128, true),
+        let network = parse_subnet(network).ok()?;
+        let (first, is_v6) = match network.addr() {
+            IpAddr::V4(address) => (u128::from(address.to_bits()), false),
+            IpAddr::V6(address) => (address.to_bits(), true),
         };
-        let host_bits = i32::from(u8::checked_sub(bits, prefix)?);
+        let host_bits = i32::from(network.max_prefix_len() - network.prefix_len());
         Some(Range {
             first,
             size: 2f64.powi(host_bits),

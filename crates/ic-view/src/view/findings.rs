@@ -246,6 +246,10 @@ impl FindingKind {
     ];
 }
 
+/// OVN's tools as remedies name them. Without the flag, they reject the Unix socket of a follower.
+pub(crate) const IC_NBCTL: &str = "ovn-ic-nbctl --no-leader-only";
+pub(crate) const IC_SBCTL: &str = "ovn-ic-sbctl --no-leader-only";
+
 /// A command that helps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

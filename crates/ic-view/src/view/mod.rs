@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::text::Text;
 pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
+pub(crate) use findings::{IC_NBCTL, IC_SBCTL};
 pub use guard::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
     WithheldRoute,

@@ -106,10 +106,13 @@ impl ServerConnection {
             let mut all_unreachable = remotes
                 .iter()
                 .all(|remote| matches!(remote, Address::Unix(_)));
+            let mut all_closed = !remotes.is_empty();
             let mut others: Vec<(Candidate, Address)> = Vec::new();
             for (remote, query) in query_all(remotes, database, reply_limit) {
                 let is_local = matches!(remote, Address::Unix(_));
-                let failure = match query.await {
+                let outcome = query.await;
+                all_closed &= !is_local && matches!(&outcome, Ok(Err(error)) if is_closed(error));
+                let failure = match outcome {
                     Ok(Ok(candidate)) if candidate.leads => {
                         return Ok(candidate.into_connection(remote, LeaderAccess::Direct));
                     }
@@ -155,6 +158,9 @@ impl ServerConnection {
             if Instant::now() + RETRY_INTERVAL < deadline {
                 sleep(RETRY_INTERVAL).await;
                 continue;
+            }
+            if all_closed {
+                failures += "\nIf the guard is enforcing, run this on a member without --host, or from an operator's host.";
             }
             return match best {
                 Some((candidate, remote)) if requirement == LeaderRequirement::Any => {
@@ -212,6 +218,17 @@ fn is_unreachable(error: &CallError) -> bool {
         error.kind(),
         NotFound | ConnectionRefused | PermissionDenied
     )
+}
+
+/// Whether a server has accepted the connection and closed it without a reply.
+fn is_closed(error: &CallError) -> bool {
+    use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    match error {
+        CallError::Io(error) => {
+            matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+        }
+        error => matches!(error, CallError::Closed),
+    }
 }
 
 /// Queries all servers in parallel.

@@ -7,13 +7,12 @@ use ovn_ic_db_tests::client::Client;
 use serde_json::{Value, json};
 
 use crate::program::Program;
-use crate::tls::with_tls;
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 /// Runs a line of `sh` in the server's directory. `$TCP` has the flags for its ports, which it reaches as 127.0.0.1.
 /// Returns the exit status and everything that it prints.
-fn shell(program: &Program, line: &str) -> Result<(i32, String)> {
+pub fn shell(program: &Program, line: &str) -> Result<(i32, String)> {
     let built = std::path::Path::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
     let directory = built.parent().context("a directory")?.display();
     let (nb, sb) = (program.port("nb")?, program.port("sb")?);
@@ -39,7 +38,7 @@ fn shell(program: &Program, line: &str) -> Result<(i32, String)> {
 }
 
 /// Checks the exit status of `ovn-ic-db LINE`, and a text in its output. Returns the output.
-fn expect(program: &Program, line: &str, status: i32, text: &str) -> Result<String> {
+pub fn expect(program: &Program, line: &str, status: i32, text: &str) -> Result<String> {
     let (found, said) = shell(program, &format!("ovn-ic-db {line}"))?;
     ensure!(
         found == status && said.contains(text),
@@ -49,7 +48,7 @@ fn expect(program: &Program, line: &str, status: i32, text: &str) -> Result<Stri
 }
 
 /// Waits until the output of `ovn-ic-db LINE` has a text, as the view follows a moment later.
-fn wait_shown(program: &mut Program, line: &str, text: &str) -> Result<()> {
+pub fn wait_shown(program: &mut Program, line: &str, text: &str) -> Result<()> {
     program.wait(text, |program| {
         let (_, said) = shell(program, &format!("ovn-ic-db {line}"))?;
         Ok(said.contains(text).then_some(()))
@@ -73,7 +72,7 @@ fn stored(program: &Program, db: &str) -> Result<Value> {
     Ok(results[0]["rows"][0]["external_ids"][1].clone())
 }
 
-fn add_zone(program: &Program, name: &str, prefixes: &[&str]) -> Result<()> {
+pub fn add_zone(program: &Program, name: &str, prefixes: &[&str]) -> Result<()> {
     let zone = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}, "uuid-name": "z"});
     let routes = prefixes.iter().map(|prefix| {
         json!({"op": "insert", "table": "Route", "row": {"availability_zone": ["named-uuid", "z"],
@@ -89,7 +88,7 @@ fn add_zone(program: &Program, name: &str, prefixes: &[&str]) -> Result<()> {
 }
 
 /// Returns the number of routes that a client at 127.0.0.1 sees.
-fn visible_routes(program: &Program) -> Result<usize> {
+pub fn visible_routes(program: &Program) -> Result<usize> {
     let mut client = Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?;
     let results = client.transact(
         SOUTHBOUND,
@@ -417,35 +416,18 @@ fn restore_keeps_the_live_rules_unless_told() -> Result<()> {
 }
 
 #[test]
-fn operator_is_known_by_its_certificate() -> Result<()> {
-    let program = Program::new()?;
-    let keys = program.path("keys");
-    let mut pki = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
-    ensure!(
-        pki.arg("pki")
-            .arg(&keys)
-            .args(["--name=admin", "--name=other"])
-            .output()?
-            .status
-            .success()
-    );
-    let mut program = with_tls(program, &keys);
-    program.start()?;
-    let flags = |name| format!("$SSL -p keys/{name}.key -c keys/{name}.cert -C keys/cacert");
-    let (admin, other) = (flags("admin"), flags("other"));
-    expect(
+fn change_of_a_rule_says_which_routes_it_withholds_or_publishes() -> Result<()> {
+    let program = with_withheld_route()?;
+    let mistyped = "guard zone az1 --from 127.0.0.1 --prefixes 10.11.0.0/16";
+    let said = expect(
         &program,
-        &format!("guard operator --certificate admin {admin}"),
+        mistyped,
         0,
-        "",
+        "warning: this withholds all routes of az1",
     )?;
-    expect(
-        &program,
-        &format!("guard enforce {other}"),
-        1,
-        "127.0.0.1 (certificate other)",
-    )?;
-    expect(&program, &format!("guard enforce {admin}"), 0, "")?;
-    let refused = format!("guard {other} && exit; ovn-ic-db guard {admin}");
-    wait_shown(&mut program, &refused, "certificate other: in no rule")
+    ensure!(
+        said.contains("warning: this publishes 1 route of az2"),
+        "{said}"
+    );
+    Ok(())
 }

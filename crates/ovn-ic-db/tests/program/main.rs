@@ -14,6 +14,7 @@ mod environment;
 mod foreign;
 mod full_disk;
 mod guard;
+mod guard_tls;
 mod health;
 mod http;
 mod interconnection;

@@ -9,7 +9,7 @@ use crate::locks::SessionId;
 use crate::report::behavior::Behavior;
 
 /// The host of clients on Unix domain sockets.
-const LOCAL_SOCKET: &str = "local socket";
+pub const LOCAL_SOCKET: &str = "local socket";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClientSession {

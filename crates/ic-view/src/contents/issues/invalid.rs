@@ -6,7 +6,7 @@ use super::{CONFLICT_GRACE, list};
 use crate::contents::{Contents, parse_subnet, uuid};
 use crate::finding::{Issue, column_argument, key};
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity, Subject};
+use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each zone with routes whose prefix cannot be read.
 pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
@@ -36,7 +36,7 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
             issue.evidence =
                 Text::new().plain(format!("{} of its routes have such a prefix.", ids.len()));
         }
-        let remove = |id: &_| Command::new("", format!("ovn-ic-sbctl destroy Route {}", uuid(*id)));
+        let remove = |id: &_| Command::new("", format!("{IC_SBCTL} destroy Route {}", uuid(*id)));
         issue.commands = ids.iter().take(MAX_MENDED).map(remove).collect();
         issue.grace = CONFLICT_GRACE;
         Some(issue)
@@ -49,7 +49,7 @@ pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
     let topology = &contents.topology;
     let ports = contents.zones.keys().flat_map(|zone| topology.ports(*zone));
     let ports = ports.filter_map(|port| {
-        let show = format!("ovn-ic-sbctl list Port_Binding {}", uuid(port.id));
+        let show = format!("{IC_SBCTL} list Port_Binding {}", uuid(port.id));
         let value = port.addresses.invalid.clone()?;
         Some((
             port.zone,
@@ -123,7 +123,7 @@ fn invalid_subnets(contents: &Contents, switch: &str) -> Option<Issue> {
     );
     issue.effect = "Zones that join cannot draw an address from it.".into();
     let line = format!(
-        "ovn-ic-nbctl find Transit_Switch {}",
+        "{IC_NBCTL} find Transit_Switch {}",
         column_argument("name", switch)
     );
     issue.commands = vec![Command::new("", line)];

@@ -13,7 +13,7 @@ use crate::contents::Contents;
 use crate::contents::paths::{OneWay, TransitPort};
 use crate::finding::Issue;
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Platform, Severity};
+use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity};
 
 /// Returns an issue for each zone that has a gateway, but no port.
 pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
@@ -137,7 +137,7 @@ fn commands(
             vec![zone.command("incus network peer create NETWORK PEER INTEGRATION --type=remote")]
         }
         (_, Some(switch)) => connect_commands(contents, zone, switch, free),
-        (_, None) => vec![Command::new("", "ovn-ic-nbctl ts-add ts")],
+        (_, None) => vec![Command::new("", format!("{IC_NBCTL} ts-add ts"))],
     };
     let log = zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller");
     zone.platform.commands([log], other)

@@ -9,6 +9,7 @@ mod named_zones;
 mod networks;
 mod next_hops;
 mod overlaps;
+mod shared_networks;
 mod switches;
 mod tunnels;
 mod zones;
@@ -40,7 +41,9 @@ pub fn find_link_issues(contents: &Contents) -> Vec<Issue> {
         joining::no_port(contents, free),
         joining::alone(contents, free),
         networks::other_networks(contents, free),
+        shared_networks::networks_twice(contents, free),
         zones::no_subnet(contents),
+        zones::silent_routers(contents),
         next_hops::unknown_next_hops(contents, free),
         tunnels::tunnel_mismatches(contents),
         tunnels::tunnel_keys_twice(contents),

@@ -51,6 +51,10 @@ pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issu
 /// a next hop outside their networks, so no packet is lost then.
 fn has_spare(contents: &Contents, stray: &Stray, astray: &HashSet<(RowId, &str)>) -> bool {
     let (topology, port) = (&contents.topology, &stray.port);
+    // Unless the wrong network is that of the other switch: then routers send to its addresses there.
+    if topology.rival(port).is_some() {
+        return false;
+    }
     let mut spares = topology
         .routed(port.zone)
         .filter(|it| it.router == port.router);
@@ -136,8 +140,7 @@ fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Ve
     let commands = ports.filter_map(|strays| {
         let port = &strays.first()?.port;
         if port.addresses.ips().next().is_none() {
-            let name = shell_word(&port.name);
-            return Some(zone.command(format!("ovn-nbctl lsp-get-options {name}")));
+            return Some(attach_commands(zone, port));
         }
         let addresses = strays.iter().filter_map(|Stray { network, .. }| {
             // With a wrong prefix length, the address itself can stay.
@@ -146,7 +149,19 @@ fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Ve
             own.or_else(|| free.draw(&port.switch, *network))
         });
         let addresses: Vec<IpNet> = addresses.collect();
-        (!addresses.is_empty()).then(|| mend::set_addresses(zone, port, &addresses))
+        (!addresses.is_empty()).then(|| vec![mend::set_addresses(zone, port, &addresses)])
     });
-    commands.collect()
+    commands.flatten().collect()
+}
+
+/// Returns the commands for a port without an address: its router is disabled, or lacks the port that it names.
+fn attach_commands(zone: &NamedZone, port: &TransitPort) -> Vec<Command> {
+    let (name, router) = (shell_word(&port.name), mend::router(Some(port)));
+    let lines = [
+        format!("ovn-nbctl lsp-get-options {name}"),
+        format!("ovn-nbctl lrp-list {router}"),
+        format!("ovn-nbctl set Logical_Switch_Port {name} options:router-port=ROUTER-PORT"),
+        format!("ovn-nbctl set Logical_Router {router} enabled=true"),
+    ];
+    lines.map(|line| zone.command(line)).into()
 }

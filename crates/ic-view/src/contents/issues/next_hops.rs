@@ -15,7 +15,7 @@ use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument};
 use crate::input::RowId;
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity};
+use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity};
 
 /// Returns an issue for each zone with such routes.
 pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
@@ -29,11 +29,10 @@ pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<I
         .map(|(zone, it)| (*zone, it.as_ref()));
     let mut zones: BTreeMap<RowId, BTreeSet<(HopFault, &Entrance)>> = BTreeMap::new();
     for (zone, entrance) in present.chain(deleted) {
-        // No router learns what a zone has left behind on a switch without ports when it moved to another one.
         let topology = &contents.topology;
-        let is_unused = topology.zones_on(&entrance.switch).next().is_none()
-            && topology.routed(zone).next().is_some();
-        if !is_unused && let Err(fault) = topology.next_hop(zone, entrance) {
+        if !topology.is_abandoned(zone, &entrance.switch)
+            && let Err(fault) = topology.next_hop(zone, entrance)
+        {
             zones.entry(zone).or_default().insert((fault, entrance));
         }
     }
@@ -92,9 +91,9 @@ fn unknown<'a>(
         let remove = |switch: &&str| {
             let (zone, switch) = (uuid(zone.id), column_argument("transit_switch", switch));
             let find = format!(
-                "ovn-ic-sbctl --bare --columns=_uuid find Route availability_zone={zone} {switch}"
+                "{IC_SBCTL} --bare --columns=_uuid find Route availability_zone={zone} {switch}"
             );
-            Command::new("", format!("{find} | xargs -r ovn-ic-sbctl destroy Route"))
+            Command::new("", format!("{find} | xargs -r {IC_SBCTL} destroy Route"))
         };
         issue.commands = left.iter().take(MAX_MENDED).map(remove).collect();
     }
@@ -149,9 +148,8 @@ fn without_ipv6(
                 .map(IpNet::to_string)
                 .collect();
             let (name, subnet) = (shell_word(switch), all.join(","));
-            let line = format!(
-                "ovn-ic-nbctl set Transit_Switch {name} 'external_ids:subnet=\"{subnet}\"'"
-            );
+            let line =
+                format!("{IC_NBCTL} set Transit_Switch {name} 'external_ids:subnet=\"{subnet}\"'");
             kube_ovn.push(Command::new("", line));
         }
         // If the switch has no IPv6 network yet, the others need an address too.

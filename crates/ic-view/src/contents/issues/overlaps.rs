@@ -100,13 +100,20 @@ impl<'a> Inner<'a> {
             outer_zone,
         } = self;
         // One subnet that contains those of several zones is easier to change than these.
-        let changed = if zones.len() == 2 { zone } else { outer_zone };
-        let static_route = static_route(contents, changed, network);
+        let static_route = static_route(contents, zone, network);
+        let changes_outer = zones.len() > 2 && static_route.is_none();
+        let changed = if changes_outer { outer_zone } else { zone };
         let remedy = match static_route {
             Some(_) => Text::from("Remove the static route of ")
                 .name(&changed.name)
                 .plain(" to ")
                 .address(network.to_string())
+                .plain("."),
+            // OVN's filter also matches all prefixes within, so the zone would learn none of the others' subnets.
+            None if changes_outer && changed.platform != Platform::KubeOvn => Text::from("Give ")
+                .name(&changed.name)
+                .plain(" a smaller subnet in the place of ")
+                .address(outer.to_string())
                 .plain("."),
             None => hide_subnet(
                 Text::from("Give ")
@@ -157,6 +164,9 @@ impl<'a> Inner<'a> {
                 changed
                     .platform
                     .commands([changed.command(mend::EDIT_ROUTES)], [remove])
+            }
+            None if changes_outer && changed.platform != Platform::KubeOvn => {
+                vec![changed.command("ovn-nbctl --columns=name,networks list Logical_Router_Port")]
             }
             None => commands(changed, overlaps),
         };

@@ -6,7 +6,7 @@ use super::named_zones::text_key;
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument, key, shell_argument};
 use crate::text::Text;
-use crate::view::{Command, FindingKind, Severity, Subject};
+use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
 pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
@@ -46,12 +46,7 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
     issue.evidence = "Several rows of Datapath_Binding belong to it.".into();
     issue.effect = "Zones that use different keys do not reach each other over it.".into();
     let others = contents.switches.datapaths(name).skip(1).take(MAX_MENDED);
-    let remove = |id| {
-        command(format!(
-            "ovn-ic-sbctl destroy Datapath_Binding {}",
-            uuid(id)
-        ))
-    };
+    let remove = |id| command(format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(id)));
     issue.commands = others.map(remove).collect();
     issue.subjects = vec![Subject::Switch(name.to_owned())];
     issue.grace = MISSING_GRACE;
@@ -104,9 +99,9 @@ fn without_switch(name: &str, ports: usize) -> Issue {
     issue.effect = "Zones do not use it any more.".into();
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
-        command(format!("ovn-ic-nbctl ts-add {}", shell_argument(name))),
+        command(format!("{IC_NBCTL} ts-add {}", shell_argument(name))),
         command(format!(
-            "ovn-ic-sbctl --columns=_uuid find Port_Binding {condition}"
+            "{IC_SBCTL} --columns=_uuid find Port_Binding {condition}"
         )),
     ];
     issue

@@ -7,12 +7,12 @@ use ovsdb_util::text::shell_word;
 use super::mend::MAX_MENDED;
 use super::named_zones::{NamedZone, names, text_key, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
-use crate::contents::paths::{Clash, TunnelMismatch};
+use crate::contents::paths::{Clash, MAX_VXLAN_KEY, TunnelMismatch, VXLAN};
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, key};
 use crate::input::{Row, RowId};
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Severity, Subject};
+use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each tunnel key that several transit switches have.
 pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
@@ -40,7 +40,7 @@ pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
             issue.effect = "Traffic on one of them can arrive on the other.".into();
             issue.commands = vec![Command {
                 at: String::new(),
-                line: format!("ovn-ic-sbctl destroy Datapath_Binding {}", uuid(*last)),
+                line: format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(*last)),
             }];
             issue.subjects = datapaths
                 .into_iter()
@@ -118,10 +118,7 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
                     .plain(" creates it again, with another key."),
             );
             issue.effect = "Traffic to one of them can arrive at the other.".into();
-            let line = format!(
-                "ovn-ic-sbctl destroy Port_Binding {}",
-                uuid(ports.last()?.id)
-            );
+            let line = format!("{IC_SBCTL} destroy Port_Binding {}", uuid(ports.last()?.id));
             issue.commands = vec![Command::new("", line)];
             let zones = NamedZone::sorted(contents, ports.iter().map(|port| port.zone));
             issue.subjects = zones.iter().map(NamedZone::subject).collect();
@@ -164,6 +161,9 @@ pub fn tunnel_mismatches(contents: &Contents) -> Vec<Issue> {
 
 /// Returns the tunnel type that a gateway needs. `None` if it needs another address.
 fn wanted_type(mismatch: &TunnelMismatch) -> Option<&str> {
+    if mismatch.long_key.is_some() {
+        return Some("geneve");
+    }
     let mut kinds = mismatch.other.tunnel_kinds().map(|(kind, _)| kind);
     let has_family = |family| {
         mismatch
@@ -177,7 +177,11 @@ fn wanted_type(mismatch: &TunnelMismatch) -> Option<&str> {
 }
 
 fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismatch) -> Issue {
-    let TunnelMismatch { gateway, other } = mismatch;
+    let TunnelMismatch {
+        gateway,
+        other,
+        long_key,
+    } = mismatch;
     let other_zone = contents.zone_name(other.zone);
     let what = gateway
         .tunnels_text()
@@ -204,9 +208,19 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
         what,
         remedy,
     );
-    issue.evidence = other
-        .tunnels_text()
-        .plain(". Both ends of a tunnel need the same type and address family.");
+    issue.evidence = match long_key {
+        None => other
+            .tunnels_text()
+            .plain(". Both ends of a tunnel need the same type and address family."),
+        Some((switch, key)) => Text::new()
+            .name(switch)
+            .plain(format!(
+                " has the tunnel key {key}, and {VXLAN} carries keys up to {MAX_VXLAN_KEY}. "
+            ))
+            .plain("If all zones have OVN 25.03 or newer, ")
+            .code("options:vxlan_mode=true")
+            .plain(" in IC_NB_Global makes the keys small enough."),
+    };
     issue.effect = Text::new()
         .name(&zone.name)
         .plain(" and ")

@@ -11,7 +11,7 @@ use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
 use crate::text::{Span, Text};
-use crate::view::{Command, FindingKind, Platform, Severity};
+use crate::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
 const MAX_ALIKE: usize = 10;
@@ -71,9 +71,10 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
             Some(chassis) => format!("{line}  # on chassis {}", shell_word(chassis)),
             None => line.to_owned(),
         };
+        let start = zone.command("systemctl start ovn-controller  # there, if it does not run");
         issue.commands = zone
             .platform
-            .commands([zone.edit_config("gw-nodes")], [zone.command(line)]);
+            .commands([zone.edit_config("gw-nodes")], [zone.command(line), start]);
         issue
     })
 }
@@ -127,12 +128,50 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
         issue.evidence = "Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema."
             .into();
         let zone = &zones[0];
-        let other = zone.command("ovn-nbctl set NB_Global . options:ic-route-adv=true");
+        let other = [
+            "set NB_Global . options:ic-route-adv=true",
+            "get NB_Global . options",
+        ];
+        let other = other.map(|words| zone.command(format!("ovn-nbctl {words}")));
         issue.commands = zone
             .platform
-            .commands([zone.edit_config("auto-route: \"true\"")], [other]);
+            .commands([zone.edit_config("auto-route: \"true\"")], other);
         issue
     })
+}
+
+/// Returns an issue for each zone that advertises subnets, but none of one router whose neighbors advertise theirs.
+/// That router may have none, so it is a warning.
+pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
+    let topology = &contents.topology;
+    let entrances = contents.zones.keys().flat_map(|it| contents.entrances(*it));
+    let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
+    let silent_port = |zone: RowId| {
+        let own: BTreeSet<&String> = contents.entrances(zone).map(|it| &it.switch).collect();
+        let shared = topology
+            .routed(zone)
+            .filter(|it| topology.is_shared(&it.switch));
+        let advertising = shared.clone().filter(|port| own.contains(&port.switch));
+        let advertising: BTreeSet<&String> = advertising.map(|port| &port.router).collect();
+        let mut others =
+            shared.filter(|port| !advertising.is_empty() && !advertising.contains(&port.router));
+        others.find(|port| !port.router.is_empty() && with_routes.contains(&port.switch))
+    };
+    let zones = find(contents, |id, _| silent_port(id).is_some());
+    let issues = zones.iter().filter_map(|zone| {
+        let port = silent_port(zone.id)?;
+        let what = Text::new().name(&zone.name).plain(" advertises no subnet on ").name(&port.switch);
+        let remedy = "See whether its router on that switch has subnets, and whether a filter excludes them.";
+        let mut issue = zone.issue(FindingKind::NoSubnet, Severity::Warning, "silent-router", what, remedy.into());
+        issue.effect = "No zone learns a route to the subnets of that router.".into();
+        issue.evidence = "Other zones have routes on that switch, and so has another router of this zone on its own.".into();
+        let lines = [format!("nbctl show {}", shell_word(&port.router)), "nbctl get NB_Global . options".to_owned()];
+        let commands = |tool: &str| lines.clone().map(|line| zone.command(format!("{tool}{line}")));
+        issue.commands = zone.platform.commands(commands("kubectl ko "), commands("ovn-"));
+        issue.grace = MISSING_GRACE;
+        Some(issue)
+    });
+    issues.collect()
 }
 
 /// Returns an issue for each zone whose routes do not name their router, while those of another zone do.
@@ -176,11 +215,11 @@ fn add_router(contents: &Contents, zone: &NamedZone) -> Option<Command> {
         .first()
         .filter(|it| routers.len() == 1 && !it.is_empty())?;
     let find = format!(
-        "ovn-ic-sbctl --bare --columns=_uuid find Route availability_zone={}",
+        "{IC_SBCTL} --bare --columns=_uuid find Route availability_zone={}",
         uuid(zone.id)
     );
     let set = format!(
-        "ovn-ic-sbctl set Route $route external_ids:lr-id={}",
+        "{IC_SBCTL} set Route $route external_ids:lr-id={}",
         shell_word(router)
     );
     Some(Command::new(
@@ -228,7 +267,7 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
             .map(|(table, _)| Command {
                 at: String::new(),
                 line: format!(
-                    "ovn-ic-sbctl --columns=_uuid find {table} availability_zone={}",
+                    "{IC_SBCTL} --columns=_uuid find {table} availability_zone={}",
                     uuid(*id)
                 ),
             })

@@ -23,8 +23,9 @@ fn clean(text: &str) -> &str {
 
 /// Reads an address or a subnet. `10.16.0.2/16` is an address, as `ip address` prints it; `10.16.0.0/16` is a subnet.
 fn parse_network(text: &str) -> Result<IpNet, String> {
-    let with_port = text.parse::<SocketAddr>().map(|it| it.ip().to_string());
-    let text = with_port.unwrap_or_else(|_| text.replace(['[', ']'], ""));
+    let bare = text.replace(['[', ']'], "");
+    let with_port = text.parse::<SocketAddr>().or_else(|_| bare.parse());
+    let text = with_port.map_or(bare, |it| it.ip().to_string());
     let (address, length) = match text.split_once('/') {
         Some((address, length)) => (address, Some(length.trim())),
         None => (text.as_str(), None),
@@ -32,7 +33,10 @@ fn parse_network(text: &str) -> Result<IpNet, String> {
     // The scope of a link-local address, as in fe80::1%eth0.
     let address = address.split('%').next().unwrap_or_default().trim();
     let network = match length {
-        Some(length) => parse_subnet(&format!("{address}/{length}"))?,
+        Some(length) => match length.parse().map(ipnet::ipv4_mask_to_prefix) {
+            Ok(Ok(bits)) => parse_subnet(&format!("{address}/{bits}"))?,
+            _ => parse_subnet(&format!("{address}/{length}"))?,
+        },
         None => address.parse::<IpAddr>().map_err(|_| String::new())?.into(),
     };
     let network = if network == network.trunc() {
@@ -92,6 +96,8 @@ mod tests {
             ("10.16.0.0 / 16", "10.16.0.0/16"),
             ("10.16.0.2:8080", "10.16.0.2/32"),
             ("[10.16.0.2]", "10.16.0.2/32"),
+            ("[10.16.0.2]:80", "10.16.0.2/32"),
+            ("10.16.0.0/255.255.0.0", "10.16.0.0/16"),
             ("::FFFF:10.16.0.2", "10.16.0.2/32"),
             ("::ffff:10.16.0.0/112", "10.16.0.0/16"),
             ("[FD00:0:0::2]", "fd00::2/128"),

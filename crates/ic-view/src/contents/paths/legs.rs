@@ -1,6 +1,6 @@
 //! Puts a step into words: its route, its switch and its tunnel.
 
-use super::links::{GatewayFault, HopFault, SwitchFault, common_tunnel};
+use super::links::{GatewayFault, HopFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
 use super::topology::{TransitGateway, TransitPort};
 use super::walk::{Fault, Step};
 use super::wording::network_text;
@@ -84,14 +84,19 @@ impl Contents {
 
     /// Returns the commands that show what the rows do not show of a step.
     pub(super) fn checks(&self, step: &Step) -> Vec<Check> {
+        let mut checks = self.route_checks(step);
+        checks.extend(self.tunnel(step).iter().flat_map(unseen::tunnel_checks));
+        checks
+    }
+
+    /// Returns the commands that show whether the router has learned the route of a step.
+    pub(super) fn route_checks(&self, step: &Step) -> Vec<Check> {
         let zone = step.from.zone;
         let platform = self
             .zones
             .get(&zone)
             .map_or(Platform::Unknown, |rows| self.platform(rows));
-        let mut checks = unseen::route_checks(&self.zone_name(zone), platform, &step.from.router);
-        checks.extend(self.tunnel(step).iter().flat_map(unseen::tunnel_checks));
-        checks
+        unseen::route_checks(&self.zone_name(zone), platform, &step.from.router)
     }
 
     /// Returns a missing link as the end of the headline, and as a line of its own.
@@ -134,7 +139,9 @@ impl Contents {
                 )
             }
             Fault::Table => (
-                Text::from("the route is only in the table ").name(&step.entrance.table),
+                Text::from("its routes are in route tables, and ")
+                    .append(from.clone())
+                    .plain(" advertises none in them"),
                 from.plain(" is not seen to use that table: it advertises no route in it"),
             ),
             Fault::Hop(HopFault::Unknown) => (
@@ -177,6 +184,24 @@ impl Contents {
                     line,
                 )
             }
+            Fault::Exit(exit) => (
+                Text::from("the router of ")
+                    .append(from)
+                    .plain(" has one network on ")
+                    .append(switch())
+                    .plain(" and ")
+                    .name(&exit.switch),
+                Text::from("packets for ")
+                    .append(hop())
+                    .plain(" may leave through ")
+                    .append(port(exit)),
+            ),
+            Fault::LongKey(key) => (
+                Text::from("vxlan cannot carry the tunnel key of ").append(switch()),
+                Text::new().plain(format!(
+                    "vxlan carries keys up to {MAX_VXLAN_KEY}, not {key}"
+                )),
+            ),
             Fault::Clash(clash, own, other) => (
                 Text::from("two ports on ")
                     .append(switch())
@@ -248,8 +273,10 @@ impl TransitGateway {
 fn link_of(fault: Fault) -> LinkKind {
     match fault {
         Fault::Overlap { .. } | Fault::Table | Fault::Hop(_) => LinkKind::Route,
-        Fault::Family | Fault::Network | Fault::Clash(..) | Fault::Switch(_) => LinkKind::Switch,
-        Fault::Gateway(..) | Fault::Tunnel => LinkKind::Tunnel,
+        Fault::Family | Fault::Network | Fault::Exit(_) | Fault::Clash(..) | Fault::Switch(_) => {
+            LinkKind::Switch
+        }
+        Fault::Gateway(..) | Fault::Tunnel | Fault::LongKey(_) => LinkKind::Tunnel,
     }
 }
 

@@ -8,7 +8,11 @@ use std::sync::Arc;
 use super::topology::{Topology, TransitGateway, TransitPort};
 use crate::contents::Contents;
 use crate::contents::routes::Entrance;
-use crate::input::RowId;
+use crate::input::{Row, RowId};
+
+/// The tunnel type with only 12 bits for the key of a switch, and the largest key that fits.
+pub const VXLAN: &str = "vxlan";
+pub const MAX_VXLAN_KEY: i64 = 4095;
 
 /// What only one port of a switch should have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,6 +163,24 @@ impl Topology {
         })
     }
 
+    /// Returns another port through which the router of `from` may send what is meant for an address of `to`. A router
+    /// takes any port whose network contains the next hop, whatever switch it has learned the route on.
+    pub fn wrong_exit(
+        &self,
+        from: &TransitPort,
+        to: &TransitPort,
+        next_hop: IpAddr,
+    ) -> Option<&Arc<TransitPort>> {
+        self.rival(from).filter(|rival| {
+            let mut networks = rival.addresses.networks.iter();
+            let mut there = self
+                .claimants(&rival.switch, Clash::Address(next_hop))
+                .iter();
+            networks.any(|it| it.contains(&next_hop))
+                && !there.any(|it| (it.zone, &it.router) == (to.zone, &to.router))
+        })
+    }
+
     /// Returns the gateway that a port is bound to.
     pub fn gateway(&self, port: &TransitPort) -> Result<&Arc<TransitGateway>, GatewayFault> {
         let chassis = port.chassis.as_ref().ok_or(GatewayFault::Unbound)?;
@@ -168,6 +190,14 @@ impl Topology {
 }
 
 impl Contents {
+    /// Returns the tunnel key of a switch if VXLAN cannot carry it. Keys are only small with `vxlan_mode` (OVN 25.03).
+    pub(in crate::contents) fn key_beyond_vxlan(&self, switch: &str) -> Option<i64> {
+        match self.rows.get(&self.switches.datapaths(switch).next()?)? {
+            Row::Datapath { key, .. } => Some(*key).filter(|key| *key > MAX_VXLAN_KEY),
+            _ => None,
+        }
+    }
+
     /// Returns why a switch carries no packets.
     pub(in crate::contents) fn switch_fault(&self, name: &str) -> Option<SwitchFault> {
         if !self.is_northbound_unknown && !self.switches.is_wanted(name) {

@@ -7,8 +7,10 @@
 //! | B advertises the subnet on S | `routes.rs` of the parent module |
 //! | the next hop is an address of B's port on S, and of no other port | [`Topology::next_hop`], [`Topology::clash`] |
 //! | A has a port on S in the network of the next hop | [`TransitPort::accepts`] |
+//! | no other port of A's router has that network | [`Topology::wrong_exit`] |
 //! | both ports are bound to a gateway of their zone | [`Topology::gateway`] |
 //! | the gateways have a tunnel type and an address family in common | [`links::common_tunnel`] |
+//! | that type carries the key of S | [`super::Contents::key_beyond_vxlan`] |
 //! | S has one datapath, and its key and those of the ports are unique | [`super::Contents::switch_fault`], [`Topology::clash`] |
 //! | the longest prefix leads to B alone, or to all who announce it on purpose | `overlaps.rs` of the parent module |
 //! | the way back exists | the same links, from B to A |
@@ -16,17 +18,21 @@
 //! A trace applies these checks to one pair of zones. Findings and the verdict apply them to all, without looking at
 //! pairs: zones with the same network or the same tunnels on a switch form a class, and classes are compared.
 
+mod causes;
 mod endpoint;
 mod legs;
 mod links;
 mod reach;
+mod rival_routes;
 mod survey;
 mod topology;
 mod trace;
+mod tunnel_classes;
 mod walk;
 mod wording;
 
-pub use links::{Clash, GatewayFault, HopFault};
+pub use links::{Clash, GatewayFault, HopFault, MAX_VXLAN_KEY, VXLAN};
 pub use reach::{OneWay, Reach};
-pub use survey::{Stray, Survey, TunnelMismatch};
-pub use topology::{JoinedSwitches, Topology, TransitPort};
+pub use survey::{Stray, Survey};
+pub use topology::{Topology, TransitPort};
+pub use tunnel_classes::TunnelMismatch;

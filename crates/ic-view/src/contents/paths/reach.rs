@@ -123,9 +123,16 @@ impl Contents {
         if !topology.are_neighbors(spoke, hub) {
             return None;
         }
-        let far = group
-            .iter()
-            .filter(|it| topology.routed_on(spoke, &it.switch).is_empty());
+        // The hub's other routers belong to other VPCs, which may have the same subnets.
+        let near = topology
+            .routed(spoke)
+            .flat_map(|it| topology.routed_on(hub, &it.switch));
+        let routers: BTreeSet<&String> = near.map(|port| &port.router).collect();
+        let far = group.iter().filter(|it| {
+            let mut ports = topology.routed_on(hub, &it.switch).iter();
+            topology.routed_on(spoke, &it.switch).is_empty()
+                && ports.any(|it| routers.contains(&it.router))
+        });
         let others = far.flat_map(|it| topology.zones_on(&it.switch));
         let others = others.filter(|other| *other != hub && !topology.are_neighbors(spoke, *other));
         let others = others.filter_map(|other| {

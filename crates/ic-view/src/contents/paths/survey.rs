@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use super::links::{TunnelKind, common_tunnel};
-use super::topology::{Topology, TransitGateway, TransitPort};
+use super::topology::TransitPort;
+use super::tunnel_classes::{self, TunnelMismatch};
 use crate::contents::Contents;
 use crate::contents::name_order::OrderedName;
 use crate::input::RowId;
@@ -24,13 +24,6 @@ pub struct Stray {
     pub network: IpNet,
     /// A port of another zone that it has no link with.
     pub other: Arc<TransitPort>,
-}
-
-/// A gateway without a tunnel to that of another zone.
-#[derive(Debug)]
-pub struct TunnelMismatch {
-    pub gateway: Arc<TransitGateway>,
-    pub other: Arc<TransitGateway>,
 }
 
 /// What the comparison of the zones on all switches has found.
@@ -52,6 +45,8 @@ struct Attachment<'a> {
     ports: &'a [Arc<TransitPort>],
     /// The addresses that other zones send to, with their ports.
     hops: Vec<(IpAddr, &'a Arc<TransitPort>)>,
+    /// Whether its routes name these. Otherwise they are the first addresses of its ports.
+    has_routes: bool,
 }
 
 impl<'a> Attachment<'a> {
@@ -61,12 +56,18 @@ impl<'a> Attachment<'a> {
         let entrances = contents.entrances(zone).filter(|it| it.switch == switch);
         let hops = entrances.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
         let mut hops: Vec<_> = hops.map(|(port, address)| (address, port)).collect();
-        if hops.is_empty() {
+        let has_routes = !hops.is_empty();
+        if !has_routes {
             // Routes that were set by hand lead to the port all the same.
             let first = |port: &'a Arc<TransitPort>| Some((port.addresses.ips().next()?, port));
             hops.extend(ports.iter().filter_map(first));
         }
-        Attachment { zone, ports, hops }
+        Attachment {
+            zone,
+            ports,
+            hops,
+            has_routes,
+        }
     }
 
     fn hops(&self, is_ipv6: bool) -> impl Iterator<Item = (IpAddr, &'a Arc<TransitPort>)> {
@@ -123,10 +124,17 @@ impl Survey {
                 let mut hops: Vec<Hop> = zones.iter().flat_map(|it| it.hops(is_ipv6)).collect();
                 hops.sort_by_key(|(address, _)| *address);
                 is_open &= zones.iter().all(|it| it.first_refused(&hops).is_none());
-                networks.extend(survey.compare_networks(&zones, &declared, is_ipv6, hops));
+                let known = survey.strays.len();
+                let network = survey.compare_networks(&zones, &declared, is_ipv6, hops.clone());
+                if let Some(network) = network.filter(|_| survey.strays.len() == known) {
+                    survey.find_isolated_routers(&zones, network, &hops);
+                }
+                networks.extend(network);
             }
             survey.compare_families(&zones, &networks);
-            survey.compare_tunnels(&contents.topology, &zones);
+            let ports = zones.iter().flat_map(|zone| zone.ports);
+            let mismatches = tunnel_classes::compare(contents, switch, ports);
+            survey.mismatches.extend(mismatches);
             if is_open {
                 survey.open.insert(switch.clone());
             }
@@ -190,6 +198,35 @@ impl Survey {
         Some(network)
     }
 
+    /// Finds the routers that accept no next hop of another zone, although their own are accepted. A second address
+    /// of a port causes that, as `ovn-ic` only advertises the first.
+    fn find_isolated_routers(&mut self, zones: &[Attachment], network: IpNet, hops: &[Hop]) {
+        // Routes that were set by hand may lead to any address of a port.
+        if !zones.iter().all(|zone| zone.has_routes) {
+            return;
+        }
+        let is_ipv6 = network.addr().is_ipv6();
+        for zone in zones {
+            let is_foreign = |hop: &&Hop| hop.1.zone != zone.zone;
+            let Some(&(foreign, other)) = hops.iter().find(is_foreign) else {
+                continue;
+            };
+            let has_foreign_hop = |own: IpNet| {
+                let first = hops.partition_point(|(address, _)| *address < own.network());
+                let mut within = hops[first..].iter().take_while(|it| own.contains(&it.0));
+                within.any(|hop| is_foreign(&hop))
+            };
+            let linked = zone.ports.iter().filter(|port| {
+                port.accepts(foreign) || port.networks(is_ipv6).any(has_foreign_hop)
+            });
+            let linked: BTreeSet<&String> = linked.map(|port| &port.router).collect();
+            let mut own = zone.hops(is_ipv6);
+            if let Some((_, port)) = own.find(|(_, port)| !linked.contains(&port.router)) {
+                self.add_stray(port, network, other);
+            }
+        }
+    }
+
     /// Finds the zones that lack the family of most others, if another zone uses that family alone.
     fn compare_families(&mut self, zones: &[Attachment], networks: &[IpNet]) {
         let users = |network: &&IpNet| {
@@ -224,38 +261,5 @@ impl Survey {
             network,
             other: Arc::clone(other),
         });
-    }
-
-    /// Finds the gateways in use that have no tunnel in common with those of a larger class.
-    fn compare_tunnels(&mut self, topology: &Topology, zones: &[Attachment]) {
-        let mut classes: BTreeMap<BTreeSet<TunnelKind>, Vec<(usize, &Arc<TransitGateway>)>> =
-            BTreeMap::new();
-        let ports = zones.iter().flat_map(|zone| zone.ports);
-        for (place, gateway) in ports.filter_map(|it| topology.gateway(it).ok()).enumerate() {
-            let kinds = gateway.tunnel_kinds().map(|(kind, _)| kind).collect();
-            classes.entry(kinds).or_default().push((place, gateway));
-        }
-        let mut classes: Vec<_> = classes.into_iter().collect();
-        // Geneve is what OVN recommends, and the only type that all its features work with.
-        classes.sort_by_key(|(kinds, gateways)| {
-            let is_local = kinds.iter().all(|(_, family)| *family == "loopback");
-            let has_geneve = kinds.iter().any(|(kind, _)| *kind == "geneve");
-            let first = gateways.first().map(|(place, _)| *place);
-            (is_local, Reverse((gateways.len(), has_geneve)), first)
-        });
-        for (rank, (_, gateways)) in classes.iter().enumerate() {
-            for &(_, gateway) in gateways {
-                let mut others = classes[..rank].iter().filter_map(|(_, others)| {
-                    others
-                        .iter()
-                        .map(|(_, it)| *it)
-                        .find(|it| it.zone != gateway.zone)
-                });
-                if let Some(other) = others.find(|it| common_tunnel(gateway, it).is_none()) {
-                    let (gateway, other) = (Arc::clone(gateway), Arc::clone(other));
-                    self.mismatches.push(TunnelMismatch { gateway, other });
-                }
-            }
-        }
     }
 }

@@ -83,6 +83,11 @@ pub struct Topology {
     /// The gateways by chassis name.
     pub gateways: BTreeMap<String, Arc<TransitGateway>>,
     pub joined: JoinedSwitches,
+    /// The switches without ports on which a zone has routes, while it has ports on others. OVN 23.03 leaves such routes
+    /// behind when a zone moves, and no router learns them.
+    pub abandoned: BTreeMap<RowId, BTreeSet<String>>,
+    /// For a port, by its row: a port of its router on another switch whose network overlaps its own.
+    rivals: BTreeMap<RowId, Arc<TransitPort>>,
 }
 
 impl Topology {
@@ -117,7 +122,51 @@ impl Topology {
             topology.ports.insert(*zone, ports);
         }
         topology.joined = topology.joined_switches();
+        for &zone in contents.zones.keys() {
+            topology.add_rivals(zone);
+            let has_port = topology.routed(zone).next().is_some();
+            for entrance in contents.entrances(zone).filter(|_| has_port) {
+                if topology.zones_on(&entrance.switch).next().is_none() {
+                    let switches = topology.abandoned.entry(zone).or_default();
+                    switches.insert(entrance.switch.clone());
+                }
+            }
+        }
         topology
+    }
+
+    fn add_rivals(&mut self, zone: RowId) {
+        let ports = self.ports.get(&zone).into_iter().flatten();
+        let ports = ports.filter(|port| port.is_routed && !port.router.is_empty());
+        let networks = ports.flat_map(|port| {
+            let networks = port.addresses.networks.iter();
+            networks.map(move |network| (port, network.trunc()))
+        });
+        let mut networks: Vec<_> = networks.collect();
+        // In this order, each network is directly followed by those within it.
+        networks.sort_by_key(|&(port, network)| (&port.router, network));
+        let mut outer: Option<(&Arc<TransitPort>, IpNet)> = None;
+        for (port, network) in networks {
+            match outer.filter(|(it, outer)| it.router == port.router && outer.contains(&network)) {
+                Some((other, _)) if other.switch != port.switch => {
+                    self.rivals.insert(port.id, Arc::clone(other));
+                    self.rivals.insert(other.id, Arc::clone(port));
+                }
+                Some(_) => {}
+                None => outer = Some((port, network)),
+            }
+        }
+    }
+
+    /// Returns a port of the same router on another switch, whose network overlaps that of this port.
+    pub fn rival(&self, port: &TransitPort) -> Option<&Arc<TransitPort>> {
+        self.rivals.get(&port.id)
+    }
+
+    /// Returns whether a zone's routes on a switch are left over, see [`Topology::abandoned`].
+    pub fn is_abandoned(&self, zone: RowId, switch: &str) -> bool {
+        let switches = self.abandoned.get(&zone);
+        switches.is_some_and(|it| it.contains(switch))
     }
 
     fn joined_switches(&self) -> JoinedSwitches {
@@ -164,6 +213,11 @@ impl Topology {
     pub fn zones_on(&self, switch: &str) -> impl Iterator<Item = RowId> {
         let zones = self.switches.get(switch).map(|it| it.routed.keys());
         zones.into_iter().flatten().copied()
+    }
+
+    /// Returns the number of zones with routed ports on a switch.
+    pub fn zone_count(&self, switch: &str) -> usize {
+        self.switches.get(switch).map_or(0, |it| it.routed.len())
     }
 
     /// Returns whether several zones have ports on a switch or router.

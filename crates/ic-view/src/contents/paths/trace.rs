@@ -22,6 +22,9 @@ const MAX_SITES: usize = 8;
 /// Maximum number of a zone's routes whose subnets are walked to.
 const MAX_SUBNETS: usize = 1000;
 
+/// Number of steps after which no further subnets are walked to, once a missing link is found.
+const MAX_STEPS: usize = 1000;
+
 /// An end of a trace, with what the rows have of it.
 pub struct End<'a> {
     pub endpoint: Endpoint,
@@ -31,6 +34,13 @@ pub struct End<'a> {
     ports: Vec<&'a TransitPort>,
     /// The zones that it belongs to. Several for anycast, for separate VPCs, or by mistake.
     pub owners: BTreeSet<RowId>,
+}
+
+impl End<'_> {
+    /// Returns whether only static routes cover it, such as a summary. They do not show where it is.
+    pub fn is_only_static(&self) -> bool {
+        !self.routes.is_empty() && self.routes.iter().all(|it| it.origin == Origin::Static)
+    }
 }
 
 /// One direction of a trace.
@@ -84,13 +94,14 @@ impl Contents {
             (are_zones && outcome != Outcome::Broken, outcome)
         });
         let journey = journey.filter(|it| local.is_empty() || it.outcome() != Outcome::Unrouted);
-        let trace = match (journey, local.first()) {
+        let mut trace = match (journey, local.first()) {
             (None, Some(site)) => self.describe_local(&from, &to, site.zone),
             (Some(journey), _) if !to.owners.is_empty() => {
                 self.describe(&from, &to, &journey, &issues)
             }
             _ => self.describe_unadvertised(&from, &to),
         };
+        self.add_doubt(&mut trace, [&from, &to], &issues);
         Ok(Trace { time: now, ..trace })
     }
 
@@ -126,10 +137,11 @@ impl Contents {
 
     /// Returns the routes of the zones that have an address. A static route only counts if no zone has it as its own.
     fn owning_routes(&self, network: IpNet) -> Vec<&Route> {
+        let at = |prefix| self.routes.at(prefix).filter(|it| !self.is_left_over(it));
         let mut owning: Vec<&Route> = Vec::new();
         for prefix in self.routes.around(network).rev() {
             let is_longest = owning.is_empty();
-            owning.extend(self.routes.at(prefix).filter(|route| match route.origin {
+            owning.extend(at(prefix).filter(|route| match route.origin {
                 Origin::Connected => true,
                 Origin::LoadBalancer | Origin::Dynamic => is_longest,
                 Origin::Static => false,
@@ -137,14 +149,15 @@ impl Contents {
         }
         if owning.is_empty() {
             let mut all = self.routes.around(network).rev();
-            let longest = all.find(|prefix| self.routes.at(*prefix).next().is_some());
-            owning.extend(
-                longest
-                    .into_iter()
-                    .flat_map(|prefix| self.routes.at(prefix)),
-            );
+            let longest = all.find(|prefix| at(*prefix).next().is_some());
+            owning.extend(longest.into_iter().flat_map(at));
         }
         owning
+    }
+
+    fn is_left_over(&self, route: &Route) -> bool {
+        self.topology
+            .is_abandoned(route.zone, &route.entrance.switch)
     }
 
     /// Returns the routers that the source can be behind. If some share a switch with the destination, only these.
@@ -265,11 +278,19 @@ impl Contents {
             }
         };
         let subnets = self.subnets(zone, family);
-        let walks = subnets
-            .iter()
-            .map(|it| direction(Some(*it), self.walk(start, *it, &to.owners)));
-        let mut arrived = 0;
-        let walks = walks.inspect(|it| arrived += usize::from(it.outcome == Outcome::Arrived));
+        let (mut tried, mut arrived, mut steps, mut is_broken) = (0, 0, 0, false);
+        let walks = subnets.iter().map_while(|subnet| {
+            // The rest would only be counted, at the cost of a step for each zone that has the same subnet.
+            if is_broken && steps > MAX_STEPS {
+                return None;
+            }
+            let direction = direction(Some(*subnet), self.walk(start, *subnet, &to.owners));
+            tried += 1;
+            arrived += usize::from(direction.outcome == Outcome::Arrived);
+            steps += direction.walk.steps.len();
+            is_broken |= direction.outcome == Outcome::Broken;
+            Some(direction)
+        });
         let Some(shown) = walks.min_by_key(|it| (it.outcome != Outcome::Broken, it.outcome)) else {
             // Routes that were set by hand would take these links.
             let ports = self.topology.routed(zone).map(AsRef::as_ref);
@@ -280,7 +301,7 @@ impl Contents {
             return unrouted;
         };
         Direction {
-            subnets: Some((arrived, subnets.len())),
+            subnets: (tried == subnets.len()).then_some((arrived, tried)),
             ..shown
         }
     }
@@ -293,6 +314,7 @@ impl Contents {
             .into_iter()
             .flat_map(|rows| &rows.routes);
         let routes = ids.filter_map(|id| self.routes.get(id));
+        let routes = routes.filter(|route| !self.is_left_over(route));
         let routes = routes.filter_map(|route| Some((route.origin, route.offered_prefix()?)));
         let routes =
             routes.filter(|(_, it)| family.is_none_or(|is_ipv6| it.addr().is_ipv6() == is_ipv6));

@@ -1,11 +1,12 @@
 //! Follows a packet from a router to its destination, in one direction.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use super::links::{Clash, GatewayFault, HopFault, SwitchFault, common_tunnel};
+use super::links::{Clash, GatewayFault, HopFault, SwitchFault, VXLAN, common_tunnel};
 use super::topology::TransitPort;
 use crate::contents::Contents;
 use crate::contents::routes::{Entrance, Origin, Route};
@@ -50,10 +51,14 @@ pub enum Fault<'a> {
     Family,
     /// The next hop is not in a network of the router's port.
     Network,
+    /// This port of the router, on another switch, has that network too.
+    Exit(&'a TransitPort),
     Clash(Clash, &'a TransitPort, &'a TransitPort),
     Switch(SwitchFault),
     Gateway(GatewayFault, &'a TransitPort),
     Tunnel,
+    /// The tunnel is VXLAN, which cannot carry this key of the switch.
+    LongKey(i64),
 }
 
 /// The way from one zone to the next one.
@@ -122,14 +127,15 @@ impl Contents {
         while let Some(site) = queue.pop_front() {
             let mut routes = self.best_offers(site, target);
             if routes.is_empty() {
-                // A route that the router does not use shows why it has none.
-                let ignored = self.offers(site, target).find(|it| !it.is_empty());
-                routes.extend(
-                    ignored
-                        .iter()
-                        .flatten()
-                        .min_by_key(|it| (it.origin, &it.entrance)),
-                );
+                // A route that the router does not use, one of each table, shows why it has none.
+                let mut tables = BTreeSet::new();
+                for mut ignored in self.offers(site, target) {
+                    ignored.sort_by_key(|it| (it.origin, &it.entrance));
+                    ignored.retain(|it| tables.insert(&it.entrance.table));
+                    routes.extend(ignored);
+                }
+                // The main table is the one that surely counts.
+                routes.sort_by_key(|it| !it.entrance.table.is_empty());
             }
             if routes.is_empty() {
                 walk.end.get_or_insert(site.zone);
@@ -258,12 +264,9 @@ impl Contents {
         prefix: IpNet,
     ) -> Option<Step<'a>> {
         let (from, ignored) = self.learner(site, &entrance)?;
-        let to = self
-            .topology
-            .next_hop(zone, &entrance)
-            .map(|(port, _)| port.as_ref());
+        let to = self.topology.next_hop(zone, &entrance);
         let fault = match to {
-            Ok(to) => ignored.or_else(|| self.link_fault(from, to)),
+            Ok((to, hop)) => ignored.or_else(|| self.link_fault(from, to, hop)),
             Err(fault) => Some(Fault::Hop(fault)),
         };
         Some(Step {
@@ -272,13 +275,21 @@ impl Contents {
             origin: None,
             entrance,
             from,
-            to: to.ok(),
+            to: to.ok().map(|(port, _)| port.as_ref()),
             fault,
         })
     }
 
-    fn link_fault<'a>(&'a self, from: &'a TransitPort, to: &'a TransitPort) -> Option<Fault<'a>> {
+    fn link_fault<'a>(
+        &'a self,
+        from: &'a TransitPort,
+        to: &'a TransitPort,
+        next_hop: IpAddr,
+    ) -> Option<Fault<'a>> {
         let topology = &self.topology;
+        if let Some(exit) = topology.wrong_exit(from, to, next_hop) {
+            return Some(Fault::Exit(exit));
+        }
         if let Some((clash, other)) = topology.clash(to) {
             return Some(Fault::Clash(clash, to, other));
         }
@@ -288,79 +299,11 @@ impl Contents {
         match (topology.gateway(from), topology.gateway(to)) {
             (_, Err(fault)) => Some(Fault::Gateway(fault, to)),
             (Err(fault), _) => Some(Fault::Gateway(fault, from)),
-            (Ok(from), Ok(to)) => common_tunnel(from, to).is_none().then_some(Fault::Tunnel),
+            (Ok(near), Ok(far)) => match common_tunnel(near, far) {
+                None => Some(Fault::Tunnel),
+                Some((VXLAN, ..)) => self.key_beyond_vxlan(&to.switch).map(Fault::LongKey),
+                Some(_) => None,
+            },
         }
-    }
-
-    /// Returns the overlap that a router sees between a route that it uses and another one to the destination.
-    fn overlap(
-        &self,
-        site: Site,
-        route: &Route,
-        inner: IpNet,
-        target: IpNet,
-    ) -> Option<Fault<'static>> {
-        let zone = route.zone;
-        let is_in_conflict = self
-            .overlaps
-            .conflicts_at(inner)
-            .iter()
-            .any(|it| it.zone == zone);
-        let outers = self
-            .routes
-            .around(inner)
-            .rev()
-            .filter(|it| is_in_conflict && it.prefix_len() > 0);
-        for outer in outers {
-            let is_rival = |other: &&Route| {
-                let is_announcer = || self.routes.at(inner).any(|it| it.zone == other.zone);
-                // A subnet around those of several zones is the mistake itself, and loses against each of them.
-                let is_outvoted = outer != inner
-                    && other.zone != site.zone
-                    && self.overlaps.is_around_several(outer);
-                other.zone != zone
-                    && other.entrance.table == route.entrance.table
-                    && self.sees(site, other)
-                    && route.origin.takes_packets(is_announcer)
-                    && !is_outvoted
-            };
-            if let Some(owner) = self
-                .routes
-                .connected_at(outer)
-                .filter(is_rival)
-                .map(|it| it.zone)
-                .min()
-            {
-                return Some(Fault::Overlap {
-                    zone,
-                    inner,
-                    owner,
-                    outer,
-                });
-            }
-        }
-        // A longer prefix that is not the router's best offer: one of its own, or one for a part of the destination.
-        let own = self
-            .routes
-            .around(target)
-            .filter(|it| it.prefix_len() > inner.prefix_len());
-        let own = own.flat_map(|prefix| {
-            self.overlaps
-                .conflicts_at(prefix)
-                .iter()
-                .map(move |it| (prefix, it))
-        });
-        let own = own.filter(|(_, conflict)| conflict.zone == site.zone);
-        let mut longer = own.chain(self.overlaps.conflicts_within(target));
-        longer.find_map(|(prefix, conflict)| {
-            let mut rivals = self.routes.at(prefix).filter(|it| it.zone == conflict.zone);
-            let is_seen = conflict.owner == zone && rivals.any(|it| self.sees(site, it));
-            is_seen.then_some(Fault::Overlap {
-                zone: conflict.zone,
-                inner: prefix,
-                owner: zone,
-                outer: conflict.outer,
-            })
-        })
     }
 }

@@ -2,6 +2,7 @@
 
 use ipnet::IpNet;
 
+use super::causes::{cause, unknown_subnets};
 use super::endpoint::Endpoint;
 use super::trace::{Direction, End, Journey};
 use super::walk::{Fault, Outcome, Step};
@@ -10,7 +11,7 @@ use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::text::Text;
-use crate::view::{FindingKind, Subject, Trace, Way};
+use crate::view::{Command, Trace, Way};
 
 /// Maximum number of legs that a way shows. Those with a missing link go first.
 const MAX_LEGS: usize = 64;
@@ -43,6 +44,13 @@ impl Contents {
     }
 
     pub(super) fn describe_local(&self, from: &End, to: &End, zone: RowId) -> Trace {
+        if let Some(end) = [from, to].into_iter().find(|it| it.is_only_static()) {
+            let text = Text::from("The rows lead to ").append(self.zone_text(zone));
+            let text = text
+                .plain(" for both, but no zone advertises ")
+                .append(self.end_text(end));
+            return self.headline(from, to, true, text.plain(" as its own."));
+        }
         let text = Text::from("Both are in ").append(self.zone_text(zone));
         self.headline(
             from,
@@ -113,6 +121,14 @@ impl Contents {
                     Some((back, from)),
                 )
             }
+            _ if matches!(there.walk.fault(), Some((_, Fault::Table))) => (
+                Text::from("The rows do not show whether there is a path from ")
+                    .append(self.zone_text(source))
+                    .plain(" to ")
+                    .append(self.end_text(to))
+                    .plain(": "),
+                Some((there, to)),
+            ),
             _ if is_partial(there) => (
                 Text::from("Only a part of the paths ")
                     .append(between)
@@ -146,10 +162,31 @@ impl Contents {
                     trace.finding = Some(issue.key.clone());
                     trace.remedy = issue.remedy.clone();
                     trace.commands.clone_from(&issue.commands);
+                } else if let Some((step, Fault::Table)) = direction.walk.fault() {
+                    trace.remedy = "See whether the router has learned one of them.".into();
+                    let checks = self.route_checks(step).into_iter();
+                    trace.commands = checks.map(|it| Command::new(it.at, it.line)).collect();
                 }
             }
         }
         trace
+    }
+
+    /// Adds a doubt to a path: an end that only a static route covers may lie in a zone that advertises nothing.
+    pub(super) fn add_doubt(&self, trace: &mut Trace, ends: [&End; 2], issues: &[Issue]) {
+        let end = ends
+            .into_iter()
+            .find(|it| trace.has_path && it.is_only_static());
+        if let (Some(end), Some(issue)) = (end, unknown_subnets(issues)) {
+            trace.remedy = Text::from("Only a static route covers ")
+                .append(self.end_text(end))
+                .plain(", so it may lie in another zone: ")
+                .append(issue.what.clone())
+                .plain(". ")
+                .append(issue.remedy.clone());
+            trace.commands.clone_from(&issue.commands);
+            trace.checks.clear();
+        }
     }
 
     /// Returns the zones that a direction leads to or is meant to: `az2`, `az2 and az3`.
@@ -331,54 +368,5 @@ pub fn network_text(network: IpNet) -> Text {
     Text::new().address(match network.prefix_len() == network.max_prefix_len() {
         true => network.addr().to_string(),
         false => network.to_string(),
-    })
-}
-
-/// Returns the issue that is about the missing link of a direction.
-fn cause<'a>(
-    contents: &Contents,
-    direction: &Direction,
-    to: &End,
-    issues: &'a [Issue],
-) -> Option<&'a Issue> {
-    use FindingKind::*;
-    let (kinds, zones, switch): (&[FindingKind], Vec<RowId>, Option<&str>) = match direction
-        .walk
-        .fault()
-    {
-        None => {
-            let zones = to.owners.iter().copied().chain([direction.start.zone]);
-            (
-                &[NoPort, NoPath, NoSubnet, NoGateway],
-                zones.collect(),
-                None,
-            )
-        }
-        Some((step, fault)) => match fault {
-            Fault::Overlap { zone, .. } => (&[SubnetOverlap], vec![zone], None),
-            Fault::Table => return None,
-            Fault::Hop(_) => (&[UnknownNextHop], vec![step.zone], None),
-            Fault::Family | Fault::Network => (&[NoPath], vec![step.zone, step.from.zone], None),
-            Fault::Clash(_, port, _) => (&[AddressTwice, TunnelKeyTwice], vec![port.zone], None),
-            Fault::Switch(_) => (
-                &[SwitchMismatch, TunnelKeyTwice],
-                Vec::new(),
-                Some(&step.from.switch),
-            ),
-            Fault::Gateway(_, port) => (&[NoGateway], vec![port.zone], None),
-            Fault::Tunnel => (&[TunnelMismatch], vec![step.zone, step.from.zone], None),
-        },
-    };
-    let zones: Vec<String> = zones
-        .into_iter()
-        .map(|zone| contents.zone_name(zone))
-        .collect();
-    let is_about = |subject: &Subject| match subject {
-        Subject::Switch(name) => switch == Some(name),
-        subject => zones.iter().any(|zone| subject.zone() == Some(zone)),
-    };
-    kinds.iter().find_map(|kind| {
-        let mut issues = issues.iter().filter(|issue| issue.kind == *kind);
-        issues.find(|issue| issue.subjects.iter().any(is_about))
     })
 }

@@ -168,6 +168,7 @@ fn zones_lack_something() {
           It is registered, and has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az7$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
+          az7$ systemctl start ovn-controller  # there, if it does not run
           about az7
         no-port-az8 (critical): az8 has no port on any transit switch
           With Kube-OVN: See in the log of its ovn-ic-controller why it makes none. Otherwise: Connect one of its routers to a transit switch.
@@ -214,7 +215,7 @@ fn routes_lead_to_addresses_of_ports() {
           Add an IPv6 network to the subnet of the switch. Let each zone join again, with an address in it: turn enable-ic off there, then on.
           No zone has a route to these subnets.
           Their next hop is a link-local address, and no ovn-ic learns such a route. Its own ovn-ic deletes and inserts it without end.
-          $ ovn-ic-nbctl set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
+          $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
           az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
           az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
           about az1";
@@ -229,8 +230,8 @@ fn rows_belong_to_no_registered_zone() {
           Find them with these commands, and remove them.
           Other zones may learn its routes all the same.
           No row of Availability_Zone has the UUID 6ce58f89-cb65-9b87-1f4f-9c0baac41e80.
-          $ ovn-ic-sbctl --columns=_uuid find Port_Binding availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
-          $ ovn-ic-sbctl --columns=_uuid find Route availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
+          $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Port_Binding availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
+          $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Route availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
           about ";
     check(rows, expected);
 }
@@ -248,7 +249,7 @@ fn tunnel_keys_and_addresses_are_used_twice() {
           Remove the datapath of one of them: an ovn-ic creates it again, with another key.
           Traffic on one of them can arrive on the other.
           Their rows of Datapath_Binding have the key 1.
-          $ ovn-ic-sbctl destroy Datapath_Binding f23d7764-10fc-76b9-5d72-9124bf5b9b39
+          $ ovn-ic-sbctl --no-leader-only destroy Datapath_Binding f23d7764-10fc-76b9-5d72-9124bf5b9b39
           about ts, ts1
         tunnel-address-az1-az2 (critical): Gateways of az1 and az2 have the same tunnel address
           Give the nodes different addresses, or set another ovn-encap-ip on one of them.
@@ -289,8 +290,8 @@ fn one_database_lacks_a_switch() {
           Create it again, or remove the ports that are left of it.
           Zones do not use it any more.
           It has 1 row of Port_Binding.
-          $ ovn-ic-nbctl ts-add ts5
-          $ ovn-ic-sbctl --columns=_uuid find Port_Binding transit_switch=ts5
+          $ ovn-ic-nbctl --no-leader-only ts-add ts5
+          $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Port_Binding transit_switch=ts5
           about ts5";
     check(rows, expected);
     check_short("switch ts3\nrouter tr1", &[]);
@@ -319,6 +320,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           No zone reaches b, though all learn its subnet.
           Its port on ts is bound to no gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
+          b$ systemctl start ovn-controller  # there, if it does not run
           about b
         address-az1-b (critical): az1 and b use the same address on ts
           Give the router port of b another address than 169.254.100.41.

@@ -89,9 +89,13 @@ fn overlapping(rows: &BTreeMap<RowId, Row>) -> BTreeSet<(RowId, IpNet)> {
         let mut on_a = ports.clone().filter(|port| port.2 == a);
         a == b || on_a.any(|(zone, router, _)| ports.clone().any(|it| it == (zone, router, b)))
     };
+    let is_learned = |&&(zone, _, switch, _): &&(RowId, IpNet, &String, bool)| {
+        ports.clone().any(|it| it.2 == switch) || !ports.clone().any(|it| *it.0 == Some(zone))
+    };
     let mut found = BTreeSet::new();
-    for &(zone, prefix, switch, is_connected) in &routes {
-        for &(owner, subnet, other_switch, _) in routes.iter().filter(|route| route.3) {
+    for &(zone, prefix, switch, is_connected) in routes.iter().filter(is_learned) {
+        for &(owner, subnet, other_switch, _) in routes.iter().filter(is_learned).filter(|it| it.3)
+        {
             let has_too = routes.iter().any(|it| (it.0, it.1) == (owner, prefix));
             if owner != zone
                 && subnet.contains(&prefix)

@@ -113,7 +113,8 @@ pub fn notes(members: &Members) -> Vec<Text> {
             "The rows show Incus, so the schemas are not converted past those of OVN 25.03: Incus cannot open the \
              latest one. To keep them when the last peering is gone, set ",
         ),
-        Some(false) => Text::from(
+        // With the setting, the conversion is due, or its failure is a finding.
+        Some(false) if !own.settings.contains("25.03") => Text::from(
             "The rows show Incus, which cannot open this southbound schema. If it fails to create or delete a peering, \
              set ",
         ),

@@ -114,6 +114,16 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             let rows = rows.map(|(key, row)| (format!("{key} {name}"), Some(row)));
             world.write("program", rows.into());
         }
+        [client, verb @ ("adds" | "deletes"), "a", "datapath"] => {
+            let datapath = Row::Datapath {
+                switch: String::new(),
+                key: 99,
+                is_router: true,
+                owner: None,
+            };
+            let row = Some(datapath).filter(|_| *verb == "adds");
+            world.write(client, vec![("datapath of a router".to_owned(), row)]);
+        }
         ["databases", "are", "restored"] => world.restore(),
         [client, "renames", zone, "to", name] => {
             let row = Row::Zone {

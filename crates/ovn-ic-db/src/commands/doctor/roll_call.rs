@@ -112,16 +112,30 @@ impl Writer {
 async fn call(query: &ViewQuery) -> anyhow::Result<RollCall> {
     let mut northbound = Writer::connect(query, IcDatabase::Northbound).await?;
     let mut southbound = Writer::connect(query, IcDatabase::Southbound).await?;
-    let requested = northbound.counters("IC_NB_Global", "_uuid").await?.pop();
-    let requested = requested.map(|(_, counter)| counter);
+    let select = json!({"op": "select", "table": "IC_NB_Global", "where": []});
+    let results = northbound.transact(vec![select]).await?;
+    let global = results.first().map_or(&Value::Null, |it| &it["rows"][0]);
+    let requested = global[COUNTER].as_i64();
     let reached = southbound.counters("IC_SB_Global", "_uuid").await?.pop();
     let zones = southbound.counters("Availability_Zone", "name").await?;
     if zones.is_empty() {
         return Ok(RollCall::default());
     }
-    let current = requested.unwrap_or(0).max(reached.map_or(0, |it| it.1));
+    let current = requested
+        .unwrap_or(0)
+        .max(reached.as_ref().map_or(0, |it| it.1));
     let target = target(current, &zones)?;
-    match read_results(&northbound.transact(raise(requested, target)).await?, 1) {
+    let is_waited_for = requested.is_some_and(|requested| {
+        let mut ids = global["external_ids"][1].as_array().into_iter().flatten();
+        requested > reached.map_or(0, |it| it.1)
+            && !ids.any(|it| *it == json!([ROLL_CALL_KEY, requested.to_string()]))
+    });
+    // A command that still waits for an earlier value now waits for this one.
+    let mark = Some(target).filter(|_| !is_waited_for);
+    match read_results(
+        &northbound.transact(raise(requested, target, mark)).await?,
+        1,
+    ) {
         TransactionOutcome::Done => record(&query.servers, "called the roll").await,
         TransactionOutcome::Changed => bail!("another client has changed {COUNTER}: try again"),
         TransactionOutcome::Rejected(why) => bail!("{}: {why}", northbound.server.remote),
@@ -169,11 +183,12 @@ fn target(current: i64, zones: &[(String, i64)]) -> anyhow::Result<i64> {
     target.with_context(|| format!("{COUNTER} is at its maximum: set it to 0"))
 }
 
-/// Returns the operations that set the northbound's counter and mark it as a roll call's, unless it has changed.
-fn raise(requested: Option<i64>, target: i64) -> Vec<Value> {
+/// Returns the operations that set the northbound's counter and the mark of a roll call, unless it has changed.
+fn raise(requested: Option<i64>, target: i64, mark: Option<i64>) -> Vec<Value> {
     let table = "IC_NB_Global";
     let rows: Vec<Value> = requested.iter().map(|it| json!({COUNTER: it})).collect();
-    let mark = json!(["map", [[ROLL_CALL_KEY, target.to_string()]]]);
+    let mark = mark.map(|it| json!([ROLL_CALL_KEY, it.to_string()]));
+    let mark = json!(["map", Vec::from_iter(mark)]);
     let mut operations = vec![
         json!({"op": "wait", "table": table, "timeout": 0, "where": [],
         "columns": [COUNTER], "until": "==", "rows": rows}),

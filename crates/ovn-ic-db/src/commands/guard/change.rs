@@ -7,7 +7,7 @@ use anyhow::bail;
 use ic_guard::rules::{MODE_KEY, Mode, Rules, ZoneRule};
 use ic_schemas::IcDatabase;
 use ic_view::format::{counted, sentence_list, short_name};
-use ic_view::guard::{Cutoff, GuardClient, cutoff, revision, rule_changes};
+use ic_view::guard::{Cutoff, GuardClient, cutoff, revision, route_changes, rule_changes};
 use ic_view::terminal;
 use ic_view::view::{GuardMode, View};
 use ovsdb_daemon::program;
@@ -70,12 +70,14 @@ pub async fn rules(
     let change = store::change(query, &mut southbound, edit).await?;
     let mut warnings = Vec::new();
     if let Some(today) = today {
-        let [old, new] = [&change.old, &change.new].map(|rules| {
-            let found = today.cutoff(rules, &southbound);
-            [found.obstacles, found.warnings].concat()
-        });
-        let added = new.into_iter().filter(|text| !old.contains(text));
-        warnings.extend(added.map(|text| format!("cut off: {text}")));
+        let [old, new] =
+            [&change.old, &change.new].map(|rules| warnings_of(today.cutoff(rules, &southbound)));
+        warnings.extend(new.into_iter().filter(|text| !old.contains(text)));
+        // The change may have cut off this command.
+        let after = view_with(query, &revision(&change.new)).await.ok();
+        if let (Some(before), Some(after)) = (&today.view.guard, after.and_then(|it| it.guard)) {
+            warnings.extend(route_changes(before, &after));
+        }
     }
     let summary = None;
     Ok(ChangeReport {
@@ -111,8 +113,7 @@ pub async fn mode(query: &ViewQuery, mode: Mode, force: bool) -> anyhow::Result<
                     listed(&found.obstacles).join("\n  ")
                 );
             }
-            let all = found.obstacles.iter().chain(&found.warnings);
-            warnings = all.map(|text| format!("cut off: {text}")).collect();
+            warnings = warnings_of(found);
         }
         let mut stored = copy.rules.stored().clone();
         stored.insert(MODE_KEY.to_owned(), mode.to_string());
@@ -132,6 +133,12 @@ pub async fn mode(query: &ViewQuery, mode: Mode, force: bool) -> anyhow::Result<
         summary,
         warnings,
     })
+}
+
+fn warnings_of(found: Cutoff) -> Vec<String> {
+    let cut_off = found.obstacles.iter().chain(&found.warnings);
+    let cut_off = cut_off.map(|text| format!("cut off: {text}"));
+    cut_off.chain(found.unconfined).collect()
 }
 
 async fn publication_warning(query: &ViewQuery, rules: &Rules) -> String {
@@ -187,7 +194,7 @@ impl Today {
         let clients = connected_clients(&mut southbound.server.client, query.limit).await?;
         Ok(Today {
             clients: clients.clients,
-            view: query.view(None).await?.view,
+            view: view_with(query, &revision(&southbound.rules)).await?,
         })
     }
 
