@@ -4,7 +4,7 @@
 # package list and file list.
 #
 #   RELEASE        Debian's release [trixie]
-#   DEBIAN_MIRROR  where packages come from [http://deb.debian.org/debian]
+#   DEBIAN_MIRROR  where packages come from [mmdebstrap's default]
 set -eu
 here=$(cd "$(dirname "$0")" && pwd)
 release=${RELEASE:-trixie}
