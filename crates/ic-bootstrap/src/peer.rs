@@ -43,6 +43,8 @@ pub(super) struct Peer {
     pub(super) report: Option<NodeReport>,
     /// Whether the connection that the report came on is open.
     pub(super) connected: bool,
+    /// Whether it keeps closing connections without a message.
+    pub(super) closes_connections: bool,
     timeouts: UnreachableTimeouts,
     reachability: Reachability,
     /// When `reachability` last changed.
@@ -56,6 +58,7 @@ impl Peer {
             timeouts,
             report: None,
             connected: false,
+            closes_connections: false,
             reachability: Reachability::NoResponse,
             since: now,
         }
@@ -66,6 +69,7 @@ impl Peer {
     }
 
     pub(super) fn unreachable(&mut self, refused: bool, now: Instant) {
+        self.closes_connections = false;
         let reachability = if refused {
             Reachability::Refused
         } else {
@@ -82,6 +86,7 @@ impl Peer {
     }
 
     pub(super) fn reported(&mut self, report: NodeReport) {
+        self.closes_connections = false;
         // Some messages of an ovn-ic-db member have no announcement.
         let known = self.report.as_ref().filter(|_| self.connected);
         if let PeerState::Member { cluster, .. } = report.state

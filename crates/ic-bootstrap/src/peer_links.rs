@@ -9,7 +9,7 @@ use ovsdb_raft::wire::transport::{self, CloseReason, ConnectionId, PeerRejection
 use crate::decision::BootstrapEvent;
 use crate::node_report::NodeReport;
 
-/// Number of connections in a row that a node must close without a message to count as a guarded member.
+/// Number of connections in a row that a node must close without a message before that is reported.
 const MIN_SILENT_CLOSES: u32 = 3;
 
 /// The peer nodes of the open connections.

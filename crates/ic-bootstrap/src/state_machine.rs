@@ -182,7 +182,7 @@ impl Bootstrap {
                 self.update_peer(node, |peer| peer.behaves_as_member(cluster, connected));
             }
             BootstrapEvent::ClosesConnections(node) => {
-                self.update_peer(node, |peer| peer.behaves_as_member(None, false));
+                self.update_peer(node, |peer| peer.closes_connections = true);
             }
             BootstrapEvent::Disconnected(node) => {
                 self.update_peer(node, |peer| peer.disconnected(now));
@@ -381,6 +381,14 @@ impl Bootstrap {
             nodes(&|peer| matches!(state(peer), Some(PeerState::Damaged | PeerState::Left)));
         if !unusable.is_empty() {
             return Decision::Wait(WaitReason::UnusableFiles(unusable));
+        }
+        // These are guarded members, or proxies without a backend. If they are too few to be a cluster with a quorum,
+        // the timeout decides.
+        let closing = nodes(&|peer| peer.closes_connections);
+        let mut present: BTreeSet<IpAddr> = nodes(&|peer| peer.connected).into_iter().collect();
+        present.insert(self.own);
+        if !closing.is_empty() && !are_majority(&present, &self.nodes) {
+            return Decision::Wait(WaitReason::ClosedOut(closing));
         }
         let without_report = nodes(&|peer| !peer.connected && !peer.has_timed_out(now));
         if !without_report.is_empty() {

@@ -12,6 +12,8 @@ use crate::LocalFileState;
 pub enum WaitReason {
     /// These nodes have not reported yet whether they have a cluster.
     NoReport(Vec<IpAddr>),
+    /// These nodes close each connection at once, and the others are not a majority.
+    ClosedOut(Vec<IpAddr>),
     /// Each of these nodes supports another one, or none.
     NoConsent(Vec<(IpAddr, Option<IpAddr>)>),
     /// These nodes are unreachable, and there is evidence of a cluster.
@@ -59,6 +61,11 @@ impl fmt::Display for WaitReason {
             WaitReason::NoReport(nodes) => write!(
                 out,
                 "waiting for {} to report whether a cluster exists",
+                NodeNames(nodes)
+            ),
+            WaitReason::ClosedOut(nodes) => write!(
+                out,
+                "not creating a cluster: connections are closed at once by {}, perhaps by the guard",
                 NodeNames(nodes)
             ),
             WaitReason::NoConsent(nodes) => {

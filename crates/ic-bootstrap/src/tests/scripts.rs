@@ -102,6 +102,7 @@ fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
         "silent" => unreachable(false),
         "connected" => BootstrapEvent::Connected(node),
         "disconnected" => BootstrapEvent::Disconnected(node),
+        "closes" => BootstrapEvent::ClosesConnections(node),
         "evidence" | "sends" => BootstrapEvent::BehavesAsMember {
             node,
             cluster: words.next().map(cluster),
