@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
+use ovsdb_engine::Version;
 use ovsdb_server::standalone::DatabaseFile;
 
 use crate::backup::before_conversion;
@@ -69,8 +70,10 @@ pub fn prepare(
     };
     let path = file.path().to_owned();
     let (old, new) = (&conversion.from, &schema.version);
-    let checked = schemas.check_other(database, file.version(), &conversion);
-    match checked.and_then(|()| convert(&mut file, &conversion)) {
+    // In memory first, so that an impossible conversion leaves no backup behind.
+    let converted =
+        conversion.apply_unless(file.version(), || schemas.reason_for_counters(database));
+    match converted.and_then(|converted| replace(&mut file, converted)) {
         Ok(copy) => tracing::info!(
             db,
             "{}: converted from schema {old} to {new}; the old file was saved as {}",
@@ -89,9 +92,8 @@ pub fn prepare(
     Ok(file)
 }
 
-/// Converts in memory first, so that an impossible conversion leaves no backup behind.
-fn convert(file: &mut DatabaseFile, conversion: &Conversion) -> anyhow::Result<PathBuf> {
-    let converted = conversion.apply(file.version())?;
+/// Replaces the data of a file, and returns the path of its backup.
+fn replace(file: &mut DatabaseFile, converted: Version) -> anyhow::Result<PathBuf> {
     let present = file.version().schema();
     let copy = before_conversion::copy_file(file.path(), &present.version, &present.cksum)
         .context("cannot create the backup")?;

@@ -379,7 +379,7 @@ impl ClusterMember {
             fs: self.host.file_system(),
             database: self.database,
             cluster: self.cluster.clone().context("no cluster is set")?,
-            schemas: self.schemas.at_startup(),
+            schemas: Arc::clone(&self.schemas),
             now: SystemTime::now(),
         })
     }

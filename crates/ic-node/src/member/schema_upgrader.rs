@@ -151,8 +151,7 @@ impl<'a> SchemaUpgrader<'a> {
         let (trial, schemas, database) =
             (conversion.clone(), Arc::clone(self.schemas), self.database);
         let back_up = move || -> anyhow::Result<PathBuf> {
-            trial.apply(&version)?;
-            schemas.check_other(database, &version, &trial)?;
+            trial.apply_unless(&version, || schemas.reason_for_counters(database))?;
             before_conversion::keep_contents(
                 &path,
                 &version,

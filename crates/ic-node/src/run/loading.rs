@@ -50,9 +50,9 @@ pub(super) async fn load(
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     let found = [northbound?, southbound?];
-    for local_file in &found {
+    for (database, local_file) in IcDatabase::BOTH.into_iter().zip(&found) {
         if let LocalFile::Standalone(file) = local_file {
-            schemas.add_file(file.version());
+            schemas.add_file(database, file.version());
         }
     }
     let databases = IcDatabase::BOTH.into_iter().zip(decisions);
@@ -94,7 +94,6 @@ pub(super) async fn load(
             }
         }
     }
-    schemas.forget_files();
     Ok(())
 }
 

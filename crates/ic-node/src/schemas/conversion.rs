@@ -62,6 +62,22 @@ impl Conversion {
         has_counters(version.schema()) && !has_counters(&self.to)
     }
 
+    /// Like [`Conversion::apply`], but fails if it drops the counters and there is a reason to keep them.
+    ///
+    /// # Errors
+    /// That reason, or the error of the conversion.
+    pub fn apply_unless(
+        &self,
+        version: &Version,
+        reason: impl FnOnce() -> Option<String>,
+    ) -> anyhow::Result<Version> {
+        let converted = self.apply(version)?;
+        match self.drops_counters(version).then(reason).flatten() {
+            Some(reason) => Err(anyhow::Error::msg(reason)),
+            None => Ok(converted),
+        }
+    }
+
     /// Returns the converted data.
     ///
     /// # Errors

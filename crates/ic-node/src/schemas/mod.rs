@@ -26,8 +26,8 @@ pub struct Schemas {
     setting: SchemaPolicy,
     /// Whether a standalone file showed Incus at startup.
     had_incus: AtomicBool,
-    /// The rows of the standalone files at startup, until both are served.
-    files: Mutex<Vec<Version>>,
+    /// The standalone files that could not drop their counters at startup, and why.
+    kept_counters: Mutex<Vec<(IcDatabase, String)>>,
     /// The servers of both databases. The northbound rows also decide about the southbound schema.
     services: OnceLock<Vec<Arc<Service>>>,
     /// Why the last conversion of each database has failed.
@@ -39,7 +39,7 @@ impl Schemas {
         Schemas {
             setting,
             had_incus: AtomicBool::new(false),
-            files: Mutex::default(),
+            kept_counters: Mutex::default(),
             services: OnceLock::new(),
             failures: Mutex::default(),
         }
@@ -51,55 +51,44 @@ impl Schemas {
     }
 
     /// Takes the rows of a standalone file. Both files must be added before either is converted.
-    pub fn add_file(&self, version: &Version) {
+    pub fn add_file(&self, database: IcDatabase, version: &Version) {
         self.had_incus
             .fetch_or(shows_incus(version), Ordering::Relaxed);
-        self.files.lock().push(version.clone());
-    }
-
-    /// Frees the rows of the standalone files.
-    pub fn forget_files(&self) {
-        self.files.lock().clear();
-    }
-
-    /// Checks that the counters of `--wait=sb` leave both databases or neither. With counters in only one, each `ovn-ic`
-    /// from OVN 24.03 on can write without end. Blocks.
-    ///
-    /// # Errors
-    /// If the conversion drops them, and the other database cannot follow.
-    pub fn check_other(
-        &self,
-        database: IcDatabase,
-        version: &Version,
-        conversion: &Conversion,
-    ) -> anyhow::Result<()> {
-        if !conversion.drops_counters(version) {
-            return Ok(());
+        if let Err(error) = self.try_dropping_counters(database, version) {
+            self.kept_counters
+                .lock()
+                .push((database, format!("{error:#}")));
         }
-        let other = match database {
-            IcDatabase::Northbound => IcDatabase::Southbound,
-            IcDatabase::Southbound => IcDatabase::Northbound,
-        };
-        let in_file = || {
-            let files = self.files.lock();
-            files
-                .iter()
-                .find(|it| *it.schema().name == *other.database())
-                .cloned()
-        };
-        // A database that does not exist yet is created with the selected schema.
-        let Some(rows) = self.served(other).or_else(in_file) else {
-            return Ok(());
-        };
-        let schema = selected_schema(self.setting, other)?;
-        if let Some(conversion) = Conversion::of(self.setting, &rows, &schema) {
+    }
+
+    /// Returns why a database must keep the counters of `--wait=sb`, or `None` if it may drop them. They leave both
+    /// databases or neither: with counters in only one, each `ovn-ic` from OVN 24.03 on can write without end. Blocks.
+    pub fn reason_for_counters(&self, database: IcDatabase) -> Option<String> {
+        let other = IcDatabase::BOTH.into_iter().find(|it| *it != database)?;
+        match self.served(other) {
+            Some(rows) => Some(format!(
+                "{:#}",
+                self.try_dropping_counters(other, &rows).err()?
+            )),
+            None => {
+                let kept = self.kept_counters.lock();
+                Some(kept.iter().find(|(it, _)| *it == other)?.1.clone())
+            }
+        }
+    }
+
+    /// Converts a copy of the data if the setting removes its counters.
+    fn try_dropping_counters(&self, database: IcDatabase, version: &Version) -> anyhow::Result<()> {
+        let schema = selected_schema(self.setting, database)?;
+        let conversion = Conversion::of(self.setting, version, &schema);
+        if let Some(conversion) = conversion.filter(|it| it.drops_counters(version)) {
             let context = || {
                 format!(
                     "{} would keep the counters of --wait=sb alone",
-                    other.database()
+                    database.database()
                 )
             };
-            conversion.apply(&rows).with_context(context)?;
+            conversion.apply(version).with_context(context)?;
         }
         Ok(())
     }

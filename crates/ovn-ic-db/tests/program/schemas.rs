@@ -115,6 +115,23 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
 }
 
 #[test]
+fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
+    program.stop()?;
+
+    program = program.set(SETTING, "23.03");
+    program = program
+        .set("NODE_IPS", "127.21.9.9")
+        .set("LOCAL_IP", "127.21.9.9");
+    program.start()?;
+    wait_for_doctor(&mut program, "would keep the counters")?;
+    assert_eq!(served_schemas(&program)?, LATEST);
+    Ok(())
+}
+
+#[test]
 fn failed_conversion_upwards_is_a_finding() -> Result<()> {
     let mut program = Program::new()?;
     old_database(&program.database("sb")?, "sb", &zone("stt"))?;

@@ -16,19 +16,20 @@ use ovsdb_server::standalone::DatabaseFile;
 use super::local_file::LocalFile;
 use crate::backup::before_conversion;
 use crate::member::give_way::{BackupReason, replace_with_joining};
+use crate::schemas::Schemas;
 use crate::schemas::conversion::{Conversion, selected_schema};
 use crate::settings::ClusterSettings;
-use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_schemas::IcDatabase;
 
 /// The configuration of a new file.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct FileBuilder {
     pub fs: Arc<dyn FileSystem>,
     pub database: IcDatabase,
     /// The cluster settings of this node.
     pub cluster: ClusterSettings,
     /// The policy that selects the schema of a new cluster.
-    pub schemas: SchemaPolicy,
+    pub schemas: Arc<Schemas>,
     /// The current time, for the names of backups and for the records.
     pub now: SystemTime,
 }
@@ -48,7 +49,7 @@ pub fn create_cluster(
     server_id: ServerId,
 ) -> anyhow::Result<ClusterFile> {
     let database = builder.database;
-    let schema = selected_schema(builder.schemas, database)?;
+    let schema = selected_schema(builder.schemas.at_startup(), database)?;
     let (state, fs) = (local_file.state(), builder.fs.clone());
     let file = match local_file {
         LocalFile::Missing(lock) => {
@@ -208,8 +209,9 @@ impl FileBuilder {
         let present = Arc::clone(file.version().schema());
         let mut version = file.version().clone();
         let (old, new) = (&present.version, &selected.version);
-        if let Some(conversion) = Conversion::of(self.schemas, &version, selected) {
-            match conversion.apply(&version) {
+        if let Some(conversion) = Conversion::of(self.schemas.at_startup(), &version, selected) {
+            let reason = || self.schemas.reason_for_counters(self.database);
+            match conversion.apply_unless(&version, reason) {
                 Ok(converted) => version = converted,
                 Err(error) => tracing::error!(
                     db,

@@ -73,7 +73,7 @@ impl Node {
             fs: Arc::new(Disk),
             database: DATABASE,
             cluster: self.cluster.clone(),
-            schemas: SchemaPolicy::Newest,
+            schemas: crate::schemas::Schemas::new(SchemaPolicy::Newest).into(),
             now: now(),
         }
     }
