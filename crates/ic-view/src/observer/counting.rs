@@ -201,7 +201,8 @@ fn returned(
             let new = strangers
                 .iter()
                 .filter(|it| hosts.contains(&it.host) && start(it) >= end);
-            new.count() >= group.len()
+            // One of these hosts may be that of a standby.
+            new.count() >= group.len().max(hosts.len())
         })
     });
     groups.into_values().flatten().collect()

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::zone_issues;
 use crate::finding::Issue;
 use crate::format::count;
-use crate::input::{Row, RowChange};
+use crate::input::{Row, RowChange, RowId};
 use crate::text::Text;
 use crate::view::{FindingKind, Platform, Severity, Timestamp, Zone};
 
@@ -34,8 +34,8 @@ enum Identity<T> {
     },
     Port(T),
     Gateway(T),
-    /// By the name of its switch. Empty for a router.
-    Datapath(T),
+    /// By the name of its switch, or else by the row of its router.
+    Datapath(T, Option<RowId>),
 }
 
 /// The row that stands for a commit.
@@ -68,7 +68,7 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         Row::Route { prefix, switch, .. } => Some(Identity::Route { prefix, switch }),
         Row::Port { name, .. } => Some(Identity::Port(name)),
         Row::Gateway { chassis, .. } => Some(Identity::Gateway(chassis)),
-        Row::Datapath { switch, .. } => Some(Identity::Datapath(switch)),
+        Row::Datapath { switch, owner, .. } => Some(Identity::Datapath(switch, *owner)),
         _ => None,
     });
     Some(WrittenRow(match identities.min()? {
@@ -78,7 +78,7 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         },
         Identity::Port(name) => Identity::Port(name.clone()),
         Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
-        Identity::Datapath(switch) => Identity::Datapath(switch.clone()),
+        Identity::Datapath(switch, owner) => Identity::Datapath(switch.clone(), owner),
     }))
 }
 
@@ -86,7 +86,7 @@ impl WriteLoops {
     /// Records a commit of a zone's rows, or of no zone's.
     pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
         let owner = match (&row.0, zone) {
-            (Identity::Datapath(_), _) => None,
+            (Identity::Datapath(..), _) => None,
             (_, Some(zone)) => Some(zone.to_owned()),
             (_, None) => return,
         };
@@ -138,7 +138,7 @@ impl WriteLoops {
         let series = self.oldest_loop(&None)?;
         let what = Text::from("The datapath of ");
         let what = match &series.row.0 {
-            Identity::Datapath(switch) if !switch.is_empty() => what.name(switch),
+            Identity::Datapath(switch, _) if !switch.is_empty() => what.name(switch),
             _ => what.plain("a transit router"),
         };
         let remedy = Text::from("See that each ")
@@ -167,7 +167,7 @@ impl WriteLoops {
             Identity::Route { prefix, .. } => what.plain("route ").address(prefix),
             Identity::Port(name) => what.plain("port ").name(name),
             Identity::Gateway(chassis) => what.plain("gateway ").name(chassis),
-            Identity::Datapath(_) => return None,
+            Identity::Datapath(..) => return None,
         };
         let (what, remedy) = (what.plain(" without end"), remedy(zone, &series.row));
         let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);

@@ -80,7 +80,8 @@ fn wrong_exit<'a>(topology: &'a Topology, port: &TransitPort) -> Option<(&'a Tra
         .take(MAX_TRIED)
         .flat_map(|it| topology.routed_on(it, &port.switch));
     others.find_map(|other| {
-        let mut hops = other.addresses.ips().filter(|hop| port.accepts(*hop));
+        let hops = [false, true].map(|is_ipv6| other.first_address(is_ipv6));
+        let mut hops = hops.into_iter().flatten().filter(|hop| port.accepts(*hop));
         hops.find_map(|hop| {
             let exit = topology.wrong_exit(port, other, hop)?;
             let network = exit.networks(hop.is_ipv6()).find(|it| it.contains(&hop))?;

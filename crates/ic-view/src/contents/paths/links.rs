@@ -63,11 +63,16 @@ pub enum SwitchFault {
 /// What two gateways must have in common: the type of a tunnel, and the family of its address.
 pub type TunnelKind<'a> = (&'a str, &'static str);
 
+/// Returns whether an address lies in fe80::/64.
+fn is_link_local(address: IpAddr) -> bool {
+    matches!(address, IpAddr::V6(address) if address.segments()[..4] == [0xfe80, 0, 0, 0])
+}
+
 impl Entrance {
     /// Returns the next hop, if other zones learn routes that have it.
     pub fn learnable_hop(&self) -> Result<IpAddr, HopFault> {
         match self.next_hop.ip().ok_or(HopFault::Unknown)? {
-            IpAddr::V6(hop) if hop.segments()[..4] == [0xfe80, 0, 0, 0] => Err(HopFault::LinkLocal),
+            hop if is_link_local(hop) => Err(HopFault::LinkLocal),
             hop => Ok(hop),
         }
     }
@@ -176,7 +181,8 @@ impl Topology {
             let mut there = self
                 .claimants(&rival.switch, Clash::Address(next_hop))
                 .iter();
-            networks.any(|it| it.contains(&next_hop))
+            !is_link_local(next_hop)
+                && networks.any(|it| it.contains(&next_hop))
                 && !there.any(|it| (it.zone, &it.router) == (to.zone, &to.router))
         })
     }

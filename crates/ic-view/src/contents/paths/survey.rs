@@ -206,14 +206,21 @@ impl Survey {
             return;
         }
         let is_ipv6 = network.addr().is_ipv6();
+        // A router that advertises nothing has no next hop, and is a neighbor all the same.
+        let ports = zones.iter().flat_map(|zone| zone.ports);
+        let first = ports.filter_map(|port| Some((port.first_address(is_ipv6)?, port)));
+        let mut neighbors: Vec<Hop> = hops.iter().copied().chain(first).collect();
+        neighbors.sort_by_key(|(address, _)| *address);
         for zone in zones {
             let is_foreign = |hop: &&Hop| hop.1.zone != zone.zone;
             let Some(&(foreign, other)) = hops.iter().find(is_foreign) else {
                 continue;
             };
             let has_foreign_hop = |own: IpNet| {
-                let first = hops.partition_point(|(address, _)| *address < own.network());
-                let mut within = hops[first..].iter().take_while(|it| own.contains(&it.0));
+                let first = neighbors.partition_point(|(address, _)| *address < own.network());
+                let mut within = neighbors[first..]
+                    .iter()
+                    .take_while(|it| own.contains(&it.0));
                 within.any(|hop| is_foreign(&hop))
             };
             let linked = zone.ports.iter().filter(|port| {
@@ -222,6 +229,9 @@ impl Survey {
             let linked: BTreeSet<&String> = linked.map(|port| &port.router).collect();
             let mut own = zone.hops(is_ipv6);
             if let Some((_, port)) = own.find(|(_, port)| !linked.contains(&port.router)) {
+                // The network with the most ports may be one that no zone advertises an address of.
+                let mut networks = [network].into_iter().chain(other.networks(is_ipv6));
+                let network = networks.find(|it| it.contains(&foreign)).unwrap_or(network);
                 self.add_stray(port, network, other);
             }
         }

@@ -1,6 +1,7 @@
 //! Ports and gateways, parsed and indexed. They change rarely, so this is made anew after each change.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ipnet::IpNet;
@@ -32,6 +33,11 @@ pub struct TransitPort {
 }
 
 impl TransitPort {
+    /// Returns the address of a family that `ovn-ic` advertises as the next hop.
+    pub fn first_address(&self, is_ipv6: bool) -> Option<IpAddr> {
+        self.addresses.ips().find(|it| it.is_ipv6() == is_ipv6)
+    }
+
     /// Returns its networks of one family.
     pub fn networks(&self, is_ipv6: bool) -> impl Iterator<Item = IpNet> {
         let all = self.addresses.networks.iter().map(IpNet::trunc);
