@@ -14,6 +14,10 @@ use crate::input::RowId;
 use crate::text::Text;
 use crate::view::{FindingKind, Severity};
 
+/// How long a port may be bound to a chassis that is no gateway, in milliseconds. Its `ovn-ic` has seen the chassis
+/// already, so only the mark can still be on its way.
+const UNKNOWN_GATEWAY_GRACE: u64 = 20_000;
+
 /// The highest priority of a gateway chassis, so that it wins against the chassis that is no gateway.
 const TOP_PRIORITY: u16 = 32767;
 
@@ -119,6 +123,9 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
         Some(_) => "The zone has no row in Gateway for that chassis.".into(),
         None => "Its row of Port_Binding names none. A node that was installed again has a new chassis name.".into(),
     };
-    issue.grace = MISSING_GRACE;
+    issue.grace = match port.chassis {
+        Some(_) => UNKNOWN_GATEWAY_GRACE,
+        None => MISSING_GRACE,
+    };
     issue
 }
