@@ -21,7 +21,7 @@ pub fn guard(view: &View) -> Markup {
     };
     let zones = guard.zones.iter().filter(|zone| zone.withheld_count > 0);
     html! {
-        section #guard aria-labelledby="guard-heading" {
+        section.wide #guard aria-labelledby="guard-heading" {
             h2 #guard-heading { "Guard" }
             p { (wording::summary(guard)) " Its rules: " code { "ovn-ic-db guard" } }
             @if zones.clone().next().is_some() || !guard.refusals.is_empty() {
