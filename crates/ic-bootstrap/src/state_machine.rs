@@ -382,8 +382,8 @@ impl Bootstrap {
         if !unusable.is_empty() {
             return Decision::Wait(WaitReason::UnusableFiles(unusable));
         }
-        // These are guarded members, or proxies without a backend. If they are too few to be a cluster with a quorum,
-        // the timeout decides.
+        // These are guarded members, or proxies without a backend. If the connected nodes are a majority, the others
+        // cannot have a quorum, and the timeout decides.
         let closing = nodes(&|peer| peer.closes_connections);
         let mut present: BTreeSet<IpAddr> = nodes(&|peer| peer.connected).into_iter().collect();
         present.insert(self.own);

@@ -1,7 +1,7 @@
 //! Counts the sessions that cannot be named against the zones that have none.
 //!
 //! Enough such sessions make the zones connected "by count". They do not bring back a zone that has been reported as
-//! not connected, as any of them may be the standby of another zone, unless they come from where it was counted before.
+//! not connected, as any of them may be the standby of another zone. `waiting` and `returned` have the two exceptions.
 
 use std::collections::{BTreeSet, HashMap};
 
