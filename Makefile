@@ -161,7 +161,7 @@ else
 	$${CARGO_TARGET_DIR:-target}/checked/simulate seeds --from $(FROM) --count $(SEEDS) $(if $(MIX),--mixture $(MIX))
 endif
 
-EARLIER ?= 06d7285
+EARLIER ?= d4f0eae
 
 # A cluster of the version EARLIER is upgraded node by node while clients write, and goes back.
 upgrade-test: packages build
@@ -178,7 +178,7 @@ demo:
 	$(CARGO) build --workspace --bin ovn-ic-db --bin demo
 	@exec $${CARGO_TARGET_DIR:-target}/debug/demo
 
-EARLIER_RELEASE ?= 06d7285
+EARLIER_RELEASE ?= d4f0eae
 # That version's program, if it is built already, and a part of the names of the stories to run.
 EARLIER_OVN_IC_DB ?=
 STORIES ?=
