@@ -67,7 +67,10 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
         compact_size: status.base,
         compacted: compacted.map(milliseconds),
         unwritten: u64::try_from(unwritten).unwrap_or(u64::MAX),
-        failure: status.failed.map(|error| error.to_string()),
+        failure: status
+            .failed
+            .or(status.displaced)
+            .map(|error| error.to_string()),
         compaction_failure,
     })
 }

@@ -4,6 +4,8 @@
 //! would then succeed without writing them. So everything since the last successful sync, from the
 //! beginning of its last block, is kept in memory, and written again before the next append.
 
+mod placement_check;
+
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,6 +13,7 @@ use std::sync::Arc;
 use tracing::Span;
 
 use crate::file_system::{read_full_at, write_all_at};
+use crate::placement::Placement;
 use crate::record::MAX_RETAINED_CAPACITY;
 use crate::{Access, Counters, FileSystem, Lock, LogEnd, LogError, LogFile, Magic, RecordBuffer};
 
@@ -39,6 +42,12 @@ pub struct Appender {
     needs_restore: bool,
     /// Whether the directory must be synced after a rename.
     dir_unsynced: bool,
+    /// The file with the records. `None` before the log has started, or if it could not be opened for reading.
+    placement: Option<Placement>,
+    /// Whether the last check has found no name for the file. Nothing is appended then.
+    is_lost: bool,
+    /// Whether the lock file was deleted and could not be locked again.
+    lacks_lock: bool,
     pub(crate) counters: Arc<Counters>,
     /// The span of log lines about this file.
     span: Span,
@@ -99,6 +108,9 @@ impl Appender {
             tail_at,
             needs_restore: false,
             dir_unsynced: false,
+            placement: None,
+            is_lost: false,
+            lacks_lock: false,
             counters: Arc::default(),
             span: Span::current(),
         })
@@ -178,6 +190,7 @@ impl Appender {
     /// Appends the records in one write, without a sync. After an error, none of them remains in
     /// the file.
     pub fn append(&mut self, records: &RecordBuffer) -> Result<(), LogError> {
+        self.check_before_append()?;
         self.repair()?;
         let bytes = records.as_bytes();
         if let Err(e) = write_all_at(&*self.file, bytes, self.end) {
@@ -268,6 +281,9 @@ impl Appender {
     }
 
     fn restore(&self) -> io::Result<()> {
+        if self.is_overwritten() {
+            return Ok(());
+        }
         // The file is not truncated below `end`: acknowledged bytes are overwritten with the same
         // bytes, never removed.
         self.file.truncate(self.end)?;
@@ -344,8 +360,12 @@ pub fn parent_dir(path: &Path) -> PathBuf {
 /// Returns the path of the temporary file that is to replace the database, with the same name as in
 /// `ovsdb-server`.
 pub(crate) fn temporary_path(path: &Path) -> PathBuf {
+    with_suffix(path, ".tmp")
+}
+
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
-    name.push(".tmp");
+    name.push(suffix);
     name.into()
 }
 

@@ -140,12 +140,13 @@ impl Committer {
         if let Some(compactor) = self.compactor.take() {
             compactor.join();
         }
+        let placed = self.appender.check_placement();
         let synced = self.appender.sync();
         if let Some(unsynced_rename) = self.unsynced_rename.take() {
             let result = self.appender.repair();
             unsynced_rename.report(result, &self.compacting);
         }
-        synced
+        synced.and(placed)
     }
 
     /// Returns the span of log lines about the file, whichever thread commits.
@@ -181,10 +182,12 @@ impl Committer {
         while let Some(item) = items.pop_front() {
             match item {
                 QueueItem::Batch(batch) => batches.push(batch),
+                QueueItem::Check => self.check_placement(),
                 // Both kinds of items separate the batches that were submitted before and after
                 // them.
                 QueueItem::Compact(compaction) => match self.commit(std::mem::take(&mut batches)) {
                     Ok(()) => {
+                        self.check_placement();
                         self.compactor = compact::start(
                             compaction,
                             &self.appender,
@@ -313,7 +316,13 @@ impl Committer {
             }
             // The new file only has acknowledged records, so the failure does not affect it.
             QueueItem::Compacted(compacted) => self.complete(compacted),
+            QueueItem::Check => self.check_placement(),
         }
+    }
+
+    fn check_placement(&mut self) {
+        // A failure is logged, and is part of the log's status.
+        let _ = self.appender.check_placement();
     }
 
     fn complete(&mut self, compacted: CompactedFile) {

@@ -22,10 +22,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::append::temporary_path;
 use crate::create::RecordWriter;
 use crate::deferred_task::DeferredTask;
-use crate::file_system::read_full_at;
 use crate::queue::{Committing, Queue};
 use crate::queue_item::{CompactedFile, Compaction, CompactionDone, CompactionStats, QueueItem};
-use crate::{Appender, LogError, LogFile, Replace};
+use crate::{Appender, LogError, LogFile};
 
 /// The task that writes a snapshot: a thread, or a task of a scheduler.
 pub(crate) enum Compactor {
@@ -52,7 +51,7 @@ pub(crate) fn start<C: Committing + Send + 'static>(
     is_compacting: &Arc<AtomicBool>,
 ) -> Option<Compactor> {
     let (path, fs, magic, since) = (
-        appender.path().to_path_buf(),
+        appender.current_name().to_path_buf(),
         appender.fs.clone(),
         appender.magic(),
         appender.len(),
@@ -101,7 +100,12 @@ pub(crate) fn start<C: Committing + Send + 'static>(
     if let Some(scheduler) = scheduler {
         let work = DeferredTask::new(Box::new(work));
         let scheduled = work.clone();
-        scheduler.spawn(Box::new(move || scheduled.run()));
+        // A simulated disk hangs by not running the task.
+        let wait = appender.counters.waits.begin();
+        scheduler.spawn(Box::new(move || {
+            drop(wait);
+            scheduled.run();
+        }));
         return Some(Compactor::Scheduled(work));
     }
     let spawned = std::thread::Builder::new()
@@ -143,9 +147,10 @@ pub(crate) fn complete(
 ) -> Option<UnsyncedRename> {
     let CompactedFile { file, since, done } = compacted;
     let result = file.and_then(|(writer, file)| {
+        let temporary = writer.path.clone();
         replace_file(writer, file, since, appender).inspect_err(|_| {
             // The file is missing if it was renamed.
-            let _ = appender.fs.remove(&temporary_path(appender.path()));
+            let _ = appender.fs.remove(&temporary);
         })
     });
     match result {
@@ -176,34 +181,17 @@ fn replace_file(
         since <= old_size,
         "no record of the snapshot was rolled back"
     );
-    let mut at = since;
-    let mut chunk = vec![0; 1 << 18];
-    while at < old_size {
-        let want = usize::try_from(old_size - at)
-            .unwrap_or(chunk.len())
-            .min(chunk.len());
-        let got = read_full_at(&**appender.file(), &mut chunk[..want], at)
-            .map_err(|e| LogError::io(appender.path(), format!("cannot read at offset {at}"), e))?;
-        if got == 0 {
-            return Err(LogError::Changed {
-                file: appender.path().to_path_buf(),
-                expected: old_size,
-                found: at,
-            });
-        }
-        writer.write_raw(&chunk[..got])?;
-        at += got as u64;
-    }
+    writer.copy(&**appender.file(), appender.path(), since..old_size)?;
     let (new_size, _) = writer.finish()?;
     debug_assert_eq!(
         new_size - base,
         old_size - since,
         "all later records are copied"
     );
-    let temporary = temporary_path(appender.path());
+    let (target, replace) = appender.compaction_target(since)?;
     appender
         .fs
-        .rename(&temporary, appender.path(), Replace::Yes)
+        .rename(&writer.path, &target, replace)
         .map_err(|e| {
             LogError::io(
                 appender.path(),
@@ -212,6 +200,7 @@ fn replace_file(
             )
         })?;
     appender.switch_to(file, new_size, base);
+    appender.note_new_file(&target, replace);
     Ok(CompactionStats {
         old_size,
         new_size,

@@ -1,11 +1,14 @@
-//! Statistics of a log.
+//! Statistics of a log, and what else other threads and later logs need to know of its file.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use ovsdb_util::counters::{Counter, Histogram};
 
-use crate::LogError;
+use crate::placement::{Placement, Relocation};
+use crate::stall::DiskWaits;
+use crate::{LogError, STALL_TIME};
 
 /// The statistics of a file. They can outlive the log and be passed to the next one that opens the
 /// file.
@@ -22,17 +25,83 @@ pub struct Counters {
     /// Number of failed replacements, after which the old file stayed in use.
     pub failed_rewritings: Counter,
     rewriting_failure: Mutex<Option<String>>,
+    /// Number of times that the deleted file or its lock file was written again.
+    pub restorations: Counter,
+    pub(crate) waits: DiskWaits,
+    placement: Mutex<Option<Placement>>,
+    /// Why no file with a name has the records. `None` if one has.
+    loss: Mutex<Option<Arc<LogError>>>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Counters {
-    /// Returns why the last replacement of the file has failed, or `None` if it has succeeded or there was none.
-    pub fn rewriting_failure(&self) -> Option<String> {
-        self.lock_rewriting_failure().clone()
+    /// Returns for how long the oldest call of the file system has been running, or zero if none is.
+    pub fn disk_wait(&self) -> Duration {
+        self.waits.longest()
     }
 
-    fn lock_rewriting_failure(&self) -> MutexGuard<'_, Option<String>> {
-        let locked = self.rewriting_failure.lock();
-        locked.unwrap_or_else(PoisonError::into_inner)
+    /// Returns whether the disk hangs.
+    pub fn is_stalled(&self) -> bool {
+        self.disk_wait() >= STALL_TIME
+    }
+
+    /// Returns why the file at `path` cannot be written although no write has failed: its disk hangs, or it is lost.
+    pub(crate) fn obstacle(&self, path: &Path) -> Option<Arc<LogError>> {
+        let wait = self.disk_wait();
+        if wait < STALL_TIME {
+            return lock(&self.loss).clone();
+        }
+        let (file, seconds) = (path.to_owned(), wait.as_secs());
+        Some(Arc::new(LogError::Stalled { file, seconds }))
+    }
+
+    /// Returns an error if the records of the database at `path` are in a file of another name.
+    pub fn displacement(&self, path: &Path) -> Option<LogError> {
+        let kept = lock(&self.placement).as_ref()?.name.clone();
+        let file = path.to_owned();
+        (kept != file).then_some(LogError::Displaced { file, kept })
+    }
+
+    pub(crate) fn placement(&self) -> Option<Placement> {
+        lock(&self.placement).clone()
+    }
+
+    /// Records which file has the records of the database at `path`, and logs how it got there.
+    pub(crate) fn note_placement(
+        &self,
+        path: &Path,
+        placement: Option<&Placement>,
+        relocation: &Relocation,
+    ) {
+        // The previous file is closed outside of the lock, as that can wait for the disk.
+        let _previous = std::mem::replace(&mut *lock(&self.placement), placement.cloned());
+        *lock(&self.loss) = None;
+        match (relocation, self.displacement(path)) {
+            (Relocation::None, _) => {}
+            (_, Some(displaced)) => tracing::error!("{displaced}"),
+            (_, None) => {
+                self.restorations.increment();
+                let path = path.display();
+                tracing::warn!("{path}: deleted by another program; written again with all data");
+            }
+        }
+    }
+
+    /// Records that no file with a name has the records, and logs it once.
+    pub(crate) fn note_loss(&self, placement: &Placement, error: LogError) {
+        let _previous = lock(&self.placement).replace(placement.clone());
+        let error = Arc::new(error);
+        if lock(&self.loss).replace(error.clone()).is_none() {
+            tracing::error!("{error}; writes fail meanwhile");
+        }
+    }
+
+    /// Returns why the last replacement of the file has failed, or `None` if it has succeeded or there was none.
+    pub fn rewriting_failure(&self) -> Option<String> {
+        lock(&self.rewriting_failure).clone()
     }
 
     /// Runs a sync and counts its duration if it succeeds.
@@ -54,13 +123,13 @@ impl Counters {
         match result {
             Ok(_) => {
                 self.rewritings.observe(began.elapsed());
-                *self.lock_rewriting_failure() = None;
+                *lock(&self.rewriting_failure) = None;
             }
             // A cancelled replacement is not a failure.
             Err(error) if matches!(error.as_ref(), LogError::CompactionCancelled { .. }) => {}
             Err(error) => {
                 self.failed_rewritings.increment();
-                *self.lock_rewriting_failure() = Some(error.as_ref().to_string());
+                *lock(&self.rewriting_failure) = Some(error.as_ref().to_string());
             }
         }
     }

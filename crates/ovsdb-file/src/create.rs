@@ -1,11 +1,13 @@
 //! Creates whole files: writes and syncs a temporary file, renames it, and syncs the directory.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::append::{parent_dir, remove_stale, temporary_path};
-use crate::file_system::write_all_at;
+use crate::file_system::{read_full_at, write_all_at};
 use crate::{Appender, FileSystem, Lock, LogEnd, LogError, LogFile, Magic, RecordBuffer, Replace};
 
 /// The number of buffered bytes at which the buffer is written to the file.
@@ -13,15 +15,21 @@ const FLUSH_SIZE: usize = 1 << 20;
 /// The number of bytes after which the new file is synced. Without it, syncs of a running log would
 /// have to wait until a whole snapshot is written to the disk.
 const SYNC_SIZE: u64 = 8 << 20;
+/// The same at first, and after a slow sync. A sync shows no progress while it runs, so a large one on a slow disk
+/// would look like a disk that hangs.
+const SMALL_SYNC_SIZE: u64 = 1 << 20;
+/// The duration from which a sync is slow.
+const SLOW_SYNC: Duration = Duration::from_millis(500);
 
 /// Writes the records of a new file.
 #[derive(Debug)]
 pub struct RecordWriter {
-    path: PathBuf,
+    pub(crate) path: PathBuf,
     file: Arc<dyn LogFile>,
     buffer: RecordBuffer,
     written: u64,
     synced: u64,
+    sync_size: u64,
     records: u64,
 }
 
@@ -33,6 +41,7 @@ impl RecordWriter {
             buffer: RecordBuffer::new(magic),
             written: 0,
             synced: 0,
+            sync_size: SMALL_SYNC_SIZE,
             records: 0,
         }
     }
@@ -58,13 +67,51 @@ impl RecordWriter {
     }
 
     /// Writes complete records with their header lines.
-    pub(crate) fn write_raw(&mut self, bytes: &[u8]) -> Result<(), LogError> {
+    fn write_raw(&mut self, mut bytes: &[u8]) -> Result<(), LogError> {
         let failed = |e: io::Error| LogError::io(&self.path, "cannot write", e);
-        write_all_at(&*self.file, bytes, self.written).map_err(failed)?;
-        self.written += bytes.len() as u64;
-        if self.written - self.synced >= SYNC_SIZE {
-            self.file.sync_data().map_err(failed)?;
-            self.synced = self.written;
+        while !bytes.is_empty() {
+            let room = self.sync_size - (self.written - self.synced);
+            let (part, rest) = bytes.split_at(bytes.len().min(room as usize));
+            write_all_at(&*self.file, part, self.written).map_err(failed)?;
+            self.written += part.len() as u64;
+            if self.written - self.synced == self.sync_size {
+                let began = Instant::now();
+                self.file.sync_data().map_err(failed)?;
+                self.synced = self.written;
+                self.sync_size = match began.elapsed() < SLOW_SYNC {
+                    true => SYNC_SIZE,
+                    false => SMALL_SYNC_SIZE,
+                };
+            }
+            bytes = rest;
+        }
+        Ok(())
+    }
+
+    /// Copies a range of complete records from the file `from`, whose name is `path`.
+    pub(crate) fn copy(
+        &mut self,
+        from: &dyn LogFile,
+        path: &Path,
+        range: Range<u64>,
+    ) -> Result<(), LogError> {
+        let mut at = range.start;
+        let mut chunk = vec![0; 1 << 18];
+        while at < range.end {
+            let want = usize::try_from(range.end - at)
+                .unwrap_or(chunk.len())
+                .min(chunk.len());
+            let got = read_full_at(from, &mut chunk[..want], at)
+                .map_err(|e| LogError::io(path, format!("cannot read at offset {at}"), e))?;
+            if got == 0 {
+                return Err(LogError::Changed {
+                    file: path.to_path_buf(),
+                    expected: range.end,
+                    found: at,
+                });
+            }
+            self.write_raw(&chunk[..got])?;
+            at += got as u64;
         }
         Ok(())
     }

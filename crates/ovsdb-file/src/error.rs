@@ -85,6 +85,27 @@ pub enum LogError {
         /// Its length now, in bytes.
         found: u64,
     },
+    /// A call of the file system has not returned for [`STALL_TIME`](crate::STALL_TIME).
+    #[error("{}: the disk hangs: a write or sync has made no progress for {seconds} s", file.display())]
+    Stalled { file: PathBuf, seconds: u64 },
+    /// Another file has taken the name of the file in use.
+    #[error(
+        "{}: replaced by another file, which is left alone and would be used after a restart; the data in use is in {}",
+        file.display(),
+        kept.display()
+    )]
+    Displaced {
+        file: PathBuf,
+        /// The file in which the log continues.
+        kept: PathBuf,
+    },
+    /// Another program has written into the file in use.
+    #[error(
+        "{}: overwritten by another program, and left alone; the data in use is only in memory, so run `ovn-ic-db backup` \
+         before a restart",
+        file.display()
+    )]
+    Overwritten { file: PathBuf },
     /// An encoder of a caller panicked. No record of that commit was written.
     #[error("{}: encoding a record panicked", file.display())]
     Encoder { file: PathBuf },

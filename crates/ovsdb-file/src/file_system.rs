@@ -3,7 +3,7 @@
 
 use std::fmt::Debug;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::{Lock, LogError, LogScheduler};
@@ -99,6 +99,11 @@ pub trait LogFile: Debug + Send + Sync {
     /// Drops the synced pages of the file from the page cache, so that the next reads come from the
     /// disk.
     fn drop_cache(&self) -> io::Result<()>;
+
+    /// Returns a path that leads to this file even if it was deleted, or `None` if there is no such path.
+    fn descriptor_path(&self) -> Option<PathBuf> {
+        None
+    }
 }
 
 /// Writes all of `bytes`, continuing after partial writes and interruptions.

@@ -20,6 +20,7 @@
 //!    alone may commit them itself ([`CommitPermit`]).
 //! 5. [`Log::begin_compaction`] replaces the file while the log is running. [`CompactionSchedule`]
 //!    decides when.
+//! 6. [`Log::check`], called every second, writes a deleted file again and logs a disk that hangs.
 //!
 //! All I/O goes through [`FileSystem`]. [`Disk`] is the real file system. A simulated one can
 //! provide a [`LogScheduler`], which then runs the logs in place of their threads.
@@ -38,12 +39,14 @@ mod file_system;
 mod hole;
 mod lock;
 mod log;
+mod placement;
 mod probe;
 mod queue;
 mod queue_item;
 mod reader;
 mod record;
 mod scheduler;
+mod stall;
 mod symlink;
 mod tail_scan;
 #[cfg(feature = "testing")]
@@ -61,9 +64,11 @@ pub use error::{Holder, LogError};
 pub use file_system::{Access, FileId, FileSystem, LogFile, Replace};
 pub use lock::Lock;
 pub use log::{Log, Options, Status, SyncPolicy};
+pub use placement::reclaim;
 pub use queue_item::{Batch, CompactionStats, SubmitError, WriteCallback};
 pub use reader::{LogEnd, Reader, Record};
 pub use record::{Header, MAX_HEADER_LENGTH, Magic, RecordBuffer, parse_header};
 pub use scheduler::{LogScheduler, ScheduledLog, WakeCallback};
+pub use stall::STALL_TIME;
 pub use symlink::resolve;
 pub use torn_record::TornRecord;

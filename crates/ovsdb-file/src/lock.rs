@@ -11,7 +11,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::process::{Flock, FlockType, fcntl_getlk};
 
-use crate::{Holder, LogError, resolve};
+use crate::{Holder, LogError, parent_dir, resolve, sync_parent_dir};
 
 /// The device and inode of each lock file that this process has locked.
 ///
@@ -32,6 +32,9 @@ pub struct Lock {
     file: PathBuf,
     /// Releases the lock when it is dropped.
     _guard: Box<dyn Debug + Send + Sync>,
+    /// The path that was locked, which may be a symbolic link to `file`, and the device and inode of the lock file.
+    /// `None` for a file system with its own locks.
+    origin: Option<(PathBuf, (u64, u64))>,
 }
 
 /// An open and locked lock file, which is registered in [`HELD_LOCKS`].
@@ -49,6 +52,7 @@ impl Lock {
         Lock {
             file,
             _guard: Box::new(guard),
+            origin: None,
         }
     }
 
@@ -87,7 +91,11 @@ impl Lock {
             Ok(()) => {
                 held_locks.push(id);
                 let opened = Some(opened);
-                Ok(Lock::new(file, LockFile { opened, id }))
+                let path = std::path::absolute(path).unwrap_or_else(|_| file.clone());
+                Ok(Lock {
+                    origin: Some((path, id)),
+                    ..Lock::new(file, LockFile { opened, id })
+                })
             }
             Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
                 Err(locked_by(find_holder(&opened)))
@@ -98,6 +106,31 @@ impl Lock {
                 e.into(),
             )),
         }
+    }
+
+    /// Creates again what another program has deleted: the directory, the lock file, and a symbolic link by which the
+    /// database was opened. Returns whether there was anything to do.
+    pub(crate) fn renew(&mut self) -> Result<bool, LogError> {
+        let Some((path, id)) = self.origin.clone() else {
+            return Ok(false);
+        };
+        let is_missing = |error: io::Error| error.kind() == io::ErrorKind::NotFound;
+        let lacks_link = path != self.file && path.symlink_metadata().is_err_and(is_missing);
+        if lacks_link {
+            create_directory_of(&path)?;
+            std::os::unix::fs::symlink(&self.file, &path)
+                .and_then(|()| sync_parent_dir(&path))
+                .map_err(|e| LogError::io(&path, "cannot create the deleted link again", e))?;
+        }
+        let found = std::fs::metadata(lock_file_path(&self.file)?);
+        if found.is_ok_and(|found| (found.dev(), found.ino()) == id) {
+            return Ok(lacks_link);
+        }
+        create_directory_of(&self.file)?;
+        let renewed = Lock::acquire(&self.file)?;
+        self.origin = renewed.origin.map(|(_, id)| (path, id));
+        self._guard = renewed._guard;
+        Ok(true)
     }
 
     /// Returns the absolute path of the locked file, with symbolic links resolved.
@@ -114,6 +147,16 @@ impl Drop for LockFile {
         drop(self.opened.take());
         held_locks.retain(|other| *other != self.id);
     }
+}
+
+/// Creates the directory of a file if it is missing.
+pub(crate) fn create_directory_of(file: &Path) -> Result<(), LogError> {
+    let dir = parent_dir(file);
+    let missing = dir.ancestors().take_while(|dir| !dir.exists());
+    let missing: Vec<&Path> = missing.collect();
+    std::fs::create_dir_all(&dir)
+        .and_then(|()| missing.into_iter().try_for_each(sync_parent_dir))
+        .map_err(|e| LogError::io(&dir, "cannot create the deleted directory again", e))
 }
 
 fn lock_file_path(file: &Path) -> Result<PathBuf, LogError> {

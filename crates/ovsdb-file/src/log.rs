@@ -15,8 +15,8 @@ use crate::committer::{Committer, LogStats};
 use crate::probe::remove_probe;
 use crate::queue::Queue;
 use crate::queue_item::{Batch, Compaction, CompactionStats, QueueItem, SubmitError};
-use crate::unthreaded::{self, UnthreadedLog};
-use crate::{Appender, Counters, FileSystem, LogError, RecordWriter};
+use crate::unthreaded;
+use crate::{Appender, Counters, FileSystem, LogError, RecordWriter, STALL_TIME};
 
 /// The event that a batch's `done` callback waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,9 +60,11 @@ pub struct Status {
     /// The number of records read and written since the file was opened.
     pub records: u64,
     pub compacting: bool,
-    /// The error for which batches are rejected until [`Log::resume`] is called; `None` if they are
-    /// accepted.
+    /// Why nothing is written: the disk hangs, the file is lost, or a batch has failed and [`Log::resume`] has not been
+    /// called since. `None` if batches are written.
     pub failed: Option<Arc<LogError>>,
+    /// [`LogError::Displaced`] while batches are written to a file of another name.
+    pub displaced: Option<Arc<LogError>>,
 }
 
 /// The time that a batch without `durable` waits for others under [`SyncPolicy::OnRequest`], so
@@ -77,6 +79,8 @@ pub struct Log {
     stats: Arc<LogStats>,
     compacting: Arc<AtomicBool>,
     counters: Arc<Counters>,
+    /// Whether the last check has found that the disk hangs.
+    was_stalled: AtomicBool,
     thread: Mutex<Option<JoinHandle<Result<(), LogError>>>>,
     span: Span,
 }
@@ -95,6 +99,7 @@ impl Log {
     pub fn start(mut appender: Appender, options: Options) -> Result<Log, LogError> {
         let span = Span::current();
         appender.set_span(span.clone());
+        appender.watch();
         let (path, fs) = (appender.path().to_path_buf(), appender.fs.clone());
         remove_probe(&*fs, &path);
         let counters = appender.counters.clone();
@@ -121,7 +126,7 @@ impl Log {
         );
         let thread = match scheduler {
             Some(scheduler) => {
-                let wake = scheduler.start(Box::new(UnthreadedLog(queue.clone())));
+                let wake = unthreaded::start(&*scheduler, &queue, &counters);
                 queue.schedule(committer, wake);
                 None
             }
@@ -144,6 +149,7 @@ impl Log {
             stats,
             compacting,
             counters,
+            was_stalled: AtomicBool::new(false),
             thread: Mutex::new(thread),
             span,
         })
@@ -224,6 +230,27 @@ impl Log {
             })
     }
 
+    /// Lets the log's thread check that its file was not deleted or replaced, and logs when the disk begins or ceases to
+    /// hang. Should be called about once a second. Does not block.
+    pub fn check(&self) {
+        // Nothing is deleted on a simulated disk, and each round takes time there.
+        if !self.queue.is_scheduled() {
+            self.queue.push_check();
+        }
+        let (path, is_stalled) = (self.path.display(), self.counters.is_stalled());
+        match (
+            self.was_stalled.swap(is_stalled, Ordering::Relaxed),
+            is_stalled,
+        ) {
+            (false, true) => {
+                let (file, seconds) = (self.path.clone(), STALL_TIME.as_secs());
+                tracing::error!(parent: &self.span, "{}", LogError::Stalled { file, seconds });
+            }
+            (true, false) => tracing::info!(parent: &self.span, "{path}: the disk responds again"),
+            _ => {}
+        }
+    }
+
     /// Returns the log's sizes and state.
     pub fn status(&self) -> Status {
         Status {
@@ -231,7 +258,8 @@ impl Log {
             base: self.stats.base.load(Ordering::Acquire),
             records: self.stats.records.load(Ordering::Acquire),
             compacting: self.compacting.load(Ordering::Acquire),
-            failed: self.queue.failed(),
+            failed: (self.counters.obstacle(&self.path)).or_else(|| self.queue.failed()),
+            displaced: self.counters.displacement(&self.path).map(Arc::new),
         }
     }
 

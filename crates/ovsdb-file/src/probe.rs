@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use crate::append::with_suffix;
 use crate::file_system::write_all_at;
 use crate::{FileSystem, Log, LogError, LogFile};
 
@@ -44,7 +45,5 @@ pub(crate) fn remove_probe(fs: &dyn FileSystem, path: &Path) {
 }
 
 fn probe_path(path: &Path) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(".probe");
-    name.into()
+    with_suffix(path, ".probe")
 }

@@ -143,6 +143,15 @@ impl<C: Committing> Queue<C> {
         Ok(())
     }
 
+    /// Adds a check of the file, unless one is still waiting.
+    pub(crate) fn push_check(&self) {
+        let mut state = self.state();
+        if !state.closed && !state.items.iter().any(|it| matches!(it, QueueItem::Check)) {
+            state.items.push_back(QueueItem::Check);
+            self.wake(state);
+        }
+    }
+
     /// Wakes the log's thread if it waits and the last item requires it.
     fn wake(&self, state: MutexGuard<'_, State<C>>) {
         // Only the first item has to wake an idle thread.
@@ -257,8 +266,8 @@ impl<C: Committing> Queue<C> {
         (state, result.timed_out())
     }
 
-    /// Takes all items for a permit. Returns false and takes none if there is a compaction among
-    /// them.
+    /// Takes all items for a permit. Returns false and takes none if one of them is not a
+    /// batch.
     pub(crate) fn take_for_permit(&self, into: &mut VecDeque<QueueItem>) -> bool {
         let mut state = self.state();
         if !state.items.iter().all(|i| matches!(i, QueueItem::Batch(_))) {

@@ -48,6 +48,8 @@ pub(crate) enum QueueItem {
     Batch(Batch),
     Compact(Compaction),
     Compacted(CompactedFile),
+    /// A request to check that the file still has its name.
+    Check,
 }
 
 /// The sizes of a completed compaction.
@@ -85,6 +87,7 @@ impl QueueItem {
         match self {
             QueueItem::Batch(batch) => batch.durable,
             QueueItem::Compact(_) | QueueItem::Compacted(_) => true,
+            QueueItem::Check => false,
         }
     }
 }

@@ -2,15 +2,36 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use crate::committer::Committer;
 use crate::queue::Queue;
-use crate::{LogError, ScheduledLog};
+use crate::stall::DiskWait;
+use crate::{Counters, LogError, LogScheduler, ScheduledLog, WakeCallback};
 
 /// A log without a thread of its own.
-pub(crate) struct UnthreadedLog(pub(crate) Arc<Queue<Committer>>);
+struct UnthreadedLog {
+    queue: Arc<Queue<Committer>>,
+    /// The wait for the next step. A simulated disk cannot block in a call, so it hangs by delaying the step.
+    wait: Arc<Mutex<Option<DiskWait>>>,
+}
+
+/// Hands a log over to a scheduler. Returns the callback that wakes it.
+pub(crate) fn start(
+    scheduler: &dyn LogScheduler,
+    queue: &Arc<Queue<Committer>>,
+    counters: &Counters,
+) -> WakeCallback {
+    let (queue, wait) = (queue.clone(), Arc::<Mutex<_>>::default());
+    let (pending, waits) = (wait.clone(), counters.waits.clone());
+    let wake = scheduler.start(Box::new(UnthreadedLog { queue, wait }));
+    Box::new(move || {
+        (pending.lock().unwrap_or_else(PoisonError::into_inner))
+            .get_or_insert_with(|| waits.begin());
+        wake();
+    })
+}
 
 impl fmt::Debug for UnthreadedLog {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -20,11 +41,12 @@ impl fmt::Debug for UnthreadedLog {
 
 impl ScheduledLog for UnthreadedLog {
     fn idle_timeout(&self) -> Option<Duration> {
-        self.0.idle_timeout()
+        self.queue.idle_timeout()
     }
 
     fn step(&self) -> bool {
-        round(&self.0).is_none()
+        *self.wait.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        round(&self.queue).is_none()
     }
 }
 

@@ -1,6 +1,7 @@
 //! The databases of one service that have files, and their periodic maintenance.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -72,23 +73,41 @@ impl DatabaseHandle {
 
     /// Returns the answer of `ovsdb-server/get-db-storage-status`.
     pub fn storage_status(&self) -> String {
+        format!(
+            "status: {}",
+            self.write_failure().as_deref().unwrap_or("ok")
+        )
+    }
+
+    /// Returns the path and the counters of the file, or `None` while a member is starting.
+    pub fn file(&self) -> Option<(&Path, &ovsdb_file::Counters)> {
+        match self {
+            DatabaseHandle::Standalone(it) => Some((it.log.path(), it.log.counters())),
+            DatabaseHandle::Member(it) => it.node().map(|it| (it.path(), &*it.counters().file)),
+        }
+    }
+
+    /// Returns whether a write or sync of the file makes no progress.
+    pub fn is_disk_stalled(&self) -> bool {
+        self.file().is_some_and(|(_, file)| file.is_stalled())
+    }
+
+    /// Returns why the file cannot be written, or `None` if it can.
+    pub fn write_failure(&self) -> Option<String> {
         let database = match self {
             DatabaseHandle::Member(member) => {
-                let failure = member.node().and_then(|node| node.failure());
-                return match failure {
-                    Some(error) => format!("status: {error}"),
-                    None => "status: ok".to_owned(),
-                };
+                let node = member.node()?;
+                let of_file = || Some(node.file_status()?.failed?.to_string());
+                return node.failure().or_else(of_file);
             }
             DatabaseHandle::Standalone(database) => database,
         };
         let unwritten = database.log.unwritten();
         match database.log.status().failed {
-            Some(error) => format!("status: {error}"),
-            None if unwritten > 0 => {
-                format!("status: {unwritten} transactions are not in the file yet")
+            Some(error) => Some(error.to_string()),
+            None => {
+                (unwritten > 0).then(|| format!("{unwritten} transactions are not in the file yet"))
             }
-            None => "status: ok".to_owned(),
         }
     }
 }

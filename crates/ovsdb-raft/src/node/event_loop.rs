@@ -80,10 +80,10 @@ async fn reopen(member: &Arc<RunningMember>, events: &mut Events) -> Option<Open
             }
         }
         let (fs, path) = (member.fs.clone(), member.path.clone());
-        let span = member.span();
+        let (span, counters) = (member.span(), member.counters.file.clone());
         let opening = spawn_blocking_work(move || {
             let _span = span.entered();
-            let lock = fs.lock(&path)?;
+            let lock = ovsdb_file::reclaim(&*fs, &path, &counters)?;
             ClusterFile::open(fs, lock)
         });
         let reopened = match opening.await {
@@ -219,6 +219,8 @@ async fn handle_events(
                 member.compact_if_due(instance);
                 if last_requests.elapsed() >= RETRY {
                     last_requests = Instant::now();
+                    instance.store.check();
+                    member.step_aside_if_stalled(instance);
                     member.repeat_requests(instance);
                     member.clear_rejections();
                     member.log_file_recovery();

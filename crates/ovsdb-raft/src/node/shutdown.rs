@@ -1,5 +1,6 @@
 //! Shutdown of a member, and leadership transfer.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::async_runtime::WatchReceiver;
@@ -62,6 +63,21 @@ impl RunningMember {
         }
         self.transfer_away(instance, to).await;
         self.core.lock().leadership.is_transferring = false;
+    }
+
+    /// Transfers the leadership if this server is the leader and its disk hangs.
+    ///
+    /// The transfer needs no disk. openraft then blocks on saving the next term, so the task ends only when the disk
+    /// responds again. Until then this server sends no heartbeats, and its clients leave it.
+    pub(super) fn step_aside_if_stalled(self: &Arc<Self>, instance: &Arc<RaftInstance>) {
+        if self.counters.file.is_stalled()
+            && self.transferring.try_lock().is_ok()
+            && self.decide(instance, |core, raft, now| core.may_step_aside(raft, now))
+        {
+            tracing::warn!(db = self.db(), "giving up the leadership: the disk hangs");
+            let (member, instance) = (self.clone(), instance.clone());
+            tokio::spawn(async move { member.transfer_and_stay(&instance, None).await });
+        }
     }
 
     /// Ends this server's term as leader. Proposals may have been rejected in this term, and later transactions that

@@ -76,6 +76,8 @@ impl StandaloneLog {
     pub fn status(&self) -> Status {
         let status = self.log.status();
         let failed = self.state.lock().disk.failure().cloned();
+        // A disk that hangs matters more than an earlier failure.
+        let failed = failed.filter(|_| !self.counters().is_stalled());
         Status {
             failed: failed.or(status.failed),
             ..status
@@ -103,10 +105,10 @@ impl StandaloneLog {
             return false;
         }
         let now = schedule.opened.elapsed();
-        schedule.is_requested =
-            schedule
-                .rules
-                .is_due(now, status.records, status.size, status.base, random());
+        // Only a compaction can save the data of a file that was overwritten. After a failure, the rules apply.
+        let is_overwritten = matches!(status.failed.as_deref(), Some(LogError::Overwritten { .. }));
+        schedule.is_requested = (is_overwritten && self.counters().rewriting_failure().is_none())
+            || (schedule.rules).is_due(now, status.records, status.size, status.base, random());
         schedule.is_requested
     }
 
@@ -126,9 +128,10 @@ impl StandaloneLog {
         self.schedule.lock().last.map(|last| last.elapsed())
     }
 
-    /// Retries the write of acknowledged transactions. If there are none, checks whether the disk has
-    /// recovered. Should be called about once a second. Blocks.
+    /// Checks the file, and retries the write of acknowledged transactions. If there are none, checks whether the disk
+    /// has recovered. Should be called about once a second. Blocks.
     pub fn tick(&self) {
+        self.log.check();
         let end = self.log.status().size;
         let (unwritten, probe_range) = {
             let state = self.state.lock();

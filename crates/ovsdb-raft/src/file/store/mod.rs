@@ -205,6 +205,11 @@ impl Store {
         status
     }
 
+    /// Checks the file as [`Log::check`] does.
+    pub fn check(&self) {
+        self.inner.log.check();
+    }
+
     /// Removes entries up to `through` from memory if the snapshot in the file includes them. Returns the position
     /// before the first remaining entry.
     pub fn purge(&self, through: Index) -> Position {

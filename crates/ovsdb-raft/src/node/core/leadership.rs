@@ -122,13 +122,29 @@ impl MemberCore {
 
     /// Returns whether this leader has recently received replies from a quorum.
     pub(super) fn has_replies_of_quorum(&self, raft: &RaftState, now: Instant) -> bool {
+        let own = usize::from(raft.members.contains_key(&self.own_id));
+        raft.members.len() <= 1 || own + self.followers(raft, now) > raft.members.len() / 2
+    }
+
+    /// Returns whether this server, whose disk hangs, should let another member lead.
+    ///
+    /// The others must be a quorum by themselves, as it cannot save a vote. A leader that has just won stays for a
+    /// while: if only compactions hang, and on all members, each of them would pass the leadership on at once.
+    pub fn may_step_aside(&self, raft: &RaftState, now: Instant) -> bool {
+        let won = self.election.as_ref().and_then(|election| election.won);
+        raft.is_leader
+            && self.followers(raft, now) > raft.members.len() / 2
+            && won.is_none_or(|won| now - won >= ovsdb_file::STALL_TIME)
+    }
+
+    /// Returns the number of other members that have recently replied to this leader.
+    fn followers(&self, raft: &RaftState, now: Instant) -> usize {
         let limit = self.timer.timer() * QUORUM_TIMEOUT_TIMERS;
         let has_replied = |server: &&ServerId| {
             let last = self.last_replies.last(**server);
-            **server == self.own_id || last.is_some_and(|at| now - at < limit)
+            **server != self.own_id && last.is_some_and(|at| now - at < limit)
         };
-        raft.members.len() <= 1
-            || raft.members.keys().filter(has_replied).count() > raft.members.len() / 2
+        raft.members.keys().filter(has_replied).count()
     }
 }
 

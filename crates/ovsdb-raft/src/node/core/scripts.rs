@@ -99,6 +99,7 @@ fn handle(
                     .map(|(server, _)| server.as_u128()),
             );
         }
+        "may-step-aside" => return shown(&core.may_step_aside(raft, now)),
         "tick" => {}
         "timer" => return shown(&core.on_deadline(raft, now, 0.0)),
         "accepts-nonmember" => return shown(&core.accepts_nonmember(raft, server(), now)),
