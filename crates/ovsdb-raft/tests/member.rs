@@ -15,6 +15,7 @@ use disk::SlowDisk;
 use member_file::{CLUSTER, DATA, id, new_log_file};
 use ovsdb::{Error, Uuid};
 use ovsdb_engine::Version;
+use ovsdb_file::testing::Faults;
 use ovsdb_file::{Lock, Options};
 use ovsdb_raft::database_snapshot::DatabaseSnapshot as Data;
 use ovsdb_raft::entry::{Entry, Index, ServerId};
@@ -288,4 +289,24 @@ async fn issue_with_a_peer_is_cleared_by_a_valid_message() {
     let mut again = connect(3, &world.addresses);
     again.send("vote_request", request(4, 7, true));
     wait_for("the end of the issue", || troubles().is_empty());
+}
+
+/// openraft does not see that write. The member would answer heartbeats for ever, but take no entry.
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_write_of_the_commit_index_reopens_the_file() {
+    let mut world = World::start(149).await;
+    let mut append = heartbeat(4);
+    append["log"] = json!([{"term": 4}]);
+    world.ic_db.send("append_request", append);
+    assert_eq!(world.ic_db.reply(), appended(4, 7, 1, 9, "OK"));
+    let disk = &world.disk.simulated;
+    disk.set_faults(Faults::new([100, 0, 0, 0, 0], None));
+    let after = |index: u64| json!({"term": 4, "prev_log_index": index, "prev_log_term": 4, "leader_commit": 8, "log": []});
+    world.ic_db.send("append_request", after(8));
+    assert_eq!(world.ic_db.reply(), appended(4, 8, 0, 9, "OK"));
+    wait_for("the failure", || world.node.term() == 0);
+    disk.set_faults(Faults::default());
+    wait_for("the reopened file", || world.node.term() == 4);
+    world.ic_db.send("append_request", after(9));
+    assert_eq!(world.ic_db.reply(), appended(4, 9, 0, 9, "inconsistency"));
 }

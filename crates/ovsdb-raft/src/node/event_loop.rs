@@ -207,11 +207,15 @@ async fn handle_events(
                 if let Err(error) = &instance.raft.metrics().borrow_watched().running_state {
                     return ExitReason::Failed(error_text(error));
                 }
+                // openraft learns only of its own writes that fail. After a failed commit index it would answer
+                // heartbeats for ever, but not the question that precedes the leader's next entry.
+                if let Some(error) = instance.store.status().failed {
+                    return ExitReason::Failed(error.to_string());
+                }
                 if member.decide(instance, MemberCore::check_removal) {
                     return member.note_left(instance).await;
                 }
-                // Errors need no handling here: a failed log also rejects the next entry, and a full one is retried at
-                // the next tick.
+                // The next tick finds a failed log, and repeats the write to a full one.
                 let _ = instance.store.write_commit();
                 member.note_progress(instance);
                 member.update_leadership(instance);

@@ -60,6 +60,10 @@ impl RunningMember {
             self.notify_non_member(instance, link, from, request);
         }
         if !self.may_send(instance, from, &message.body) {
+            // The sender repeats all other requests soon, but waits for minutes for the reply to a snapshot.
+            if matches!(message.body, Body::InstallSnapshotRequest(_)) {
+                self.wire.peers.close(link);
+            }
             return self.warn_limited(|| {
                 let method = message.body.method();
                 format!("ignoring {method} from unknown server {from}")
@@ -261,16 +265,16 @@ impl RunningMember {
             }
             Ok(rejection) => {
                 let log_end = instance.store.ends().1.index + 1;
-                if !instance.synced().await {
-                    return;
-                }
                 // A later term makes the leader step down, so the reply only contains one if openraft has rejected the
                 // term.
-                let term = match rejection {
+                let later_term = match rejection {
                     AppendEntriesResponse::HigherVote(vote) => vote.leader_id.term,
                     _ => term,
                 };
-                (AppendResult::Inconsistency, term, log_end)
+                match instance.synced().await {
+                    true => (AppendResult::Inconsistency, later_term, log_end),
+                    false => (AppendResult::IoError, term, prev_log_index),
+                }
             }
             Err(error) => {
                 let error = crate::raft::error_text(&error);

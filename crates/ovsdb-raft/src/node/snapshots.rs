@@ -93,8 +93,8 @@ impl RunningMember {
             last_index,
             last_term,
         });
-        self.send_lossy(to, &reply, None);
-        Ok(())
+        let sent = self.wire.peers.send(to, &reply, None);
+        sent.map_err(|error| format!("cannot send the reply: {error}"))
     }
 
     /// Installs a snapshot, unless its sender is an old leader or this server has all of its entries. Returns the

@@ -23,14 +23,17 @@ struct SyncState {
 /// File system in memory.
 #[derive(Clone, Debug)]
 pub struct SlowDisk {
+    pub simulated: SimulatedDisk,
     files: Arc<dyn FileSystem>,
     syncs: Arc<Syncs>,
 }
 
 impl SlowDisk {
     pub fn new() -> SlowDisk {
+        let simulated = SimulatedDisk::new(1, Writeback::InOrder);
         SlowDisk {
-            files: SimulatedDisk::new(1, Writeback::InOrder).mount(),
+            files: simulated.mount(),
+            simulated,
             syncs: Arc::default(),
         }
     }
