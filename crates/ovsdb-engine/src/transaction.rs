@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ovsdb::json::Json;
 use ovsdb::names::SymbolTable;
-use ovsdb::{Error, Schema, Tag, Uuid};
+use ovsdb::{Clause, ColumnId, Error, Schema, Tag, Uuid};
 
 use crate::changes::Changes;
 use crate::meter::{Meter, parsing_memory};
@@ -193,6 +193,26 @@ impl Transaction {
             _ => false,
         };
         self.operations.iter().any(waits)
+    }
+
+    /// Returns whether an operation compares or asks for the column `_version`. A `select` of all columns does not count.
+    pub fn uses_row_versions(&self) -> bool {
+        let is_on_version = |clause: &Clause| matches!(clause, Clause::Compare { column, .. } if *column == ColumnId::VERSION);
+        self.operations.iter().any(|operation| {
+            let Some((table, condition)) = operation.condition() else {
+                return false;
+            };
+            let columns: &[ColumnId] = match operation {
+                Operation::Wait { columns, rows, .. } if !rows.is_empty() => columns,
+                Operation::Select { columns, .. }
+                    if columns.len() < self.schema.table(table).all_columns().count() =>
+                {
+                    columns
+                }
+                _ => &[],
+            };
+            columns.contains(&ColumnId::VERSION) || condition.clauses.iter().any(is_on_version)
+        })
     }
 
     /// Returns the names of the locks that the session must own.

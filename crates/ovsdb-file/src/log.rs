@@ -230,6 +230,11 @@ impl Log {
             })
     }
 
+    /// Returns the error for which batches are rejected until [`Log::resume`], or `None` if they are accepted.
+    pub fn failure(&self) -> Option<Arc<LogError>> {
+        self.queue.failed()
+    }
+
     /// Lets the log's thread check that its file was not deleted or replaced, and logs when the disk begins or ceases to
     /// hang. Should be called about once a second. Does not block.
     pub fn check(&self) {

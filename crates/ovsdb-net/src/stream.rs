@@ -2,9 +2,12 @@
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
+use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
 use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpStream, UnixStream};
@@ -73,6 +76,21 @@ impl Stream {
             Stream::Tls(stream) => stream.peer_common_name(),
             Stream::Tcp(_) | Stream::Unix(_) | Stream::InMemory(_) => None,
         }
+    }
+
+    /// Returns whether the peer has closed at least its sending side, even if bytes before that end are still unread.
+    pub fn has_peer_closed(&self) -> bool {
+        let socket = match self {
+            Stream::Tcp(stream) => stream.as_fd(),
+            Stream::Unix(stream) => stream.as_fd(),
+            Stream::Tls(stream) => stream.tcp().as_fd(),
+            Stream::InMemory(stream) => return stream.is_closed(),
+        };
+        // The runtime knows only what it has polled, which may be from before this process was paused. A reset is
+        // reported without being asked for.
+        let mut polled = [PollFd::new(&socket, PollFlags::RDHUP)];
+        let at_once = Timespec::default();
+        retry_on_intr(|| poll(&mut polled, Some(&at_once))).is_ok_and(|ready| ready > 0)
     }
 
     /// Waits until the stream is ready for one of `interest`.
@@ -179,5 +197,22 @@ impl AsyncWrite for Stream {
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::InMemory(_) => Poll::Ready(Ok(())),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn end_is_seen_behind_unread_bytes() {
+        let (mut client, server) = UnixStream::pair().expect("sockets");
+        let server = Stream::Unix(server);
+        client.write_all(b"unread").await.expect("written");
+        assert!(!server.has_peer_closed());
+        client.shutdown().await.expect("closed");
+        assert!(server.has_peer_closed());
     }
 }

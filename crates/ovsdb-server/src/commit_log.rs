@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::{Commit, Transaction, Version};
 
+use crate::abandonment::{AbandonmentCheck, SharedInterruptions};
 use crate::job::{Job, JobKey};
 use crate::locks::SessionId;
 
@@ -73,13 +74,18 @@ pub trait CommitLog: Send + Sync {
         false
     }
 
+    /// Returns the interruptions of the way to a leader, or `None` if the log has no leader.
+    fn interruptions(&self) -> Option<SharedInterruptions> {
+        None
+    }
+
     /// Returns the server that executes forwarded transactions.
     fn forward_target(&self) -> ForwardTarget {
         ForwardTarget::Leader
     }
 
-    /// Returns whether forwarded transactions of this session are waiting for a reply.
-    fn has_forwarded(&self, _session: SessionId) -> bool {
+    /// Returns whether earlier transactions of the job's session are forwarded and wait for a reply.
+    fn has_forwarded_before(&self, _job: &Job) -> bool {
         false
     }
 
@@ -101,7 +107,12 @@ pub trait CommitLog: Send + Sync {
     /// Requests a conversion from the leader, which may be this server, or from the source of a relay. `done`
     /// is called when this server has the converted data. Only called if the log [is
     /// replicated](CommitLog::is_replicated).
-    fn have_converted(&self, _schema: Arc<Schema>, done: CommitCallback) {
+    fn have_converted(
+        &self,
+        _schema: Arc<Schema>,
+        _abandonment: Option<AbandonmentCheck>,
+        done: CommitCallback,
+    ) {
         done(Err(Error::new(
             Tag::NotAllowed,
             "the database is not replicated",

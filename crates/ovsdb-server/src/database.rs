@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 
 use self::blocked::Blocked;
 use self::old_versions::OldVersions;
+use crate::abandonment::SharedInterruptions;
 use crate::commit_log::{CommitLog, DeferredIo};
 use crate::counters::TransactionCounters;
 use crate::job::{Job, JobKey};
@@ -171,6 +172,11 @@ impl Database {
         self.committed.load_full()
     }
 
+    /// Returns the interruptions of the way to a leader, or `None` if the database has none to wait for.
+    pub(crate) fn interruptions(&self) -> Option<SharedInterruptions> {
+        self.commit_log.interruptions()
+    }
+
     /// Returns the counters of finished transactions.
     pub fn counters(&self) -> &TransactionCounters {
         &self.counters
@@ -243,7 +249,9 @@ impl Database {
         // Without a leader nothing takes jobs from the queue, and clients that come and go would fill it.
         let now = Instant::now();
         let mut queue = self.queue.lock();
-        queue.jobs.retain(|_, job| !job.is_abandoned(now));
+        for (_, job) in queue.jobs.extract_if(.., |_, job| job.is_abandoned(now)) {
+            job.answer.unknown();
+        }
     }
 
     /// Makes a commit visible. `session` is the client's session that requested it, see

@@ -70,9 +70,10 @@ impl Job {
 
     /// Returns whether the job needs no execution any more. A job is still executed if its client disconnects
     /// right after the request. After a longer delay the client may have sent the transaction to another
-    /// server.
+    /// server. The caller that drops the job must report an [unknown](JobCallbacks::unknown) outcome, which ends a
+    /// session that still waits for it.
     pub(crate) fn is_abandoned(&self, now: Instant) -> bool {
-        self.answer.is_over() || self.answer.is_gone() && now - self.arrived > MAX_ABANDONED_AGE
+        self.answer.is_over(now) || self.answer.is_gone() && now - self.arrived > MAX_ABANDONED_AGE
     }
 
     /// Executes the transaction on a version of the database, which stays unchanged.
@@ -157,8 +158,9 @@ pub trait JobCallbacks: Send + Sync {
         None
     }
 
-    /// Returns whether the submitter was notified of an unknown outcome. Nothing more is executed for it then.
-    fn is_over(&self) -> bool {
+    /// Returns whether the submitter was notified of an unknown outcome, or has [abandoned](crate::abandonment) the job.
+    /// Nothing more is executed for it then.
+    fn is_over(&self, _now: Instant) -> bool {
         false
     }
 

@@ -4,6 +4,7 @@
 //! to a [`commit_log::CommitLog`], which makes them durable. Readers use the committed version. This crate does
 //! not depend on OVN-IC.
 
+pub mod abandonment;
 mod accept;
 pub mod admission;
 pub mod clustered;

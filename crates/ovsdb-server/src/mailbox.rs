@@ -3,12 +3,15 @@
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::Poll;
+use std::time::Instant;
 
 use futures_util::task::AtomicWaker;
 use ovsdb::Error;
+use ovsdb_net::stream::Stream;
 use parking_lot::Mutex;
 use tracing::Span;
 
+use crate::abandonment::AbandonmentCheck;
 use crate::counters::Executed;
 use crate::job::JobCallbacks;
 use crate::memory::{Account, ClientMemory, JobMemory, Reservation};
@@ -93,6 +96,8 @@ pub(crate) struct Mailbox {
     flags: AtomicU8,
     has_unknown_outcome: AtomicBool,
     is_disconnected: AtomicBool,
+    /// The client's connection, until the session has read its end or has ended.
+    open_stream: Mutex<Weak<Stream>>,
     /// Whether monitors may have updates that the session has not fetched.
     updates: AtomicBool,
     /// The session's task, while it waits.
@@ -119,6 +124,7 @@ impl Mailbox {
                 flags: AtomicU8::new(0),
                 has_unknown_outcome: AtomicBool::new(false),
                 is_disconnected: AtomicBool::new(false),
+                open_stream: Mutex::default(),
                 updates: AtomicBool::new(false),
                 waiter: AtomicWaker::new(),
             }
@@ -169,6 +175,17 @@ impl Mailbox {
         if self.has_updates() {
             self.updates.swap(false, Ordering::AcqRel);
         }
+    }
+
+    /// Sets the client's connection, or `Weak::new()` after the end of its input.
+    pub(crate) fn set_open_stream(&self, stream: Weak<Stream>) {
+        *self.open_stream.lock() = stream;
+    }
+
+    /// Returns whether the client has closed at least its sending side, even if the session has not read that far.
+    pub(crate) fn has_client_closed(&self) -> bool {
+        let stream = self.open_stream.lock().upgrade();
+        stream.is_none_or(|stream| stream.has_peer_closed())
     }
 
     /// Marks the client as disconnected.
@@ -231,6 +248,8 @@ pub(crate) struct MailboxCallbacks {
     pub(crate) mailbox: Arc<Mailbox>,
     pub(crate) number: u64,
     pub(crate) memory: JobMemory,
+    /// `None` if the database never waits for a leader.
+    pub(crate) abandonment: Option<AbandonmentCheck>,
 }
 
 impl MailboxCallbacks {
@@ -284,8 +303,9 @@ impl JobCallbacks for MailboxCallbacks {
         Some(&self.memory)
     }
 
-    fn is_over(&self) -> bool {
+    fn is_over(&self, now: Instant) -> bool {
         self.mailbox.has_unknown_outcome.load(Ordering::Acquire)
+            || (self.abandonment.as_ref()).is_some_and(|it| it.is_abandoned(now))
     }
 
     fn is_gone(&self) -> bool {

@@ -1,13 +1,13 @@
 //! A service: the databases that one set of remotes offers, with `_Server`, locks and sessions.
 
 mod clients;
+mod first_reply;
 mod policy;
 mod sessions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering as AtomicOrdering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use ovsdb::{Error, Schema, Uuid};
 use ovsdb_engine::Version;
@@ -18,6 +18,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tracing::Span;
 
+use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::{CommitLog, InMemoryLog};
 use crate::counters::ServiceCounters;
 use crate::database::Database;
@@ -33,9 +34,6 @@ use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
 
 pub use clients::{ClientSession, LOCAL_SOCKET, client_host};
-
-/// Maximum delay of the first reply about `_Server` while a database has no leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Updates a row of `_Server`.
 pub(crate) type Refresher = Arc<dyn Fn() + Send + Sync>;
@@ -79,6 +77,8 @@ pub struct Service {
     emptied: Notify,
     /// Databases without a known leader.
     leaderless: watch::Sender<BTreeSet<String>>,
+    /// Whether new clients wait for a member that starts.
+    is_starting: watch::Sender<bool>,
     pub(crate) memory: Arc<ClientMemory>,
     /// Account for the memory that sessions share.
     shared_account: Arc<Account>,
@@ -131,6 +131,7 @@ impl Service {
             next_session: AtomicU64::new(0),
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
+            is_starting: watch::Sender::default(),
             memory,
             shared_account,
             drop_log_limit: LogRateLimiter::new(),
@@ -321,6 +322,7 @@ impl Service {
         mailbox: Arc<Mailbox>,
         number: u64,
         memory: Reservation,
+        abandonment: Option<AbandonmentCheck>,
     ) {
         let service = self.clone();
         let converted = schema.clone();
@@ -334,7 +336,7 @@ impl Service {
                 service.schema_changed(converted);
             }
         });
-        served.database.have_converted(schema, done);
+        served.database.have_converted(schema, abandonment, done);
     }
 
     /// Updates a converted database's row in `_Server` and notifies sessions.
@@ -345,38 +347,6 @@ impl Service {
         }
         tracing::info!(parent: &self.span, "{name}: converted to schema {version}");
         self.raise(CONVERSION);
-    }
-
-    /// Sets whether a database has no known leader.
-    pub(crate) fn set_leaderless(&self, name: &str, leaderless: bool) {
-        self.leaderless.send_if_modified(|names| match leaderless {
-            true => names.insert(name.to_owned()),
-            false => names.remove(name),
-        });
-    }
-
-    /// Sets a function that updates a database's row whenever a client starts to read `_Server`. Otherwise the
-    /// row may be slightly out of date, and a client that comes from another server would consider this one
-    /// stale.
-    pub(crate) fn refresh_by(&self, name: &str, refresher: Refresher) {
-        self.refreshers.lock().insert(name.to_owned(), refresher);
-    }
-
-    /// Brings `_Server` up to date for a client that starts to read it.
-    pub(crate) async fn prepare_server(&self) {
-        self.wait_for_leaders().await;
-        let refreshers: Vec<Refresher> = self.refreshers.lock().values().cloned().collect();
-        for refresh in refreshers {
-            refresh();
-        }
-    }
-
-    /// Waits until each database has a known leader, at most [`LEADER_TIMEOUT`]. During an election, a client
-    /// would find no leader on any server, and retry only after a long pause.
-    async fn wait_for_leaders(&self) {
-        let mut leaderless = self.leaderless.subscribe();
-        let known = leaderless.wait_for(BTreeSet::is_empty);
-        let _ = tokio::time::timeout(LEADER_TIMEOUT, known).await;
     }
 
     /// Disables conditional monitoring and disconnects all clients so that they detect it.

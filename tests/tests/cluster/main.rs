@@ -2,6 +2,7 @@
 //! `docs/dev/cluster-tests.md` describes them.
 
 mod bad_input;
+mod clients;
 mod clock;
 mod conversion;
 mod copies;

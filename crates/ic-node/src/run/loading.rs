@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
+use ic_bootstrap::LocalFileState;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_net::tls::Tls;
@@ -17,6 +19,10 @@ use crate::schemas::Schemas;
 use crate::settings::{ClusterSettings, Settings};
 use crate::transit_switches::reconciler::SwitchReconciler;
 use crate::{hints, repair, standalone};
+
+/// Time for which clients wait for a server that has yet to join a cluster. Joining can take any time, so they are then
+/// told that the database is not available, and try other servers.
+const MAX_JOIN_WAIT: Duration = Duration::from_secs(3);
 
 /// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
 pub(super) async fn load(
@@ -71,9 +77,17 @@ pub(super) async fn load(
                 .await?;
             }
             local_file => {
+                let context = Arc::clone(server.context());
+                context.service.set_starting(true);
+                if local_file.state() != LocalFileState::Member {
+                    let service = Arc::clone(&context.service);
+                    server.spawn(async move {
+                        tokio::time::sleep(MAX_JOIN_WAIT).await;
+                        service.set_starting(false);
+                    });
+                }
                 // Clients are accepted before the server has joined a cluster.
                 server.accept();
-                let context = Arc::clone(server.context());
                 let member = ClusterMember::new(
                     database,
                     directories,

@@ -209,7 +209,7 @@ async fn handle_events(
                 }
                 // openraft learns only of its own writes that fail. After a failed commit index it would answer
                 // heartbeats for ever, but not the question that precedes the leader's next entry.
-                if let Some(error) = instance.store.status().failed {
+                if let Some(error) = instance.store.failure() {
                     return ExitReason::Failed(error.to_string());
                 }
                 if member.decide(instance, MemberCore::check_removal) {
@@ -255,7 +255,7 @@ async fn on_event(
             held,
         } => {
             let from = message.head.from;
-            member.core.lock().last_seen.heard(from, Instant::now());
+            member.core.lock().on_message(from, Instant::now());
             member.on_message(instance, link, message, held);
         }
         ConnectionEvent::Connected {

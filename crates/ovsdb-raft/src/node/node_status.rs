@@ -7,7 +7,7 @@ use super::foreign_members::ForeignMembers;
 use super::health_issues::HealthIssues;
 use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember};
-use crate::entry::Term;
+use crate::entry::{ServerId, Term};
 use crate::replica::Leadership;
 
 /// Details for status reports.
@@ -109,6 +109,17 @@ impl Node {
     /// ignores [`suspend`](Self::suspend).
     pub fn has_quorum(&self) -> bool {
         self.member.core.lock().leadership.has_quorum()
+    }
+
+    /// Returns whether a server has sent nothing for an election timer.
+    pub fn is_silent(&self, server: ServerId) -> bool {
+        self.member.core.lock().is_silent(server, Instant::now())
+    }
+
+    /// Returns whether what this leader receives from a member now may have been held up by an outage, for any time.
+    pub fn may_be_delayed(&self, server: ServerId) -> bool {
+        let core = self.member.core.lock();
+        core.may_be_delayed(server, Instant::now())
     }
 
     /// Sets whether this member is reported to clients as disconnected, so that they use other servers.

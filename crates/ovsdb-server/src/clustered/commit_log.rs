@@ -10,9 +10,9 @@ use super::ClusteredDatabase;
 use super::core::proposals::InFlightProposal;
 use super::event::Event;
 use super::log_data::ProposalContent;
+use crate::abandonment::{AbandonmentCheck, SharedInterruptions};
 use crate::commit_log::{CommitCallback, CommitLog, Proposal};
 use crate::job::Job;
-use crate::locks::SessionId;
 
 impl CommitLog for Arc<ClusteredDatabase> {
     fn propose(&self, proposal: Proposal) {
@@ -64,16 +64,25 @@ impl CommitLog for Arc<ClusteredDatabase> {
         true
     }
 
-    fn has_forwarded(&self, session: SessionId) -> bool {
-        self.forwarded.has(session)
+    fn interruptions(&self) -> Option<SharedInterruptions> {
+        Some(self.interruptions.clone())
+    }
+
+    fn has_forwarded_before(&self, job: &Job) -> bool {
+        self.forwarded.has_before(job)
     }
 
     fn forward(&self, job: Job) {
-        self.forwarded.add(job.key.session);
+        self.forwarded.add(&job);
         self.post(Event::Forward(job));
     }
 
-    fn have_converted(&self, schema: Arc<Schema>, done: CommitCallback) {
-        self.begin_conversion(schema, done);
+    fn have_converted(
+        &self,
+        schema: Arc<Schema>,
+        abandonment: Option<AbandonmentCheck>,
+        done: CommitCallback,
+    ) {
+        self.begin_conversion(schema, abandonment, done);
     }
 }

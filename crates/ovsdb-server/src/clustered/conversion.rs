@@ -20,6 +20,7 @@ use super::conversion_protocol::{
     write_conversion_request,
 };
 use super::core::conversion::{Conversion, ConversionEvent, ConversionStep, Converter};
+use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
 
 impl ClusteredDatabase {
@@ -68,7 +69,12 @@ impl ClusteredDatabase {
     }
 
     /// Starts a conversion for a client. `done` is called when this server has the converted data, or with an error.
-    pub(super) fn begin_conversion(&self, schema: Arc<Schema>, done: CommitCallback) {
+    pub(super) fn begin_conversion(
+        &self,
+        schema: Arc<Schema>,
+        abandonment: Option<AbandonmentCheck>,
+        done: CommitCallback,
+    ) {
         if let Some(details) = ephemeral_column_error(&schema) {
             return done(Err(Error::new(Tag::SyntaxError, details)));
         }
@@ -83,7 +89,7 @@ impl ClusteredDatabase {
         tokio::spawn(async move {
             let stop = itself.stop.clone();
             let result = tokio::select! {
-                result = run_conversion(&itself, id, schema) => result,
+                result = run_conversion(&itself, id, schema, abandonment) => result,
                 () = stop.cancelled() => {
                     Err(Error::new(Tag::Canceled, "database conversion canceled because the server is stopping"))
                 }
@@ -210,6 +216,7 @@ async fn run_conversion(
     clustered: &Arc<ClusteredDatabase>,
     id: Uuid,
     schema: Arc<Schema>,
+    abandonment: Option<AbandonmentCheck>,
 ) -> Result<(), Error> {
     // All members have the schema in this form.
     let schema = Arc::new(without_ephemeral(&schema));
@@ -232,6 +239,13 @@ async fn run_conversion(
         );
         if let ConversionStep::Finish(result) = step {
             return result;
+        }
+        let is_abandoned = |check: &AbandonmentCheck| check.is_abandoned(Instant::now());
+        if matches!(step, ConversionStep::Attempt(_))
+            && abandonment.as_ref().is_some_and(is_abandoned)
+        {
+            let why = "database conversion canceled because the client has closed its connection";
+            return Err(Error::new(Tag::Canceled, why));
         }
         event = tokio::select! {
             biased;

@@ -12,7 +12,7 @@ use ovsdb_engine::Reply;
 use ovsdb_util::blocking::{self, block_if_many_rows, run_blocking};
 use parking_lot::MutexGuard;
 use tokio::sync::mpsc;
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
 
 use super::ClusteredDatabase;
@@ -27,6 +27,7 @@ use crate::commit_log::LossKind;
 
 /// Delay before transactions are sent again to a leader that has not accepted them.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// Time after a receipt for which the leader counts as receiving a long message.
 const RECEIPT_VALIDITY: Duration = Duration::from_millis(500);
 /// Maximum number of events that are handled before messages are sent. Messages with several transactions cost less.
@@ -39,6 +40,8 @@ pub(super) async fn run(
     stop: CancellationToken,
 ) {
     let mut retry_at: Option<Instant> = None;
+    let mut ticks = tokio::time::interval(TICK_INTERVAL);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let first = tokio::select! {
             event = events.recv() => event,
@@ -46,6 +49,7 @@ pub(super) async fn run(
                 retry_at = None;
                 Some(Event::Retry)
             }
+            _ = ticks.tick() => Some(Event::Tick),
             () = stop.cancelled() => None,
         };
         let Some(clustered) = clustered.upgrade() else {
@@ -95,6 +99,7 @@ impl ClusteredDatabase {
             Event::LeadershipChanged => run_blocking(|| self.update_role(&mut self.core())),
             Event::TakeOver(term) => run_blocking(|| self.take_over(&mut self.core(), term)),
             Event::Continue => {}
+            Event::Tick => self.core().tick(),
             Event::ResumeReplies => self.core().requests.resume(),
             // Each request that is still on its way may be rejected too. Sending all transactions again for each
             // rejection would fill a slow link with copies, faster than it carries them.
@@ -162,7 +167,7 @@ impl ClusteredDatabase {
                     database.run_queue();
                 }
                 _ => {
-                    self.forwarded.add(job.key.session);
+                    self.forwarded.add(&job);
                     core.forwarding.push(job, Uuid::new_v4());
                 }
             }
@@ -196,7 +201,7 @@ impl ClusteredDatabase {
             return;
         }
         for job in core.take_waiting() {
-            self.forwarded.remove(job.key.session);
+            self.forwarded.remove(&job);
             database.requeue(job);
         }
         // A transaction that was executed here for an `ovsdb-server` can only be in this server's log, as the first one.
@@ -209,7 +214,7 @@ impl ClusteredDatabase {
         let mut has_requeued = false;
         for resolution in resolutions {
             let resolution = lost_results::recover(resolution);
-            self.forwarded.remove(resolution.job().key.session);
+            self.forwarded.remove(resolution.job());
             match resolution {
                 ForwardResolution::Done(job, results) => job.answer.done_by_leader(results),
                 ForwardResolution::Refused(job, error) => {

@@ -23,12 +23,14 @@ pub(super) enum Event {
     /// Everything that the database has forwarded is known to the core, so that this server can execute it as the leader
     /// in this term.
     TakeOver(u64),
-    /// There may be something to send to the leader.
+    /// There may be something to send.
     Continue,
     /// Transactions that the leader has rejected can be sent again.
     Retry,
     /// Results that did not fit into a follower's send queue can be sent again.
     ResumeReplies,
+    /// A second has passed.
+    Tick,
 }
 
 /// The result of a transaction that this server has executed for a follower.

@@ -40,18 +40,18 @@ impl ClusteredDatabase {
             match core.next_send_step(leader, committed.version.schema(), Instant::now()) {
                 SendStep::QueueForLegacy(jobs) => {
                     for job in jobs {
-                        self.forwarded.remove(job.key.session);
                         core.legacy.push(job);
                     }
                 }
                 SendStep::QueueForForwarding(jobs) => {
                     for job in jobs {
-                        self.forwarded.add(job.key.session);
                         core.forwarding.push(job, Uuid::new_v4());
                     }
                 }
                 SendStep::Execute(job) => {
-                    if let Some(transaction) = legacy_leader::execute(database, *job) {
+                    if let Some(transaction) =
+                        legacy_leader::execute(database, &self.forwarded, *job)
+                    {
                         core.legacy.executed(transaction);
                     }
                 }

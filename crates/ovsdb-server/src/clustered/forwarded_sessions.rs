@@ -1,32 +1,31 @@
-//! The sessions whose transactions the leader executes.
+//! The transactions that are on their way to the leader, by session.
 //!
 //! The database asks for them while it holds its writer lock, so they have a lock of their own.
 
-use parking_lot::Mutex;
-use rustc_hash::FxHashMap;
+use std::collections::BTreeSet;
 
+use parking_lot::Mutex;
+
+use crate::job::Job;
 use crate::locks::SessionId;
 
-/// Number of forwarded transactions without an outcome, by session.
+/// Session and order of each forwarded transaction without an outcome.
 #[derive(Debug, Default)]
-pub(super) struct ForwardedSessions(Mutex<FxHashMap<SessionId, usize>>);
+pub(super) struct ForwardedSessions(Mutex<BTreeSet<(SessionId, u64)>>);
 
 impl ForwardedSessions {
-    pub(super) fn add(&self, session: SessionId) {
-        *self.0.lock().entry(session).or_default() += 1;
+    pub(super) fn add(&self, job: &Job) {
+        self.0.lock().insert((job.key.session, job.order));
     }
 
-    pub(super) fn remove(&self, session: SessionId) {
-        let mut sessions = self.0.lock();
-        if let Some(count) = sessions.get_mut(&session) {
-            *count -= 1;
-            if *count == 0 {
-                sessions.remove(&session);
-            }
-        }
+    pub(super) fn remove(&self, job: &Job) {
+        self.0.lock().remove(&(job.key.session, job.order));
     }
 
-    pub(super) fn has(&self, session: SessionId) -> bool {
-        self.0.lock().contains_key(&session)
+    /// Returns whether an earlier transaction of the job's session is on its way. Later ones must not count: two that
+    /// are blocked would send each other to the leader without end.
+    pub(super) fn has_before(&self, job: &Job) -> bool {
+        let earlier = (job.key.session, 0)..(job.key.session, job.order);
+        self.0.lock().range(earlier).next().is_some()
     }
 }

@@ -17,6 +17,7 @@ mod event;
 mod failure_injection;
 mod forward;
 mod forwarded_sessions;
+mod interruptions;
 mod legacy_leader;
 mod log_data;
 mod lost_results;
@@ -31,6 +32,7 @@ pub mod testing;
 use std::pin::Pin;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Instant;
 
 use ovsdb::Uuid;
 use ovsdb_file::FileSystem;
@@ -48,6 +50,7 @@ use self::core::Core;
 use self::event::Event;
 use self::forwarded_sessions::ForwardedSessions;
 use self::serve_followers::QueuedRequest;
+use crate::abandonment::{Interruptions, SharedInterruptions};
 use crate::database::Database;
 use crate::local_members::LocalMembers;
 use crate::memory::Account;
@@ -71,6 +74,7 @@ pub struct ClusteredDatabase {
     applied: AtomicU64,
     /// The member's leadership, as far as clients are concerned.
     leadership: watch::Sender<Leadership>,
+    interruptions: SharedInterruptions,
     /// Held while the database's row in `_Server` is updated.
     updating_row: Mutex<()>,
     core: Mutex<Core>,
@@ -152,6 +156,7 @@ impl ClusteredDatabase {
             node: OnceLock::new(),
             applied: AtomicU64::new(0),
             leadership: watch::Sender::new(Leadership::default()),
+            interruptions: Arc::new(Mutex::new(Interruptions::new(Instant::now()))),
             updating_row: Mutex::default(),
             core: Mutex::new(Core::new(Uuid::new_v4())),
             events,
@@ -180,6 +185,7 @@ impl ClusteredDatabase {
         let driver = driver::run(Arc::downgrade(&clustered), to_handle, stop);
         *clustered.driver.lock() = Some(tokio::spawn(driver));
         tokio::spawn(server_row::keep_up_to_date(clustered.clone()));
+        tokio::spawn(interruptions::watch(clustered.clone()));
         tokio::spawn(serve_followers::execute_all(clustered.clone(), to_execute));
         Ok(clustered)
     }

@@ -22,6 +22,11 @@ pub const TRANSACTIONS: &str = "transactions";
 /// Kind of the message with a [`ForwardReply`].
 pub const ANSWERS: &str = "answers";
 
+/// Results in the place of those that the leader has dropped. A follower computes them from its log. One of an earlier
+/// version gives them to its client, so they are the error that `ovsdb-server` has for an unknown outcome.
+pub const DROPPED_RESULTS: &[u8] =
+    br#"[{"error":"cluster error","details":"results lost; the transaction may be committed"}]"#;
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForwardedTransaction {
     /// Number that the follower has given to the transaction. Later transactions have larger numbers.

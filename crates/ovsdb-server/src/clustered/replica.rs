@@ -1,6 +1,7 @@
 //! Applies the member's committed entries to the database.
 
 use std::sync::atomic::Ordering;
+use std::time::Instant;
 
 use ovsdb::{Error, Uuid};
 use ovsdb_engine::Version;
@@ -14,6 +15,7 @@ use ovsdb_util::blocking::block_if_large;
 use super::ClusteredDatabase;
 use super::conversion_protocol::{CONVERT, CONVERTED};
 use super::core::Core;
+use super::core::forwarding::ForwardResolution;
 use super::event::Event;
 use super::protocol::{ANSWERS, TRANSACTIONS};
 use crate::commit_log::LossKind;
@@ -52,8 +54,8 @@ impl Replica for ClusteredDatabase {
                 }
                 core.forwarding.data_replaced();
                 // A snapshot does not show whether the transaction in flight is in the log.
-                let unknown = core.legacy.take_in_flight();
-                unknown.into_iter().for_each(|job| job.answer.unknown());
+                let unknown = core.legacy.take_in_flight().map(ForwardResolution::Unknown);
+                self.resolve_all(unknown.into_iter().collect());
             }
         }
         self.applied.fetch_max(index, Ordering::AcqRel);
@@ -71,7 +73,12 @@ impl Replica for ClusteredDatabase {
     }
 
     fn leadership_changed(&self, leadership: &Leadership) {
+        (self.interruptions.lock()).set_leadership(leadership, Instant::now());
         self.leadership.send_replace(leadership.clone());
+        // The first report follows the committed entries of the file.
+        if self.database.get().is_some() {
+            self.service.set_starting(false);
+        }
         self.post(Event::LeadershipChanged);
     }
 
@@ -94,7 +101,7 @@ impl Replica for ClusteredDatabase {
     fn disconnected(&self, from: ServerId) {
         let mut core = self.core();
         core.disconnected(from);
-        self.continue_work(&core);
+        self.post(Event::Continue);
     }
 
     fn command(&self, from: ServerId, request: ExecuteCommandRequest) {
@@ -131,6 +138,7 @@ impl ClusteredDatabase {
                 None => self.apply_foreign(core, *eid, data)?,
             }
             if let Some((job, results)) = core.legacy.applied(*eid) {
+                self.forwarded.remove(&job);
                 job.answer.done(results);
             }
         }

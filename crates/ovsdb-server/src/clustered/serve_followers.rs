@@ -16,7 +16,7 @@ use ovsdb_raft::wire::message::{
 };
 use ovsdb_raft::wire::transport::{MessageMemory, SendError};
 use ovsdb_util::blocking::{block_if_large, spawn_blocking_work};
-use tokio::sync::mpsc::{self, error::TrySendError};
+use tokio::sync::mpsc;
 
 use super::ClusteredDatabase;
 use super::event::{Event, FollowerResult};
@@ -117,11 +117,12 @@ impl crate::job::JobCallbacks for FollowerCallbacks {
 impl ClusteredDatabase {
     /// Queues a follower's request for [`execute_all`], as the calling task also has to send heartbeats. A request that
     /// finds the queue full is rejected, and the follower sends it again.
+    ///
+    /// So is one that an outage may have held up. Its client may have given up since, which only the follower can see.
     pub(super) fn receive_transactions(&self, from: Uuid, data: Bytes, held: MessageMemory) {
-        if let Err(TrySendError::Full((from, data, _))) =
-            self.queued_requests.try_send((from, data, held))
-            && let Some(request) = ForwardRequest::read(&data)
-        {
+        let is_queued = self.node.get().is_some_and(|it| !it.may_be_delayed(from))
+            && (self.queued_requests.try_send((from, data.clone(), held))).is_ok();
+        if !is_queued && let Some(request) = ForwardRequest::read(&data) {
             self.reject(from, &request);
         }
     }
@@ -155,15 +156,8 @@ impl ClusteredDatabase {
             return self.reject(from, &request);
         };
         let (incarnation, term) = (request.incarnation, request.term);
-        let (new, has_rejected) = {
-            let mut core = self.core();
-            let new = core.requests.receive(from, &request);
-            (new, core.requests.has_rejected(from, incarnation))
-        };
-        if has_rejected {
-            self.send_rejection(from, &request);
-        }
-        // The request may repeat transactions whose replies were lost.
+        let new = self.core().requests.receive(from, &request);
+        // The request may be rejected, or repeat transactions whose replies were lost.
         self.send_replies();
         for transaction in request.all {
             if new.contains(&transaction.number) {
@@ -190,24 +184,18 @@ impl ClusteredDatabase {
         requests.add_result(done.follower, done.incarnation, done.term, done.result);
     }
 
+    /// Makes the follower send all transactions again. It can know the new leader before that leader has applied its log.
     fn reject(&self, from: Uuid, request: &ForwardRequest) {
-        let is_member = self.is_member(from);
-        match is_member {
-            true => self.core().requests.reject(from, request),
-            false => self.core().requests.reject_nonmember(from, request),
+        if self.is_member(from) {
+            self.core().requests.reject(from, request);
+            return self.send_replies();
         }
-        self.send_rejection(from, request);
-    }
-
-    /// Sends a reply without results, so that the follower sends all transactions again. A follower can know the new
-    /// leader before that leader has applied its log.
-    fn send_rejection(&self, to: Uuid, request: &ForwardRequest) {
         let reply = ForwardReply {
             incarnation: request.incarnation,
             term: request.term,
             all: Vec::new(),
         };
-        self.send_results(to, &reply);
+        self.send_results(from, &reply);
     }
 
     fn send_results(&self, to: Uuid, reply: &ForwardReply) {
@@ -244,9 +232,7 @@ impl ClusteredDatabase {
             let Some((to, reply)) = next else {
                 return;
             };
-            if !reply.all.is_empty() {
-                self.send_results(to, &reply);
-            }
+            self.send_results(to, &reply);
         }
     }
 

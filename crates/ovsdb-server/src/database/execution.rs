@@ -155,7 +155,7 @@ impl Database {
     /// Executes a job once. Returns its proposal, if it is finished.
     fn execute(&self, writer: &mut Writer, job: Job) -> Option<Proposal> {
         match writer.site {
-            _ if job.is_abandoned(Instant::now()) => {}
+            _ if job.is_abandoned(Instant::now()) => job.answer.unknown(),
             _ if !Arc::ptr_eq(job.transaction.schema(), writer.head.schema()) => {
                 job.answer.canceled()
             }

@@ -211,7 +211,7 @@ impl Database {
         let misses_lock = locks.any(|lock| !(job.owns_lock)(lock));
         drop(locks);
         // If an earlier job of the session is in flight, the local data is too old for this one.
-        let is_behind = self.commit_log.has_forwarded(job.key.session);
+        let is_behind = self.commit_log.has_forwarded_before(&job);
         let target = self.commit_log.forward_target();
         let trial = job.transaction.may_block() || target.needs_trial(&job.transaction);
         let must_try = job.text.is_empty() || job.is_limited() && !target.enforces_permissions();

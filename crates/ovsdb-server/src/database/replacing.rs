@@ -7,6 +7,7 @@ use ovsdb_engine::{Version, convert};
 
 use super::execution::WriterGuard;
 use super::{Database, ExecutionSite};
+use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
 
 impl Database {
@@ -68,9 +69,14 @@ impl Database {
     }
 
     /// Converts the data like [`Database::convert`], on the leader if the database is replicated.
-    pub fn have_converted(&self, schema: Arc<Schema>, done: CommitCallback) {
+    pub fn have_converted(
+        &self,
+        schema: Arc<Schema>,
+        abandonment: Option<AbandonmentCheck>,
+        done: CommitCallback,
+    ) {
         match self.commit_log.is_replicated() {
-            true => self.commit_log.have_converted(schema, done),
+            true => self.commit_log.have_converted(schema, abandonment, done),
             false => self.convert(schema, done),
         }
     }

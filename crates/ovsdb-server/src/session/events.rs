@@ -27,7 +27,10 @@ impl Session {
             self.count_pending();
         }
         self.check_eviction()?;
-        if flags & CONVERSION != 0 && has_other_schemas(&self.service, &self.schemas) {
+        if flags & CONVERSION != 0
+            && !self.is_early
+            && has_other_schemas(&self.service, &self.schemas)
+        {
             self.after_conversion();
         }
         // A database that is added brings its rules.

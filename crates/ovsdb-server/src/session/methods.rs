@@ -22,6 +22,10 @@ fn reads_server_database(request: &Request<'_>) -> bool {
 
 impl Session {
     pub(super) async fn request(&mut self, request: Request<'_>) -> Handled {
+        if self.is_early && !(self.service.is_starting() && self.is_about_server(&request)) {
+            self.service.started().await;
+            (self.is_early, self.schemas) = (false, self.service.schemas());
+        }
         if !self.has_read_server && reads_server_database(&request) {
             self.has_read_server = true;
             self.service.prepare_server().await;
@@ -82,6 +86,16 @@ impl Session {
             _ => self.unknown_method(id),
         }
         Handled::Yes
+    }
+
+    /// Returns whether a request only asks how this server is, once. Such a request does not wait for a member that
+    /// starts: members that start together ask each other so, and operators want to know what it waits for.
+    fn is_about_server(&self, request: &Request<'_>) -> bool {
+        match request.method {
+            "transact" => reads_server_database(request),
+            "echo" | report::METHOD => true,
+            method => self.service.program_methods.handler(method).is_some(),
+        }
     }
 
     pub(super) fn unknown_method(&mut self, id: &[u8]) {

@@ -77,9 +77,13 @@ struct Session {
     remote: Arc<RemoteContext>,
     id: SessionId,
     mailbox: Arc<Mailbox>,
-    stream: Stream,
+    stream: Arc<Stream>,
     peer: String,
     input: Framer,
+    /// Last time at which the connection had nothing to read.
+    drained_at: Instant,
+    /// Last such time before the unhandled requests were read.
+    sent_after: Instant,
     memory: SessionMemory,
     /// A job that is submitted as soon as the memory of its large message is free.
     deferred_job: Option<Submission>,
@@ -102,6 +106,8 @@ struct Session {
     monitors: Monitors,
     /// Schemas of the databases when the client connected.
     schemas: Vec<Arc<Schema>>,
+    /// Whether the client has come while a member starts, and has learned nothing of its database yet.
+    is_early: bool,
     /// Whether the client has enabled `set_db_change_aware`.
     change_aware: bool,
     /// Whether the client has accessed `_Server` before.
@@ -140,6 +146,8 @@ pub(crate) async fn run(
         return service.leave(id);
     }
     let Connection { stream, peer } = connection;
+    let stream = Arc::new(stream);
+    mailbox.set_open_stream(Arc::downgrade(&stream));
     let interval = remote.options().probe_interval.unwrap_or_default();
     let watched = stream.tcp().filter(|_| remote.options().watch_hosts);
     let host = watched.map(|stream| {
@@ -159,6 +167,8 @@ pub(crate) async fn run(
         stream,
         peer,
         input: Framer::default(),
+        drained_at: Instant::now(),
+        sent_after: Instant::now(),
         memory: SessionMemory::new(&mailbox.account),
         deferred_job: None,
         stalled: false,
@@ -171,6 +181,7 @@ pub(crate) async fn run(
         host,
         transactions: PendingTransactions::default(),
         monitors: Monitors::default(),
+        is_early: service.is_starting(),
         schemas: service.schemas(),
         change_aware: false,
         has_read_server: false,

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::sync::Weak;
 use std::time::Instant;
 
 use ovsdb::json::Json;
@@ -32,10 +33,19 @@ impl Session {
         match count {
             Ok(0) => {
                 self.end_of_input = true;
+                self.mailbox.set_open_stream(Weak::new());
                 Ok(())
             }
-            Ok(_) => {
-                self.probe.received(Instant::now());
+            Ok(count) => {
+                let now = Instant::now();
+                // Only the inactivity probe reads while complete requests wait.
+                if !self.stalled {
+                    self.sent_after = self.drained_at;
+                }
+                if count < READ_SIZE {
+                    self.drained_at = now;
+                }
+                self.probe.received(now);
                 self.count_input(self.input.memory());
                 self.check_eviction()
             }

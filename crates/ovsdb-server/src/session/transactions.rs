@@ -13,6 +13,7 @@ use ovsdb_util::blocking::{block_if_large, block_if_many_rows, run_blocking};
 use super::memory::LARGE_MESSAGE;
 use super::pending::{Counted, MAX_BLOCKED, ReplyBody, count};
 use super::{HIGH_WATER, Handled, Request, Session};
+use crate::abandonment::AbandonmentCheck;
 use crate::counters::{ErrorKind, Executed, TransactionEnd, error_of};
 use crate::job::{Job, JobKey};
 use crate::mailbox::MailboxCallbacks;
@@ -125,6 +126,7 @@ impl Session {
                 mailbox,
                 number,
                 memory,
+                abandonment: self.abandonment_check(&served),
             }),
             text,
             id: None,
@@ -144,6 +146,14 @@ impl Session {
             });
         }
         Handled::Yes
+    }
+
+    fn abandonment_check(&self, served: &ServedDatabase) -> Option<AbandonmentCheck> {
+        Some(AbandonmentCheck {
+            interruptions: served.database.interruptions()?,
+            mailbox: self.mailbox.clone(),
+            sent_after: self.sent_after,
+        })
     }
 
     fn read_only(
@@ -193,8 +203,9 @@ impl Session {
                 let now = Instant::now();
                 let number = self.transactions.begin(&request, &served, now, false);
                 let (service, mailbox) = (self.service.clone(), self.mailbox.clone());
+                let (schema, abandonment) = (Arc::new(schema), self.abandonment_check(&served));
                 run_blocking(|| {
-                    service.convert(&served, Arc::new(schema), mailbox, number, memory);
+                    service.convert(&served, schema, mailbox, number, memory, abandonment);
                 });
             }
             Err(error) => self.error(request.id.source(), &error),

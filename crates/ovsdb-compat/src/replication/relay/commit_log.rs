@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ovsdb::{Error, Schema, Tag};
 use ovsdb_engine::Version;
 
+use ovsdb_server::abandonment::AbandonmentCheck;
 use ovsdb_server::commit_log::{CommitCallback, CommitLog, ForwardTarget, Proposal};
 use ovsdb_server::job::{Job, JobKey};
 use ovsdb_server::locks::SessionId;
@@ -38,8 +39,8 @@ impl CommitLog for ForwardingLog {
         }
     }
 
-    fn has_forwarded(&self, session: SessionId) -> bool {
-        self.0.requests.lock().has_session(session)
+    fn has_forwarded_before(&self, job: &Job) -> bool {
+        self.0.requests.lock().has_session(job.key.session)
     }
 
     fn forward(&self, job: Job) {
@@ -60,7 +61,12 @@ impl CommitLog for ForwardingLog {
         self.0.requests.lock().remove_session(session);
     }
 
-    fn have_converted(&self, schema: Arc<Schema>, done: CommitCallback) {
+    fn have_converted(
+        &self,
+        schema: Arc<Schema>,
+        _: Option<AbandonmentCheck>,
+        done: CommitCallback,
+    ) {
         let mut text = Vec::new();
         schema.write_json(&mut text);
         let rejected = self.0.requests.lock().push_conversion(text, done);

@@ -205,6 +205,12 @@ impl Store {
         status
     }
 
+    /// Returns the error for which all writes are rejected, or `None` if they are accepted.
+    pub fn failure(&self) -> Option<Arc<LogError>> {
+        let failed = self.state().failed.clone();
+        failed.or_else(|| self.inner.log.failure())
+    }
+
     /// Checks the file as [`Log::check`] does.
     pub fn check(&self) {
         self.inner.log.check();

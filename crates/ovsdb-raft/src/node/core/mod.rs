@@ -36,6 +36,9 @@ use self::removal::RemovalState;
 use crate::entry::{Index, ServerId, Servers, Term};
 use crate::wire::transport::Progress;
 
+/// Time after the first message of a member that was silent in which the other messages that were held up arrive.
+const DELAYED_ARRIVAL_TIME: Duration = Duration::from_millis(300);
+
 /// The state of openraft, the log and the connections at the time of an event.
 #[derive(Debug, Clone, Default)]
 pub(super) struct RaftState {
@@ -70,6 +73,8 @@ pub(super) struct MemberCore {
     pub last_seen: LastSeen,
     /// Time at which each member last showed this leader that it follows.
     last_replies: LastSeen,
+    /// Time at which this leader last heard each member again after an election timer of silence.
+    last_returns: LastSeen,
     pub first_snapshots: FirstSnapshots,
     pub leadership: LeadershipState,
     pub removal: RemovalState,
@@ -90,6 +95,7 @@ impl MemberCore {
             election: None,
             last_seen: LastSeen::default(),
             last_replies: LastSeen::default(),
+            last_returns: LastSeen::default(),
             first_snapshots: FirstSnapshots::default(),
             leadership: LeadershipState::default(),
             removal: RemovalState::default(),
@@ -108,10 +114,33 @@ impl MemberCore {
         }
         self.last_seen.set_members(&raft.members);
         self.last_replies.set_members(&raft.members);
+        self.last_returns.set_members(&raft.members);
         self.timer.set_timer(election_timer);
         if raft.members.keys().eq([&self.own_id]) && !raft.is_leader {
             self.timer.expire(now);
         }
+    }
+
+    /// Handles the arrival of any message.
+    pub fn on_message(&mut self, from: ServerId, now: Instant) {
+        // Followers send each other nothing, so a new leader has not heard them either.
+        let is_established =
+            self.leadership.reported().leading.is_some() && !self.became_leader_within(1, now);
+        if is_established && self.is_silent(from, now) {
+            self.last_returns.heard(from, now);
+        }
+        self.last_seen.heard(from, now);
+    }
+
+    /// Returns whether a server has sent nothing for an election timer.
+    pub fn is_silent(&self, server: ServerId, now: Instant) -> bool {
+        !self.was_seen_within(server, self.timer.timer(), now)
+    }
+
+    /// Returns whether what arrives from a member now may have been held up by an outage, for any time.
+    pub fn may_be_delayed(&self, server: ServerId, now: Instant) -> bool {
+        let returned = self.last_returns.last(server);
+        returned.is_some_and(|at| now - at < DELAYED_ARRIVAL_TIME)
     }
 
     /// Handles the progress of long messages from and to a member.

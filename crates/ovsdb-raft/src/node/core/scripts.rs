@@ -76,7 +76,8 @@ fn handle(
             core.leadership
                 .leader_reports(line.has("no-quorum"), committed);
         }
-        "message" => core.last_seen.heard(server(), now),
+        "message" => core.on_message(server(), now),
+        "may-be-delayed" => return shown(&core.may_be_delayed(server(), now)),
         "reply" => core.on_append_reply(server(), now),
         kind @ ("progress" | "receipt") => {
             let progress = Progress {

@@ -44,6 +44,7 @@ use ovsdb::{Error, Uuid};
 use ovsdb_raft::wire::transport::ConnectionId;
 
 use self::leader_change::{Attempts, LogEvidence};
+use crate::clustered::protocol::DROPPED_RESULTS;
 use crate::job::Job;
 use crate::locks::SessionId;
 
@@ -294,15 +295,34 @@ impl ForwardQueue {
             let Some(entry) = self.remove(order) else {
                 continue;
             };
-            resolutions.push(match entry.answer {
-                Some((_, Some(results))) => {
+            let (results, job) = (entry.answer.and_then(|(_, results)| results), entry.job);
+            resolutions.push(match (results, entry.evidence) {
+                (None, _) => ForwardResolution::Again(job),
+                (Some(results), _) if results != DROPPED_RESULTS => {
                     self.unacknowledged += results.len();
-                    ForwardResolution::Done(entry.job, results)
+                    ForwardResolution::Done(job, results)
                 }
-                _ => ForwardResolution::Again(entry.job),
+                (_, LogEvidence::Executed(execution)) => {
+                    ForwardResolution::ResultsLost(job, execution)
+                }
+                _ => ForwardResolution::Unknown(job),
             });
         }
         resolutions
+    }
+
+    /// Removes and returns the first transaction if it uses row versions, and no transaction is open at a leader.
+    pub fn take_local(&mut self) -> Option<Job> {
+        let (order, first) = self
+            .entries
+            .first_key_value()
+            .filter(|_| !self.has_sent())?;
+        let order = first
+            .job
+            .transaction
+            .uses_row_versions()
+            .then_some(*order)?;
+        self.remove(order).map(|entry| entry.job)
     }
 
     /// Removes and returns the transactions that were not sent, because another way is open to them.

@@ -44,6 +44,8 @@ pub(super) struct Core {
     pub(super) conversions: Conversions,
     /// The leader that has received the last forwarded transactions, if any.
     forwarded_to: Option<Uuid>,
+    /// Order of the last transaction that was executed here for its row versions, and the number of its executions.
+    local_attempts: (u64, u32),
 }
 
 impl Core {
@@ -57,6 +59,7 @@ impl Core {
             requests: FollowerRequests::default(),
             conversions: Conversions::default(),
             forwarded_to: None,
+            local_attempts: (0, 0),
         }
     }
 
@@ -72,6 +75,7 @@ impl Core {
 
     /// Handles the loss of the connection to another server.
     pub(super) fn disconnected(&mut self, server: Uuid) {
+        self.requests.disconnected(server);
         // The role may have no leader any more, for the same reason.
         if self.forwarded_to == Some(server) {
             self.forwarding.leader_disconnected();
@@ -80,6 +84,11 @@ impl Core {
             self.forwarding.send_again();
             self.legacy.send_again();
         }
+    }
+
+    /// Handles the end of a second.
+    pub(super) fn tick(&mut self) {
+        self.requests.tick(self.role.first_open_term());
     }
 
     /// Removes and returns the forwarded transactions that were executed by a server that no longer leads.

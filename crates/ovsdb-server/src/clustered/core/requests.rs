@@ -5,8 +5,11 @@
 //!
 //! - The leader remembers the numbers of a follower's transactions, and keeps their results. Each request contains the
 //!   first number without a received result, so the leader can forget all smaller ones.
-//! - The leader rejects transactions while it cannot accept them. It then rejects all later ones of the same follower
-//!   too, until the first rejected one arrives again.
+//! - A follower's numbers have no gaps, and the leader accepts them only in sequence. Whatever is rejected, dropped or
+//!   lost, no later transaction overtakes it. A number that the follower has withdrawn holds the later ones up only until
+//!   the earlier ones are answered.
+//! - A reply without results asks the follower to repeat all that is unanswered. It follows a rejection, and a lost
+//!   connection: the follower may have seen that end first, and repeated its requests while replies still went there.
 //! - Numbers belong to one incarnation of a follower, which is one run of its process, and to one term.
 //!
 //! # Events and decisions
@@ -15,18 +18,20 @@
 //! |---|---|---|
 //! | a request, and this server can execute it | `receive` | the numbers to execute now |
 //! | a request that this server cannot execute now | `reject` | none |
-//! | such a request from a server that is not a member | `reject_nonmember` | none |
-//! | any of these | `has_rejected` | whether to send a reply without results, which asks for a repetition |
 //! | a result | `add_result` | whether there is a reply to send |
+//! | a connection with a follower is lost | `disconnected` | none |
 //! | this server can send replies | `next_reply` | the next reply, and the follower that it is for |
 //! | a reply did not fit into the send queue | `pause` | whether to call `resume` after a delay |
+//! | a second has passed | `tick` | none |
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use ovsdb::Uuid;
 
-use super::super::protocol::{ForwardOutcome, ForwardReply, ForwardRequest, ForwardResult};
+use super::super::protocol::{
+    DROPPED_RESULTS, ForwardOutcome, ForwardReply, ForwardRequest, ForwardResult,
+};
 
 /// Maximum number of results in a reply. Further ones are in the next reply.
 const MAX_REPLY_RESULTS: usize = 512;
@@ -40,8 +45,10 @@ const MAX_REMEMBERED: usize = 1 << 16;
 const MAX_REMEMBERED_BYTES: usize = 256 << 20;
 /// Maximum number of incarnations per server. A further one replaces the one with the oldest request.
 const MAX_INCARNATIONS: usize = 8;
-/// Maximum number of remembered rejections of servers that are not members. A further one replaces the oldest.
-const MAX_NONMEMBER_REJECTIONS: usize = 32;
+/// Number of ticks without a request or a result after which a follower may have exited. Its results are dropped then.
+const MAX_IDLE_TICKS: u32 = 3;
+/// Total length of a follower's transactions and results, in bytes, up to which they are kept even then.
+const MAX_IDLE_BYTES: usize = 64 << 10;
 
 /// A server and its incarnation.
 type FollowerKey = (Uuid, Uuid);
@@ -54,7 +61,7 @@ struct FollowerState {
     last_request: u64,
     /// First number whose result the follower may not have.
     first_unanswered: u64,
-    /// Lengths of the accepted transactions, by number.
+    /// Lengths of the accepted transactions, by number. They follow `first_unanswered` without a gap.
     accepted: BTreeMap<u64, usize>,
     /// Results that the follower may not have, by number.
     results: BTreeMap<u64, ForwardResult>,
@@ -64,8 +71,10 @@ struct FollowerState {
     is_paused: bool,
     /// Total length of the transactions and results.
     bytes: usize,
-    /// The first and the last rejected number. A later number than the first is not accepted before the first is.
-    rejected: Option<RangeInclusive<u64>>,
+    /// Whether the follower has to be asked to repeat its unanswered transactions.
+    must_repeat: bool,
+    /// Number of ticks since the last request, result or full send queue.
+    idle_ticks: u32,
 }
 
 impl FollowerState {
@@ -83,62 +92,35 @@ impl FollowerState {
         let freed = transactions.into_values().sum::<usize>();
         self.bytes -= freed + results.values().map(length).sum::<usize>();
         debug_assert!(self.bytes == 0 || !self.accepted.is_empty() || !self.results.is_empty());
-        // The follower may have dropped the first rejected transaction, but not the later ones.
-        let rejected = self.rejected.take();
-        let rejected = rejected.filter(|rejected| *rejected.end() >= first_unanswered);
-        self.rejected =
-            rejected.map(|rejected| first_unanswered.max(*rejected.start())..=*rejected.end());
     }
 
     fn is_full(&self) -> bool {
         self.accepted.len() >= MAX_REMEMBERED || self.bytes >= MAX_REMEMBERED_BYTES
     }
 
-    /// Records a rejection, unless the transaction was accepted before.
-    fn reject(&mut self, number: u64) {
-        if number >= self.first_unanswered && !self.accepted.contains_key(&number) {
-            let rejected = self.rejected.take().unwrap_or(number..=number);
-            self.rejected = Some(number.min(*rejected.start())..=number.max(*rejected.end()));
+    /// Returns the only number that can be accepted next.
+    fn next_number(&self) -> u64 {
+        let last = self.accepted.last_key_value();
+        last.map_or(self.first_unanswered, |(last, _)| last + 1)
+    }
+
+    /// Frees the results. The numbers stay, as a follower that was only cut off repeats them.
+    fn drop_results(&mut self) {
+        self.accepted.values_mut().for_each(|length| *length = 0);
+        for result in self.results.values_mut() {
+            if let ForwardOutcome::Results(results) = &mut result.verdict {
+                *results = Bytes::from_static(DROPPED_RESULTS);
+            }
         }
-    }
-
-    /// Returns whether a rejected transaction must be executed before this one.
-    fn is_after_rejected(&self, number: u64) -> bool {
-        let rejected = self.rejected.as_ref();
-        rejected.is_some_and(|rejected| number > *rejected.start())
-    }
-
-    fn accept(&mut self, number: u64, length: usize) {
-        debug_assert!(
-            number >= self.first_unanswered && !self.accepted.contains_key(&number),
-            "a number is executed once"
-        );
-        debug_assert!(
-            !self.is_after_rejected(number),
-            "no transaction overtakes a rejected one"
-        );
-        // The follower repeats all rejected transactions in order, so the first one ends the rejection. An earlier
-        // transaction does not.
-        let rejected = self.rejected.take();
-        self.rejected = rejected.filter(|rejected| number < *rejected.start());
-        self.accepted.insert(number, length);
-        self.bytes += length;
+        self.bytes = 0;
     }
 }
 
 fn length(result: &ForwardResult) -> usize {
     match &result.verdict {
-        ForwardOutcome::Results(results) => results.len(),
-        ForwardOutcome::NotExecuted => 0,
+        ForwardOutcome::Results(results) if results != DROPPED_RESULTS => results.len(),
+        _ => 0,
     }
-}
-
-/// A range of transactions that a server had sent before it was a member.
-#[derive(Debug)]
-struct NonmemberRejection {
-    from: FollowerKey,
-    term: u64,
-    numbers: RangeInclusive<u64>,
 }
 
 /// The forwarded transactions of all followers.
@@ -149,8 +131,6 @@ pub struct FollowerRequests {
     followers: BTreeMap<FollowerKey, FollowerState>,
     /// Number of received requests.
     requests: u64,
-    /// Rejections of servers that were not members, oldest first.
-    nonmembers: VecDeque<NonmemberRejection>,
 }
 
 impl FollowerRequests {
@@ -173,23 +153,19 @@ impl FollowerRequests {
         }
         self.requests += 1;
         let follower = self.followers.entry(key).or_default();
-        follower.last_request = self.requests;
+        (follower.last_request, follower.idle_ticks) = (self.requests, 0);
         if follower.term < request.term {
-            let mut rejections = self.nonmembers.iter();
-            let rejection = rejections.find(|one| one.from == key && one.term == request.term);
             *follower = FollowerState {
                 term: request.term,
                 last_request: self.requests,
-                rejected: rejection.map(|rejection| rejection.numbers.clone()),
                 ..FollowerState::default()
             };
-            follower.forget_before(request.first_unanswered);
         }
         follower
     }
 
     /// Accepts a request, and returns the numbers of the transactions to execute now. The others are in progress, have
-    /// results, or [are rejected](Self::has_rejected).
+    /// results, or are rejected.
     pub fn receive(&mut self, from: Uuid, request: &ForwardRequest) -> BTreeSet<u64> {
         let follower = self.follower(from, request);
         if follower.term != request.term {
@@ -210,53 +186,40 @@ impl FollowerRequests {
                     // The follower repeats the transaction because it has not received the result.
                     follower.unsent.insert(number);
                 }
-            } else if follower.is_full() || follower.is_after_rejected(number) {
-                follower.reject(number);
+            } else if follower.is_full() || number != follower.next_number() {
+                follower.must_repeat = true;
             } else {
-                follower.accept(number, length);
+                follower.accepted.insert(number, length);
+                follower.bytes += length;
                 new.insert(number);
             }
         }
         new
     }
 
-    /// Rejects a request of a server that is not a member. Such a server can make up its ID, so only the range of its
-    /// numbers is kept. That preserves the order of the transactions if the server becomes a member.
-    pub fn reject_nonmember(&mut self, from: Uuid, request: &ForwardRequest) {
-        let key = (from, request.incarnation);
-        let numbers = request.all.iter().map(|one| one.number);
-        let (Some(first), Some(last)) = (numbers.clone().min(), numbers.max()) else {
-            return;
-        };
-        let mut known = self.nonmembers.iter_mut();
-        if let Some(known) = known.find(|one| one.from == key && one.term == request.term) {
-            known.numbers = first.min(*known.numbers.start())..=last.max(*known.numbers.end());
-            return;
-        }
-        if self.nonmembers.len() >= MAX_NONMEMBER_REJECTIONS {
-            self.nonmembers.pop_front();
-        }
-        self.nonmembers.push_back(NonmemberRejection {
-            from: key,
-            term: request.term,
-            numbers: first..=last,
-        });
-    }
-
     /// Rejects a request of a member that cannot be accepted now.
     pub fn reject(&mut self, from: Uuid, request: &ForwardRequest) {
         let follower = self.follower(from, request);
-        if follower.term == request.term {
-            for transaction in &request.all {
-                follower.reject(transaction.number);
-            }
+        follower.must_repeat |= follower.term == request.term;
+    }
+
+    /// Handles the loss of a connection with a server, and of the replies on it.
+    pub fn disconnected(&mut self, server: Uuid) {
+        let incarnations = (server, Uuid::nil())..=(server, Uuid::max());
+        for (_, follower) in self.followers.range_mut(incarnations) {
+            follower.must_repeat = true;
         }
     }
 
-    /// Returns whether a follower has to send rejected transactions again.
-    pub fn has_rejected(&self, from: Uuid, incarnation: Uuid) -> bool {
-        let follower = self.followers.get(&(from, incarnation));
-        follower.is_some_and(|follower| follower.rejected.is_some())
+    /// Frees what no follower asks for. This server executes nothing of terms before `first_term` any more.
+    pub fn tick(&mut self, first_term: u64) {
+        self.followers.retain(|_, it| it.term >= first_term);
+        for follower in self.followers.values_mut() {
+            follower.idle_ticks = follower.idle_ticks.saturating_add(1);
+            if follower.idle_ticks > MAX_IDLE_TICKS && follower.bytes > MAX_IDLE_BYTES {
+                follower.drop_results();
+            }
+        }
     }
 
     /// Adds the result of a transaction. Returns false if the follower does not need it any more.
@@ -273,6 +236,7 @@ impl FollowerRequests {
         if follower.term != term || result.number < follower.first_unanswered {
             return false;
         }
+        follower.idle_ticks = 0;
         follower.unsent.insert(result.number);
         follower.bytes += length(&result);
         if let Some(earlier) = follower.results.insert(result.number, result) {
@@ -285,10 +249,12 @@ impl FollowerRequests {
     /// Returns whether this has begun a pause.
     pub fn pause(&mut self, to: Uuid, reply: &ForwardReply) -> bool {
         match self.followers.get_mut(&(to, reply.incarnation)) {
-            Some(follower) if follower.term == reply.term && !reply.all.is_empty() => {
-                follower
-                    .unsent
-                    .extend(reply.all.iter().map(|result| result.number));
+            Some(follower) if follower.term == reply.term => {
+                follower.idle_ticks = 0;
+                follower.must_repeat |= reply.all.is_empty();
+                let numbers = reply.all.iter().map(|result| result.number);
+                let first = follower.first_unanswered;
+                follower.unsent.extend(numbers.filter(|it| *it >= first));
                 !std::mem::replace(&mut follower.is_paused, true)
             }
             _ => false,
@@ -307,7 +273,8 @@ impl FollowerRequests {
         let ((to, incarnation), follower) = self
             .followers
             .iter_mut()
-            .find(|(_, follower)| !follower.unsent.is_empty() && !follower.is_paused)?;
+            .filter(|(_, follower)| !follower.is_paused)
+            .find(|(_, follower)| !follower.unsent.is_empty() || follower.must_repeat)?;
         let mut all = Vec::new();
         let mut bytes = 0;
         while all.len() < MAX_REPLY_RESULTS
@@ -319,6 +286,8 @@ impl FollowerRequests {
                 all.push(result.clone());
             }
         }
+        // Results go first, so that the follower has less to repeat.
+        follower.must_repeat &= !all.is_empty();
         let reply = ForwardReply {
             incarnation: *incarnation,
             term: follower.term,

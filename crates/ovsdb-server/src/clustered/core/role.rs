@@ -73,6 +73,14 @@ impl RoleState {
         self.leader
     }
 
+    /// Returns the first term in which this server may still execute transactions.
+    pub fn first_open_term(&self) -> u64 {
+        match self.role {
+            Some(DatabaseRole::Leader(term)) => term,
+            _ => self.applied_term,
+        }
+    }
+
     pub fn is_leader_in(&self, term: u64) -> bool {
         self.role == Some(DatabaseRole::Leader(term))
     }

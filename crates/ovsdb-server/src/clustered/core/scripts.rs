@@ -15,7 +15,7 @@ use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::transport::ConnectionId;
 use ovsdb_testkit::{Line, check_directory};
 
-use super::super::protocol::ForwardRequest;
+use super::super::protocol::{DROPPED_RESULTS, ForwardRequest};
 use super::Core;
 use super::conversion::{Conversion, ConversionEvent, ConversionStep, Converter};
 use super::forwarding::ForwardResolution;
@@ -101,7 +101,12 @@ impl Server {
                 self.queue(job);
             }
             "result" => {
-                let results = (!line.has("blocked")).then(|| b"[]".to_vec());
+                let results = if line.has("dropped") {
+                    DROPPED_RESULTS
+                } else {
+                    b"[]"
+                };
+                let results = (!line.has("blocked")).then(|| results.to_vec());
                 core.forwarding.answer(
                     INCARNATION,
                     value("term"),
@@ -142,9 +147,17 @@ impl Server {
         } else {
             ""
         };
+        let version = if line.has("uses-version") {
+            format!(
+                r#",{{"op":"delete","table":"T","where":[["_version","==",["uuid","{LEADER}"]]]}}"#
+            )
+        } else {
+            String::new()
+        };
         let scans = r#",{"op":"select","table":"T","where":[]}"#;
         let scans = scans.repeat(line.value("scans").unwrap_or(0) as usize);
-        let text = format!(r#"["D",{{"op":"comment","comment":"{comment}"}}{lock}{scans}]"#);
+        let text =
+            format!(r#"["D",{{"op":"comment","comment":"{comment}"}}{lock}{version}{scans}]"#);
         let document = Document::parse(text.clone()).expect("JSON");
         let owns_lock = self.owns_lock.clone();
         let mailbox = Mailbox::new(&Arc::default(), "client", &tracing::Span::none());
@@ -167,6 +180,7 @@ impl Server {
                 mailbox,
                 number,
                 memory,
+                abandonment: None,
             }),
             text: text.into(),
             id: None,

@@ -2,11 +2,14 @@
 //!
 //! Transactions keep their order when the leader changes, even between this server, an ovn-ic-db member and an
 //! `ovsdb-server`. So nothing is sent while the outcome of transactions on another of these ways is open.
+//!
+//! Each member gives rows its own `_version`, and neither the log nor a snapshot has it. So a transaction that uses it is
+//! executed where its client has read it, and any leader gets its changes as an `ovsdb-server` does.
 
 use std::sync::Arc;
 use std::time::Instant;
 
-use ovsdb::Schema;
+use ovsdb::{Error, Schema, Tag};
 use ovsdb_raft::wire::message::ExecuteCommandRequest;
 use ovsdb_raft::wire::transport::ConnectionId;
 
@@ -14,6 +17,10 @@ use super::super::protocol::ForwardRequest;
 use super::Core;
 use super::forwarding::ForwardResolution;
 use crate::job::Job;
+
+/// Maximum number of executions of a transaction that uses row versions, each of which another commit has preceded. Then
+/// it fails, as all later transactions of this server wait for it.
+const MAX_LOCAL_ATTEMPTS: u32 = 100;
 
 /// How the leader can be reached.
 #[derive(Debug, Clone, Copy)]
@@ -33,7 +40,7 @@ pub enum SendStep {
     QueueForLegacy(Vec<Job>),
     /// Put these transactions into the queue for an ovn-ic-db member.
     QueueForForwarding(Vec<Job>),
-    /// Execute this transaction, as the leader accepts only changes.
+    /// Execute this transaction, as the leader accepts only changes or has other row versions.
     Execute(Box<Job>),
     /// Send the changes of a transaction that was executed here.
     SendChanges(ConnectionId, ExecuteCommandRequest),
@@ -96,6 +103,9 @@ impl Core {
         if leader.is_legacy || self.proposals.is_open_before(term) || must_wait {
             return SendStep::Wait;
         }
+        if let Some(job) = self.forwarding.take_local() {
+            return self.attempt_locally(job, link);
+        }
         self.forwarding.use_connection(link);
         match self.forwarding.next_message(term, schema, now) {
             (None, resolutions) if resolutions.is_empty() => SendStep::Wait,
@@ -106,5 +116,19 @@ impl Core {
                 SendStep::Forward(link, request, resolutions)
             }
         }
+    }
+
+    fn attempt_locally(&mut self, job: Job, link: ConnectionId) -> SendStep {
+        let (order, attempts) = self.local_attempts;
+        let attempts = if order == job.order { attempts } else { 0 };
+        self.local_attempts = (job.order, attempts + 1);
+        if attempts < MAX_LOCAL_ATTEMPTS {
+            return SendStep::Execute(Box::new(job));
+        }
+        let details = format!(
+            "transaction not executed: it uses _version, and other commits came first {attempts} times; send it to the leader"
+        );
+        let error = Error::new(Tag::ResourcesExhausted, details);
+        SendStep::Forward(link, None, vec![ForwardResolution::Refused(job, error)])
     }
 }

@@ -56,6 +56,7 @@ fn job(operations: &str, version: &Version, new_uuid: impl FnMut() -> Uuid) -> J
             mailbox,
             number,
             memory,
+            abandonment: None,
         }),
         text: text.into(),
         id: None,

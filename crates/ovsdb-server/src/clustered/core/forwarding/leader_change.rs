@@ -15,6 +15,7 @@ use ovsdb::{Error, Tag, Uuid};
 use ovsdb_engine::Version;
 
 use super::{ForwardQueue, ForwardResolution, JobOrder, QueuedForward};
+use crate::clustered::protocol::DROPPED_RESULTS;
 use crate::job::Job;
 
 /// Maximum number of leaders that receive a transaction. If none has executed it, the client gets an error.
@@ -148,7 +149,9 @@ impl ForwardQueue {
                 && let LogEvidence::Executed(execution) = entry.evidence
             {
                 resolutions.push(match entry.answer {
-                    Some((_, Some(results))) => ForwardResolution::Done(entry.job, results),
+                    Some((_, Some(results))) if results != DROPPED_RESULTS => {
+                        ForwardResolution::Done(entry.job, results)
+                    }
                     Some((_, None)) if execution.after.is_none() => {
                         ForwardResolution::Again(entry.job)
                     }

@@ -21,7 +21,9 @@ impl ForwardQueue {
     /// - those that need a lock which their session has lost;
     /// - those that were parsed for another schema than `schema`. An earlier leader may have canceled them because of a
     ///   conversion, and may have executed later ones of the same session;
-    /// - those whose client has disconnected.
+    /// - those that their client has abandoned.
+    ///
+    /// The request ends before a transaction for [`take_local`](Self::take_local).
     pub fn next_message(
         &mut self,
         term: u64,
@@ -78,7 +80,7 @@ impl ForwardQueue {
                 resolutions.extend(entry.map(|entry| ForwardResolution::Again(entry.job)));
                 continue;
             }
-            if !fits(&request, bytes, entry) {
+            if job.transaction.uses_row_versions() || !fits(&request, bytes, entry) {
                 break;
             }
             self.unsent.remove(&order);

@@ -88,53 +88,80 @@ fn late_request_of_ended_process_repeats_nothing() {
     assert_eq!(requests.followers.len(), MAX_INCARNATIONS);
 }
 
-#[test]
-fn later_transactions_wait_for_rejected_one() {
-    let mut requests = FollowerRequests::default();
-    let a = id(1);
-    // 2 arrives before this server is the leader.
-    requests.reject(a, &request(11, 3, 1, &[2]));
-    assert!(requests.has_rejected(a, id(11)));
-    // 1 precedes the rejected transaction, 3 follows it.
-    let new = requests.receive(a, &request(11, 3, 1, &[1, 3]));
-    assert_eq!(new, [1].into());
-    assert!(requests.has_rejected(a, id(11)));
-    let new = requests.receive(a, &request(11, 3, 1, &[1, 2, 3]));
-    assert_eq!(new, [2, 3].into());
-    assert!(!requests.has_rejected(a, id(11)));
-    // The follower has dropped the rejected transaction.
-    requests.reject(a, &request(11, 3, 1, &[4]));
-    let new = requests.receive(a, &request(11, 3, 5, &[5]));
-    assert_eq!(new, [5].into());
-    // The follower has dropped the first rejected transaction, but not the second one.
-    requests.reject(a, &request(11, 3, 5, &[6]));
-    requests.reject(a, &request(11, 3, 5, &[7]));
-    assert!(requests.receive(a, &request(11, 3, 7, &[8])).is_empty());
-    let new = requests.receive(a, &request(11, 3, 7, &[7, 8]));
-    assert_eq!(new, [7, 8].into());
-    // A request of an earlier term has no effect on this one.
-    requests.reject(a, &request(11, 2, 1, &[1]));
-    let new = requests.receive(a, &request(11, 3, 8, &[8, 9]));
-    assert_eq!(new, [9].into());
+/// Returns whether the next reply asks the follower to repeat its transactions.
+fn asks_to_repeat(requests: &mut FollowerRequests) -> bool {
+    let reply = requests.next_reply();
+    reply.is_some_and(|(_, reply)| reply.all.is_empty())
 }
 
 #[test]
-fn transactions_rejected_before_membership_keep_their_order() {
+fn numbers_are_accepted_only_in_sequence() {
     let mut requests = FollowerRequests::default();
-    let a = id(1);
-    requests.reject_nonmember(a, &request(11, 3, 1, &[1, 2]));
-    assert!(requests.receive(a, &request(11, 3, 1, &[3])).is_empty());
-    assert!(requests.has_rejected(a, id(11)));
-    let new = requests.receive(a, &request(11, 3, 1, &[1, 2, 3]));
-    assert_eq!(new, [1, 2, 3].into());
-    // The server has dropped the rejected transaction.
-    requests.reject_nonmember(id(2), &request(11, 3, 1, &[1]));
-    let new = requests.receive(id(2), &request(11, 3, 2, &[2]));
-    assert_eq!(new, [2].into());
-    for made_up in 100..200 {
-        requests.reject_nonmember(id(made_up), &request(11, 3, 1, &[1]));
-    }
-    assert_eq!(requests.nonmembers.len(), MAX_NONMEMBER_REJECTIONS);
+    let mut receive = |first_unanswered, numbers: &[u64]| {
+        let new = requests.receive(id(1), &request(11, 3, first_unanswered, numbers));
+        (Vec::from_iter(new), asks_to_repeat(&mut requests))
+    };
+    // 2 to 4 have found the queue full, and 3 finds it full again.
+    assert_eq!(receive(1, &[1, 5]), (vec![1], true));
+    assert_eq!(receive(1, &[1, 2]), (vec![2], false));
+    assert_eq!(receive(1, &[4, 5]), (vec![], true));
+    assert_eq!(receive(1, &[3, 4, 5]), (vec![3, 4, 5], false));
+    // The follower has withdrawn 6. That is certain when it has the results before it.
+    assert_eq!(receive(5, &[7]), (vec![], true));
+    assert_eq!(receive(7, &[7]), (vec![7], false));
+}
+
+#[test]
+fn rejection_asks_for_a_repetition_in_its_term_only() {
+    let mut requests = FollowerRequests::default();
+    requests.reject(id(1), &request(11, 3, 1, &[1]));
+    let (to, reply) = requests.next_reply().expect("a rejection");
+    assert!(requests.pause(to, &reply) && requests.next_reply().is_none());
+    requests.resume();
+    assert!(asks_to_repeat(&mut requests));
+    requests.reject(id(1), &request(11, 2, 1, &[1]));
+    assert!(requests.next_reply().is_none());
+}
+
+#[test]
+fn lost_connection_asks_for_a_repetition() {
+    let mut requests = FollowerRequests::default();
+    requests.receive(id(1), &request(11, 1, 1, &[1]));
+    requests.add_result(id(1), id(11), 1, result(1));
+    assert_eq!(next_results(&mut requests), [1]);
+    requests.disconnected(id(2));
+    assert!(requests.next_reply().is_none());
+    requests.disconnected(id(1));
+    assert!(asks_to_repeat(&mut requests));
+    assert!(requests.receive(id(1), &request(11, 1, 1, &[1])).is_empty());
+    assert_eq!(next_results(&mut requests), [1]);
+}
+
+#[test]
+fn results_of_an_idle_follower_are_freed_but_not_executed_again() {
+    let mut requests = FollowerRequests::default();
+    let results = Bytes::from(vec![b' '; MAX_IDLE_BYTES]);
+    let large = ForwardResult {
+        verdict: ForwardOutcome::Results(results.clone()),
+        ..result(1)
+    };
+    requests.receive(id(1), &request(11, 1, 1, &[1]));
+    requests.add_result(id(1), id(11), 1, large);
+    assert_eq!(next_results(&mut requests), [1]);
+    (0..MAX_IDLE_TICKS).for_each(|_| requests.tick(1));
+    assert!(!results.is_unique());
+    requests.tick(1);
+    assert!(results.is_unique());
+    assert!(requests.receive(id(1), &request(11, 1, 1, &[1])).is_empty());
+    let (_, reply) = requests.next_reply().expect("a reply");
+    let dropped = ForwardOutcome::Results(DROPPED_RESULTS.into());
+    assert_eq!(reply.all[0].verdict, dropped);
+    assert_eq!(
+        requests.receive(id(1), &request(11, 1, 2, &[2])),
+        [2].into()
+    );
+    requests.tick(2);
+    assert!(requests.followers.is_empty());
 }
 
 #[test]
@@ -153,14 +180,14 @@ fn unreceived_results_limit_new_transactions() {
         assert!(requests.add_result(a, incarnation, 1, large(number)));
     }
     assert!(requests.receive(a, &request(11, 1, 1, &[5])).is_empty());
-    assert!(requests.has_rejected(a, id(11)));
+    assert!(requests.followers[&(a, incarnation)].must_repeat);
     // The follower has received two of the results.
     let new = requests.receive(a, &request(11, 1, 3, &[5, 6]));
     assert_eq!(new, [5, 6].into());
     let numbers: Vec<u64> = (3..MAX_REMEMBERED as u64 + 10).collect();
     let new = requests.receive(a, &request(11, 1, 3, &numbers));
     assert_eq!(new.last(), Some(&(MAX_REMEMBERED as u64 + 2)));
-    assert!(requests.has_rejected(a, id(11)));
+    assert!(requests.followers[&(a, incarnation)].must_repeat);
 }
 
 #[test]
