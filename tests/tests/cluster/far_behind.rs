@@ -10,7 +10,10 @@ use ovn_ic_db_tests::cluster::contents::contents;
 use ovn_ic_db_tests::cluster::history::Rows;
 use ovn_ic_db_tests::cluster::rows::Tables;
 use ovn_ic_db_tests::cluster::status::error_in;
-use ovn_ic_db_tests::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, under_workload};
+use ovn_ic_db_tests::cluster::stranger::memory;
+use ovn_ic_db_tests::cluster::{
+    Cluster, Kind, Options, Plan, Wiring, Workload, run, under_workload,
+};
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::{Value, json};
@@ -263,6 +266,54 @@ fn disconnected_follower_receives_large_snapshot() -> Result<()> {
         let again = Watcher::start(cluster, follower, &known, Rows::new())?;
         ensure!(!again.resumed, "resumed across the snapshot");
         ensure!(again.rows == expected, "{} rows", again.rows.len());
+        Ok(())
+    })
+}
+
+/// Few entries can be large. Members compact and purge them without a command, but keep the last ones for a follower.
+#[test]
+fn log_in_memory_is_limited_in_bytes() -> Result<()> {
+    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    run(&options, |cluster| {
+        let leader = cluster.wait_for_leader(SIDE, |_| true)?;
+        let follower = (leader + 1) % 3;
+        let mut client = connect(cluster, leader)?;
+        let row = json!({"transit_switch": MARK, "tunnel_key": FIRST_KEY});
+        let insert = json!({"op": "insert", "table": TABLE, "row": row});
+        client.transact(SIDE.database(), &[insert])?;
+        let mut replace = |mebibytes: std::ops::Range<usize>| -> Result<()> {
+            for number in mebibytes {
+                let text = format!("{number}{}", "x".repeat(1 << 20));
+                let row = json!({"external_ids": ["map", [["k", text]]]});
+                let update = json!({"op": "update", "table": TABLE, "where": [], "row": row});
+                ensure!(client.transact(SIDE.database(), &[update])? == [json!({"count": 1})]);
+            }
+            Ok(())
+        };
+        let mut snapshots_after = |cluster: &mut Cluster, missed| -> Result<usize> {
+            let (before, _) = snapshots(cluster, follower)?;
+            cluster.node_mut(follower).kill9()?;
+            replace(missed)?;
+            for node in cluster.working() {
+                wait_for("the end of a compaction", TIMEOUT, || {
+                    let node = cluster.node(node);
+                    Ok(node.control(SIDE, "ovsdb-server/compact", &[]).ok())
+                })?;
+            }
+            cluster.start(follower)?;
+            cluster.wait_until_whole()?;
+            let expected = rows(cluster, leader)?;
+            wait_for("the follower's rows", TIMEOUT, || {
+                Ok((rows(cluster, follower)? == expected).then_some(()))
+            })?;
+            Ok(snapshots(cluster, follower)?.0 - before)
+        };
+        ensure!(snapshots_after(cluster, 0..16)? == 0);
+        ensure!(snapshots_after(cluster, 16..256)? > 0);
+        for pid in (0..3).flat_map(|number| cluster.node(number).pids()) {
+            let (peak, _) = memory(pid)?;
+            ensure!(peak < 220 << 20, "{} MiB were resident", peak >> 20);
+        }
         Ok(())
     })
 }

@@ -92,6 +92,17 @@ impl Entries {
         self.entries.iter().skip(skipped).cloned().collect()
     }
 
+    /// Returns the lowest index after which the entries in memory up to `index` have at most `max_bytes` together.
+    pub fn start_of_last_bytes(&self, index: Index, max_bytes: usize) -> Index {
+        let count = self.entries.partition_point(|entry| entry.index <= index);
+        let mut bytes = 0_usize;
+        let first_excess = self.entries.range(..count).rev().find(|entry| {
+            bytes = bytes.saturating_add(size(entry));
+            bytes > max_bytes
+        });
+        first_excess.map_or(self.preceding.index, |entry| entry.index)
+    }
+
     /// Returns all entries in order.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<Entry>> {
         self.entries.iter()
@@ -296,6 +307,15 @@ mod tests {
             index: u64::MAX,
         });
         assert!(full.push(entry(1, 0)).is_err());
+    }
+
+    #[test]
+    fn last_bytes_end_at_the_index_and_contain_whole_entries() {
+        let (entries, one) = (log(5, 10), size(&entry(2, 6)));
+        let start = |index, bytes| entries.start_of_last_bytes(index, bytes);
+        assert_eq!([start(12, 3 * one), start(12, 3 * one - 1)], [9, 10]);
+        assert_eq!([start(12, one - 1), start(12, usize::MAX)], [12, 5]);
+        assert_eq!([start(3, 0), start(99, one)], [5, 14]);
     }
 
     proptest! {

@@ -8,6 +8,9 @@
 //! 3. Only then does openraft learn of the snapshot and purge entries from memory. A follower that lacks purged entries
 //!    gets a snapshot instead.
 //!
+//! All entries after the file's snapshot are in memory, and some before it. Both parts are limited by
+//! [`max_log_size`]: the first by an early compaction, the second by the purge.
+//!
 //! After a failed file was reopened, the rows can be ahead of the log. They are not written then: the members and the
 //! term of that index are not known yet. The state machine provides the file's own snapshot, and nothing happens.
 
@@ -20,19 +23,35 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-use super::raft_instance::{MAX_RETAINED_ENTRIES, RaftInstance};
+use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember};
 use crate::database_snapshot::now;
+use crate::entry::Index;
 use crate::file::StoreError;
 use crate::file::create::write_data;
-use crate::raft::state_machine::purge_through;
+use crate::raft::LogId;
 
-/// Schedule and state of compactions. The schedule follows the rules of `ovsdb-server`.
+/// Minimum of [`max_log_size`], in bytes.
+const MIN_LOG_SIZE: u64 = 32 << 20;
+/// Time to wait for openraft to learn of a snapshot. After it, entries stay in memory until the next compaction.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the size of the entries that stay in memory on either side of a snapshot of this size, in bytes. More than
+/// the snapshot's own size would take longer to send than the snapshot. With less, compactions would write more than
+/// the transactions do.
+fn max_log_size(snapshot: u64) -> u64 {
+    snapshot.max(MIN_LOG_SIZE)
+}
+
+/// Schedule and state of compactions. The schedule follows the rules of `ovsdb-server`, but a long log does not wait for
+/// it.
 pub(super) struct CompactionState {
     schedule: Mutex<CompactionSchedule>,
     /// Start of the schedule's time.
     started: Instant,
     running: AtomicBool,
+    /// Whether the last compaction has failed. Only the schedule starts the next one then.
+    has_failed: AtomicBool,
     /// End of the last successful compaction, or `None` if there was none.
     last: Mutex<Option<Instant>>,
 }
@@ -45,11 +64,13 @@ impl CompactionState {
             schedule: Mutex::new(schedule),
             started,
             running: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
             last: Mutex::default(),
         }
     }
 
     fn finished(&self, succeeded: bool) {
+        self.has_failed.store(!succeeded, Ordering::Relaxed);
         let mut schedule = self.schedule.lock();
         schedule.finished(self.started.elapsed(), succeeded, random());
     }
@@ -73,7 +94,11 @@ impl RunningMember {
             status.base,
             random(),
         );
-        if due {
+        let is_long = status.size.saturating_sub(status.base) > max_log_size(status.base)
+            && !self.compaction.has_failed.load(Ordering::Relaxed);
+        // Entries that are not applied cannot be compacted, however long they are.
+        let applied = instance.shared.last().index;
+        if due || is_long && (instance.store.snapshot()).is_some_and(|own| own.index < applied) {
             let (member, instance) = (self.clone(), instance.clone());
             tokio::spawn(async move {
                 if let Err(error) = member.compact(&instance).await {
@@ -90,8 +115,11 @@ impl RunningMember {
         }
         let before = instance.store.status().size;
         let result = compact(instance).await;
-        self.compaction.running.store(false, Ordering::Release);
+        if let Ok(index) = result {
+            purge(instance, index).await;
+        }
         self.compaction.finished(result.is_ok());
+        self.compaction.running.store(false, Ordering::Release);
         if let Ok(index) = result {
             *self.compaction.last.lock() = Some(Instant::now());
             let after = instance.store.status().size;
@@ -106,8 +134,31 @@ impl RunningMember {
     }
 }
 
-/// Replaces the file by one that starts with a new snapshot, and purges older entries from memory. Returns the index of
-/// the snapshot.
+/// Removes entries from memory that the file's snapshot at `index` includes, except for the last ones.
+///
+/// An `ovsdb-server` confirms a snapshot that ends within its log, but does not install it. If the end of that log
+/// conflicts with purged entries, it gets the newest snapshot every second until one ends after its log. That
+/// takes more uncommitted entries there than were written since, and a former leader has only one transaction.
+async fn purge(instance: &RaftInstance, index: Index) {
+    let raft = &instance.raft;
+    // The triggers fail only if openraft has stopped. There is nothing left to purge then.
+    let _ = raft.trigger().snapshot().await;
+    // openraft builds the snapshot on another task, and then purges by the number of entries. Until then, it would
+    // purge no further than the previous snapshot.
+    let wait = raft.wait(Some(SNAPSHOT_TIMEOUT));
+    let is_known = |id: Option<LogId>| id.is_some_and(|id| id.index >= index);
+    let known = wait.metrics(|metrics| is_known(metrics.snapshot), "snapshot");
+    if known.await.is_err() {
+        return;
+    }
+    let max_bytes = max_log_size(instance.store.status().base);
+    let max_bytes = usize::try_from(max_bytes).unwrap_or(usize::MAX);
+    let through = instance.store.start_of_last_bytes(index, max_bytes);
+    let _ = raft.trigger().purge_log(through).await;
+    instance.store.retire_through(through);
+}
+
+/// Replaces the file by one that starts with a new snapshot. Returns the index of the snapshot.
 async fn compact(instance: &RaftInstance) -> Result<u64, String> {
     let snapshot = match instance.raft.get_snapshot().await {
         Ok(Some(current)) => current.snapshot,
@@ -149,10 +200,6 @@ async fn compact(instance: &RaftInstance) -> Result<u64, String> {
             .is_some_and(|own| own.index >= index),
         "the file has the snapshot before entries are purged"
     );
-    // Both calls fail only if openraft has stopped. There is nothing left to update then.
-    let _ = instance.raft.trigger().snapshot().await;
-    let purge = purge_through(index, MAX_RETAINED_ENTRIES);
-    let _ = instance.raft.trigger().purge_log(purge).await;
     Ok(index)
 }
 

@@ -232,6 +232,10 @@ impl PeerNetwork {
         {
             tokio::time::sleep_until(at + SNAPSHOT_RESEND_INTERVAL).await;
         }
+        // Encoding takes long, and openraft tries again for as long as the peer is down.
+        if !self.wire.peers.is_connected(self.target) {
+            return Err(RpcFailure::NotConnected);
+        }
         let own_term = vote.leader_id.term;
         let body = self.wire.snapshot_message(own_term, snapshot).await;
         let key = ReplyKey::Snapshot { index, term };

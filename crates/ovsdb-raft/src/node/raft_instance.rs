@@ -37,8 +37,9 @@ const VOTE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Maximum number of entries in an append request. Further entries follow in the next one. The size in bytes is
 /// limited, too.
 const MAX_ENTRIES_PER_REQUEST: u64 = 2048;
-/// Number of entries before the end of a snapshot that stay in memory. A follower that lags by more gets the snapshot.
-pub(super) const MAX_RETAINED_ENTRIES: u64 = 4096;
+/// Maximum number of entries before the end of a snapshot that stay in memory. A follower that lags by more gets the
+/// snapshot. `compaction.rs` limits their size.
+const MAX_RETAINED_ENTRIES: u64 = 4096;
 
 /// Queues of append requests by sender. Non-members share the queue of `None`.
 type Appends = std::collections::HashMap<Option<ServerId>, mpsc::Sender<(Message, MessageMemory)>>;

@@ -164,6 +164,12 @@ impl AppendTransport for Replication {
     type Sent = PendingAppend;
 
     fn send(&self, request: Request) -> Result<PendingAppend, RPCError<TypeConfig>> {
+        // openraft purges nothing that a running stream has yet to send. A follower that is slower than the writes would
+        // keep the whole log in memory. After a failure it gets a snapshot.
+        if (request.entries.first()).is_some_and(|first| self.store.is_retired(first.log_id.index))
+        {
+            return Err(RpcFailure::Failed("the peer is too far behind".to_owned()).into());
+        }
         if let Some(last) = request.entries.last() {
             self.follower.lock().on_sent(last.log_id.index);
         }

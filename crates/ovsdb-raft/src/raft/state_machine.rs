@@ -11,7 +11,7 @@ use tokio::sync::{Notify, oneshot};
 
 use super::types::{ApplyResponse, LogId, TypeConfig, from_raft, membership_of};
 use crate::database_snapshot::DatabaseSnapshot;
-use crate::entry::{Entry, Index, Payload, Servers, Term};
+use crate::entry::{Entry, Payload, Servers, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
 use crate::file::{Position, SnapshotMeta, Store, StoreError};
 use crate::replica::Replica;
@@ -360,9 +360,4 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             snapshot,
         })
     }
-}
-
-/// Returns the index up to which entries can be purged, so that `keep` entries before the end of the snapshot remain.
-pub fn purge_through(snapshot: Index, keep: u64) -> Index {
-    snapshot.saturating_sub(keep)
 }

@@ -46,5 +46,6 @@ pub(super) fn log_data(changes: &Changes, comment: Option<&str>) -> Bytes {
         data.extend_from_slice(b"null");
     }
     data.push(b']');
-    data.into()
+    // The entry stays in memory until a compaction, which counts only its length.
+    data.into_boxed_slice().into()
 }

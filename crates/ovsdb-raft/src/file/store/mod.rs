@@ -12,6 +12,7 @@ mod state;
 mod write;
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ovsdb_file::{Log, LogError, Options, Status, WriteCallback};
@@ -73,6 +74,8 @@ struct Inner {
     state: Mutex<StoreState>,
     /// Notified when the store may have stopped being [busy](StoreError::Busy).
     replaced: Notify,
+    /// Index up to which entries are no longer sent to followers, or 0 if all are.
+    retired: AtomicU64,
 }
 
 impl Inner {
@@ -149,6 +152,11 @@ impl Store {
         self.state().entries.range(range, max_bytes)
     }
 
+    /// Returns the lowest index after which the entries in memory up to `index` have at most `max_bytes` together.
+    pub fn start_of_last_bytes(&self, index: Index, max_bytes: usize) -> Index {
+        self.state().entries.start_of_last_bytes(index, max_bytes)
+    }
+
     /// Returns the entry at `index`, if it is in memory.
     pub fn get(&self, index: Index) -> Option<Arc<Entry>> {
         self.state().entries.get(index).cloned()
@@ -214,6 +222,16 @@ impl Store {
     /// Checks the file as [`Log::check`] does.
     pub fn check(&self) {
         self.inner.log.check();
+    }
+
+    /// Notes that the entries up to `through` are to be purged even if a follower is still receiving them.
+    pub fn retire_through(&self, through: Index) {
+        self.inner.retired.fetch_max(through, Ordering::Relaxed);
+    }
+
+    /// Returns whether followers must get a snapshot instead of the entry at `index`.
+    pub fn is_retired(&self, index: Index) -> bool {
+        index <= self.inner.retired.load(Ordering::Relaxed)
     }
 
     /// Removes entries up to `through` from memory if the snapshot in the file includes them. Returns the position

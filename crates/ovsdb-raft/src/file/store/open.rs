@@ -144,6 +144,7 @@ impl ClusterFile {
                 options,
                 state: Mutex::new(state),
                 replaced: tokio::sync::Notify::new(),
+                retired: Default::default(),
             }),
         };
         Ok((store, snapshot))
