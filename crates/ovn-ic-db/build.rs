@@ -1,4 +1,4 @@
-//! Adds the commit to the version, and links jemalloc's one setting into the program.
+//! Adds the commit to the version, and links jemalloc's settings into the program.
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,11 @@ use std::{env, fs};
 /// Freed memory returns to the system after 0.1 s instead of 10 s. A growing message buffer frees several times its
 /// final size, so with the default, peers that send endless messages triple the peak.
 ///
-/// The setting is linked in, as `cargo install --git` does not read the Cargo configuration of the sources.
-const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100";
+/// Buffers from 256 KiB on share one arena, where any thread can reuse them. `src/allocator.rs` can have them returned
+/// at once.
+///
+/// The settings are linked in, as `cargo install --git` does not read the Cargo configuration of the sources.
+const JEMALLOC_SETTINGS: &str = "dirty_decay_ms:100,oversize_threshold:262144";
 
 /// Number of characters of the commit in the version.
 const COMMIT_LENGTH: usize = 12;

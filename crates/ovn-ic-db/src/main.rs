@@ -3,6 +3,7 @@
 //! `commands` has one module for each command, named as it is typed. `run` starts a node (the crate `ic-node`). The others
 //! are clients of a running server, or work on database files.
 
+mod allocator;
 mod client;
 mod command_line;
 mod commands;
@@ -21,15 +22,11 @@ use ovsdb_daemon::program;
 
 use command_line::CommandLine;
 
-/// Returns the memory of deleted rows to the system, on a background thread. The allocator of glibc keeps most of it,
-/// and with mimalloc a row takes up to twice the memory. `build.rs` has the setting.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 /// Name of the command, and of a link to this program, that takes the options of `ovsdb-server`.
 const SERVER_COMMAND: &str = "ovsdb-server";
 
 fn main() -> ExitCode {
+    ovsdb_server::memory::set_pressure_handler(allocator::return_memory_at_once);
     program::end(command())
 }
 

@@ -14,6 +14,10 @@ const LARGE_VALUE: usize = 4 << 10;
 const PARSED_VALUE: usize = 72;
 /// Upper bound of the copies of a text that is not UTF-8: each invalid byte becomes three, also in an error's details.
 const INVALID_TEXT_COPIES: usize = 7;
+/// Length of results from which on the copy counts that is made when their buffer grows, in bytes.
+const LARGE_RESULTS: usize = 256 << 10;
+/// Room that large results have for the next row besides its large values, in bytes.
+const ROW_ROOM: usize = 16 << 10;
 
 /// The memory that some work needs, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,6 +28,8 @@ pub struct Demand {
     pub results: usize,
     /// Length of the record that the changes will become.
     pub record: usize,
+    /// Length of the results that exist twice while they move to a larger buffer.
+    pub copy: usize,
 }
 
 /// A function that grants a demand in place of the previous one, or returns the error for the client.
@@ -63,7 +69,8 @@ impl<'a> Meter<'a> {
     pub(crate) fn require(&mut self, demand: Demand) -> Result<(), Error> {
         let change = demand.data.abs_diff(self.granted.data)
             + demand.results.abs_diff(self.granted.results)
-            + demand.record.abs_diff(self.granted.record);
+            + demand.record.abs_diff(self.granted.record)
+            + demand.copy.abs_diff(self.granted.copy);
         if change >= STEP
             && let Some(grant) = &mut self.grant
         {
@@ -71,6 +78,19 @@ impl<'a> Meter<'a> {
             self.granted = demand;
         }
         Ok(())
+    }
+
+    /// Sets the demand of work that is about to append a row to its results in `out`, and makes room for the row.
+    ///
+    /// Equal requests of many clients outgrow their buffers at the same time, so the copies can double their memory.
+    #[inline]
+    pub(crate) fn require_row(&mut self, demand: Demand, out: &mut Vec<u8>) -> Result<(), Error> {
+        let (copy, needed) = (out.len(), demand.results + ROW_ROOM);
+        if copy >= LARGE_RESULTS && needed > out.capacity() {
+            self.require(Demand { copy, ..demand })?;
+            out.reserve(needed - copy);
+        }
+        self.require(demand)
     }
 
     /// Sets the demand of work that only needs data.
@@ -103,4 +123,28 @@ pub(crate) fn parsing_memory(json: Json<'_>) -> usize {
         1 + usize::from(text.contains(&b'\\'))
     };
     text.len() * copies + json.value_count() * PARSED_VALUE
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_buffer_grows_only_after_its_copy_is_granted() {
+        const LIMIT: usize = 3 << 20;
+        let mut grant = |demand: Demand| match demand.results + demand.copy <= LIMIT {
+            true => Ok(()),
+            false => Err(Error::new(ovsdb::Tag::ResourcesExhausted, "")),
+        };
+        let (mut meter, mut out) = (Meter::new(&mut grant), Vec::with_capacity(1 << 20));
+        let demand = |out: &[u8]| Demand {
+            results: out.len(),
+            ..Demand::default()
+        };
+        while meter.require_row(demand(&out), &mut out).is_ok() {
+            out.extend_from_slice(&[0; 1000]);
+        }
+        assert_eq!(out.capacity(), 2 << 20);
+        assert!(out.len() + ROW_ROOM > out.capacity());
+    }
 }

@@ -209,6 +209,30 @@ fn clients_that_do_not_read_give_way_to_one_that_does() -> Result<()> {
     })
 }
 
+/// Their buffers grow at the same time, and each step leaves a copy and freed memory behind.
+#[test]
+fn concurrent_large_replies_keep_resident_memory_near_the_limit() -> Result<()> {
+    const LIMIT: u64 = 128 * MIB;
+    let server = start(&LIMIT.to_string())?;
+    // With this many rows, each transaction has a thread of its own.
+    let params = [vec![json!("d")], vec![select(); 30]].concat();
+    let selects = request(0, "transact", params.into());
+    let before = server.resident_bytes()?;
+    let mut clients = crowd(&server, 30, |_| selects.clone())?;
+    wait_for_log(&server, "memory limit of 128 MiB for all sessions")?;
+    Witness::start(&server)?.check()?;
+    for client in &mut clients {
+        // The reply, a refusal or the end of the connection shows that the server has done its work.
+        let _ = client.receive();
+    }
+    let (peak, _) = memory(server.pid().context("the server has exited")?)?;
+    let grown = peak.saturating_sub(before);
+    ensure!(grown < LIMIT / 4 * 5, "memory grew by {} MiB", grown / MIB);
+    wait_for("freed memory", Duration::from_secs(30), || {
+        Ok((server.resident_bytes()? < before + LIMIT / 8).then_some(()))
+    })
+}
+
 /// Replaces a value of 2 MiB.
 fn replace_large_value(server: &Server, number: usize) -> Result<Vec<Value>> {
     let text = format!("{number}{}", "y".repeat(2 << 20));

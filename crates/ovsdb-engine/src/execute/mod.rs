@@ -226,7 +226,7 @@ impl Execution<'_, '_, '_> {
         Demand {
             data: self.draft.memory(self.request_size),
             results: self.reply.length(),
-            record: 0,
+            ..Demand::default()
         }
     }
 

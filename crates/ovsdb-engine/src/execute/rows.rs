@@ -89,7 +89,7 @@ impl Execution<'_, '_, '_> {
         out.extend_from_slice(b"{\"rows\":[");
         for (position, row) in rows.iter().enumerate() {
             demand.results = out.len() + row.values(columns).map(large_text_size).sum::<usize>();
-            self.meter.require(demand)?;
+            self.meter.require_row(demand, out)?;
             if position > 0 {
                 out.push(b',');
             }

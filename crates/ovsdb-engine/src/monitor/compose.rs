@@ -220,10 +220,16 @@ impl Composer<'_> {
         old: Option<&Row>,
         new: Option<&Row>,
     ) -> Result<(), Error> {
-        updates.meter.require(Demand {
+        let demand = Demand {
             results: updates.out.len() + self.large_values_size(old, new),
             ..Demand::default()
-        })?;
+        };
+        match kind {
+            // A server encodes few initial replies at a time, when there is room. Their copies must not displace the
+            // replies that other clients are reading.
+            Select::INITIAL => updates.meter.require(demand)?,
+            _ => updates.meter.require_row(demand, &mut updates.out)?,
+        }
         let out = updates.row(&self.schema.name, &uuid);
         match self.format {
             UpdateFormat::Update => self.row_update(out, kind, old, new),

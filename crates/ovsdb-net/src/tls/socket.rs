@@ -13,9 +13,6 @@ use tokio_rustls::{client, server};
 use crate::tls::certificate::common_name_of;
 use crate::tls::endpoint::classify_error;
 
-/// The maximum number of encrypted bytes that the connection buffers.
-const MAX_BUFFERED: usize = 64 << 10;
-
 /// A TLS connection after its handshake.
 #[derive(Debug)]
 pub struct TlsSocket {
@@ -118,8 +115,11 @@ impl State {
 }
 
 impl TlsSocket {
+    /// The maximum number of encrypted bytes that the connection buffers.
+    pub const MAX_BUFFERED: usize = 64 << 10;
+
     fn new(socket: TcpStream, mut connection: Connection) -> TlsSocket {
-        connection.set_buffer_limit(Some(MAX_BUFFERED));
+        connection.set_buffer_limit(Some(Self::MAX_BUFFERED));
         TlsSocket {
             socket,
             state: Mutex::new(State {

@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use super::account::Holder;
-use super::{Account, ClientMemory, Limit};
+use super::{Account, ClientMemory, Limit, PRESSURE_HANDLER};
 
 /// Memory of an ordinary session, in bytes. A session that holds no more is evicted only after all larger ones.
 pub(super) const SMALL: usize = 32 << 10;
@@ -46,6 +46,13 @@ impl ClientMemory {
         };
         if account.eviction().is_some() || has_limit && used > Limit::Session.part_of(total) {
             return Err(Limit::Session);
+        }
+        // Growing buffers leave as much freed memory behind as they hold, and more when requests follow each other.
+        if bytes > SMALL
+            && self.used() > total / 4
+            && let Some(handler) = PRESSURE_HANDLER.get()
+        {
+            handler();
         }
         if self.used() <= total {
             return Ok(());

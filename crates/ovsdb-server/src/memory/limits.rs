@@ -28,7 +28,7 @@ impl MemoryConfig {
     pub(super) fn total(&self, databases: usize) -> usize {
         self.limit.unwrap_or_else(|| {
             let wanted = DEFAULT_LIMIT.max(databases.saturating_mul(DATABASE_FACTOR));
-            // A quarter is for the copies of growing buffers, and for memory that is freed but still resident.
+            // A quarter is for the log of a cluster, the history, and memory that is freed but still resident.
             let available =
                 |cgroup: usize| cgroup.saturating_sub(PROGRAM_MEMORY + databases) / 4 * 3;
             let available = self.cgroup.map_or(usize::MAX, available);

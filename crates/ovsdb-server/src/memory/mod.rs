@@ -15,7 +15,7 @@ mod work;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use ovsdb_util::LogRateLimiter;
 use ovsdb_util::counters::LabeledCounters;
@@ -26,6 +26,14 @@ pub use limits::{Limit, MIN_LIMIT, MemoryConfig};
 pub(crate) use shared::{Share, SharedBuffer, SharedReservation};
 pub use work::JobMemory;
 pub(crate) use work::{ExecutedFor, metered};
+
+static PRESSURE_HANDLER: OnceLock<fn()> = OnceLock::new();
+
+/// Sets the function that is called whenever a large reservation grows while clients hold more than a quarter of their
+/// limit. It tells the process's allocator not to keep freed memory, and must not wait. Only the first call has an effect.
+pub fn set_pressure_handler(handler: fn()) {
+    let _ = PRESSURE_HANDLER.set(handler);
+}
 
 /// Memory that only saves work, and is freed before any client is refused.
 pub(crate) trait Cache: Send + Sync {

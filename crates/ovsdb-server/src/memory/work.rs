@@ -51,10 +51,13 @@ impl Reservation {
         let (results_copies, record_copies) = site.copies();
         let mut grant = |demand: Demand| {
             let results = demand.results * results_copies;
-            if results > self.account().memory.limit(Limit::Results) {
+            let max_results = self.account().memory.limit(Limit::Results);
+            if results > max_results {
                 return Err(self.account().refuse(Limit::Results));
             }
-            let needed = base + demand.data + results + demand.record * record_copies;
+            // The longest results must fit into the limit of a session together with their copy.
+            let copy = demand.copy.min(max_results / 4 * 3);
+            let needed = base + demand.data + results + copy + demand.record * record_copies;
             let ahead = MAX_AHEAD.min(needed / 8);
             match (needed..=needed + ahead).contains(&self.bytes()) {
                 true => Ok(()),

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use ovsdb::json::Json;
 use ovsdb::jsonrpc::Framer;
+use ovsdb_net::stream::Stream;
+use ovsdb_net::tls::TlsSocket;
 
 use super::exit::SessionExit;
 use super::{HIGH_WATER, Session};
@@ -21,7 +23,7 @@ const HANDLING_FACTOR: usize = 8;
 
 /// The reservations of a session.
 pub(super) struct SessionMemory {
-    /// For the session itself, and for the IDs and replies of its pending transactions.
+    /// For the session itself, what TLS has encrypted but not sent, and the IDs and replies of its pending transactions.
     pending: Reservation,
     input: Reservation,
     /// For the names of the locks that the client has requested.
@@ -75,6 +77,14 @@ impl Session {
         self.memory.input.count(bytes);
     }
 
+    /// Counts the copy that appending `more` bytes to the input makes of it, if any, until the input is counted again.
+    pub(super) fn count_input_copy(&mut self, more: usize) {
+        if self.input.unhandled() >= LARGE_MESSAGE && !self.input.has_room_for(more) {
+            let bytes = self.input.memory() + self.input.unhandled();
+            self.memory.input.count(bytes);
+        }
+    }
+
     /// Counts a large message while it is handled. Returns false if the session has to end instead.
     pub(super) fn count_message(&mut self, message: Json<'_>) -> bool {
         let bytes = message.memory() + handling_memory(message);
@@ -84,7 +94,11 @@ impl Session {
     }
 
     pub(super) fn count_pending(&mut self) {
-        let bytes = SESSION_SIZE + self.transactions.memory();
+        let encrypted = match *self.stream {
+            Stream::Tls(_) if self.backlog => TlsSocket::MAX_BUFFERED,
+            _ => 0,
+        };
+        let bytes = SESSION_SIZE + encrypted + self.transactions.memory();
         self.memory.pending.count(bytes);
     }
 

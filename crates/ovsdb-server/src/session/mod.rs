@@ -273,7 +273,9 @@ impl Session {
             self.probe.drained(Instant::now());
             self.service.memory.backlog_read(before - self.outbox.len());
         }
-        self.backlog = !self.outbox.is_empty();
+        if std::mem::replace(&mut self.backlog, !self.outbox.is_empty()) != self.backlog {
+            self.count_pending();
+        }
         self.registration.set_backlog(self.outbox.len());
         self.registration
             .set_transactions(self.transactions.count());

@@ -23,11 +23,12 @@ thread_local! {
 
 impl Session {
     pub(super) fn read(&mut self) -> Result<(), SessionExit> {
-        let stream = &self.stream;
-        let input = &mut self.input;
         let count = SCRATCH.with_borrow_mut(|scratch| {
-            let count = stream.try_read(scratch)?;
-            input.push(&scratch[..count]);
+            let count = self.stream.try_read(scratch)?;
+            self.count_input_copy(count);
+            if self.account().eviction().is_none() {
+                self.input.push(&scratch[..count]);
+            }
             Ok(count)
         });
         match count {

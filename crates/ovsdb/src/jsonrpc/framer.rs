@@ -39,6 +39,11 @@ impl Framer {
         self.bytes.extend_from_slice(bytes);
     }
 
+    /// Returns whether [`push`](Self::push) can append this number of bytes without moving to a larger buffer.
+    pub fn has_room_for(&self, bytes: usize) -> bool {
+        bytes <= self.bytes.capacity() - self.bytes.len()
+    }
+
     /// Returns room for one read, which saves the copy of [`push`](Self::push). The room stays allocated, which does not
     /// suit a server with thousands of idle connections.
     pub fn read_buffer(&mut self) -> Limit<&mut Vec<u8>> {
@@ -100,7 +105,10 @@ impl Framer {
         } else {
             self.start = 0;
             let rest = self.bytes[end..].to_vec();
-            Bytes::from(std::mem::replace(&mut self.bytes, rest)).slice(start..end)
+            let mut buffer = std::mem::replace(&mut self.bytes, rest);
+            // Parts of the message may be stored for long, and keep the whole buffer in memory.
+            buffer.truncate(end);
+            Bytes::from(buffer.into_boxed_slice()).slice(start..)
         };
         Ok(Some(Document::from_scanned(&mut self.scanner, text)))
     }
