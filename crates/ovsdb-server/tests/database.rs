@@ -314,7 +314,7 @@ impl CommitLog for ForwardingLog {
     }
 
     /// Returns true, as if the local data could lag behind the source.
-    fn has_forwarded(&self, _: u64) -> bool {
+    fn has_forwarded_before(&self, _: &Job) -> bool {
         true
     }
 
