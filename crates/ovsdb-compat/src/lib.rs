@@ -183,7 +183,8 @@ fn open_log(logging: &Logging, paths: &Paths) -> bool {
         let (path, why) = (path.display(), os_error_text(error));
         tracing::warn!(target: "vlog", "failed to open {path} for logging: {why}");
     }
-    opened.is_ok()
+    // A file whose disk hangs is used later.
+    opened.map_or_else(|error| error.kind() == std::io::ErrorKind::TimedOut, |()| true)
 }
 
 /// Serves until the shutdown is requested or the server fails.

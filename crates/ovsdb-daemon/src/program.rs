@@ -109,6 +109,10 @@ pub fn run(
     server: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
     raise_open_file_limit();
+    ovsdb_raft::failure_test::set_crash_hook(|| {
+        crate::logging::flush();
+        ovsdb_net::runtime_files::remove_all();
+    });
     ovsdb_util::descriptors::set_limit(getrlimit(Resource::Nofile).current);
     let outcome = threads.run(server);
     crate::logging::flush();

@@ -194,7 +194,7 @@ impl RemoteReconciler {
     }
 
     fn has_failed(&self) -> bool {
-        self.remotes.has_failed() || self.state.lock().tls_error.is_some()
+        self.remotes.has_failed() || ovsdb_util::blocking::lock(&self.state).tls_error.is_some()
     }
 
     /// Reconciles whenever a database has changed, until it is cancelled.

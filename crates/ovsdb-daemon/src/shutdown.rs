@@ -52,7 +52,9 @@ impl Signals {
                 _ = self.terminate.recv() => "SIGTERM",
                 _ = self.interrupt.recv() => "SIGINT",
                 _ = self.hang_up.recv() => {
-                    logging.reopen_all();
+                    // A disk that hangs must not delay the other signals.
+                    let logging = logging.clone();
+                    tokio::task::spawn_blocking(move || logging.reopen_all());
                     continue;
                 }
             };

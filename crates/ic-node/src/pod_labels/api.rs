@@ -12,11 +12,13 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use ovsdb_util::blocking::spawn_blocking_work;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, RootCertStore};
 use serde::Deserialize;
 use tokio::net::TcpStream;
+use tokio::sync::Mutex;
 use tokio_rustls::TlsConnector;
 
 use super::failure::Failure;
@@ -36,6 +38,8 @@ const MERGE_PATCH: &str = "application/merge-patch+json";
 /// files again, as Kubernetes replaces them while the program runs.
 pub struct PodApi {
     pod: PodSettings,
+    /// Held while the files are read, so that a disk that hangs takes only one thread.
+    reading: Arc<Mutex<()>>,
 }
 
 /// The part of a pod that is needed here.
@@ -53,7 +57,8 @@ struct Metadata {
 impl PodApi {
     /// Creates the client. Nothing is sent yet.
     pub fn new(pod: PodSettings) -> PodApi {
-        PodApi { pod }
+        let reading = Arc::default();
+        PodApi { pod, reading }
     }
 
     /// Reads the labels (`get`). Returns `None` if they are missing or invalid.
@@ -75,7 +80,13 @@ impl PodApi {
     }
 
     async fn exchange(&self, patch: Option<LeaderLabels>) -> Result<Bytes, Failure> {
-        let account = Account::read(&self.pod)?;
+        let reading = Arc::clone(&self.reading).lock_owned().await;
+        let pod = self.pod.clone();
+        let account = spawn_blocking_work(move || {
+            let _reading = reading;
+            Account::read(&pod)
+        });
+        let account = account.await.map_err(Failure::account)??;
         let api = self.pod.api.as_deref().unwrap_or_default();
         let host = api.rsplit_once(':').map_or(api, |(host, _)| host);
         let host = host.trim_start_matches('[').trim_end_matches(']');

@@ -14,6 +14,7 @@ use ovsdb_raft::file::{Address, FileMembership, Replayed};
 use ovsdb_raft::status::{FileDamage, MemberState, ReadableLog};
 use ovsdb_raft::wire::ClusterId;
 use ovsdb_server::report::{self, DatabaseStatus};
+use ovsdb_util::blocking::run_blocking;
 use ovsdb_util::text::shell_word;
 use tokio::time::{sleep, timeout};
 
@@ -115,7 +116,7 @@ impl DamagedMember {
         };
         let (request, mut logged) = (request_path(&self.path, offset), None);
         loop {
-            if request.exists() {
+            if run_blocking(|| request.exists()) {
                 let turn = match self.readable {
                     Some(log) => self.turn(cluster, log).await,
                     None => Turn::Impossible,
@@ -136,7 +137,8 @@ impl DamagedMember {
     /// Removes the request, as the file is about to be replaced. Returns the offset of the damage, if it is known.
     pub fn withdraw_request(&self) -> Option<u64> {
         // Usually there is none.
-        let _ = std::fs::remove_file(request_path(&self.path, self.offset?));
+        let request = request_path(&self.path, self.offset?);
+        let _ = run_blocking(|| std::fs::remove_file(request));
         self.offset
     }
 

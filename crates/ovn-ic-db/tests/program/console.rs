@@ -1,4 +1,4 @@
-//! Tests that a blocked standard error does not block the server.
+//! Tests that a console or a log file that blocks does not block the server.
 
 use std::fs;
 use std::io::{BufRead, BufReader, pipe};
@@ -6,9 +6,10 @@ use std::process::Stdio;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use rustix::process::Signal;
 use serde_json::json;
 
-use crate::program::{DEADLINE, Program};
+use crate::program::{DEADLINE, Program, tool};
 
 /// Number of requests. Each logs more than a kilobyte, which in total exceeds the capacity of the pipe and the queue.
 const REQUESTS: usize = 8000;
@@ -37,9 +38,7 @@ fn blocked_console_does_not_block_clients() -> Result<()> {
     });
     let log = program.path("log/ovsdb-server-ic-nb.log");
     let dropped_text = " lines for the console were dropped: the reader was too slow";
-    program.wait("the count", |program| {
-        // The count is logged together with the next line.
-        program.client("nb")?.send_bytes(b"no JSON")?;
+    program.wait("the count", |_| {
         let text = fs::read_to_string(&log)?;
         Ok(text.contains(dropped_text).then_some(()))
     })?;
@@ -70,4 +69,21 @@ fn blocked_console_does_not_block_shutdown() -> Result<()> {
     program.stop()?;
     ensure!(begin.elapsed() < Duration::from_secs(20));
     Ok(())
+}
+
+/// Opening a FIFO that nothing reads blocks, as opening a file on a disk that hangs does.
+#[test]
+fn log_file_that_blocks_when_opened_delays_neither_clients_nor_shutdown() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    let log = program.path("log/ovsdb-server-ic-nb.log");
+    fs::remove_file(&log)?;
+    tool("mkfifo", [&log])?;
+    program.signal(Signal::HUP)?;
+    let refused = program.control("nb", &["vlog/reopen"]);
+    let error = format!("{:#}", refused.expect_err("the file cannot be opened"));
+    ensure!(error.contains("its disk does not respond"), "{error}");
+    program.ctl("nb", &["ts-add", "one"])?;
+    program.signal(Signal::HUP)?;
+    program.stop()
 }

@@ -82,6 +82,7 @@ async fn serve_client(
         match reply {
             Ok(reply) => {
                 message_log::sent_text(&Span::current(), &peer, &reply);
+                crate::logging::before_reply();
                 if stream.write_all(&reply).await.is_err() {
                     return;
                 }

@@ -14,6 +14,7 @@ mod line;
 pub mod log_control;
 mod modules;
 pub mod names;
+mod opening;
 mod pattern;
 mod problem;
 mod queue;
@@ -21,14 +22,14 @@ mod rate_limit;
 mod sinks;
 pub mod specification;
 mod syslog;
+mod wait_budget;
 
-use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
-use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use ic_schemas::IcDatabase;
+use ovsdb_util::blocking::run_blocking;
+use tokio::sync::Semaphore;
 use tracing::level_filters::LevelFilter;
 use tracing::span::{Attributes, Id};
 use tracing::subscriber::Interest;
@@ -73,10 +74,18 @@ const ALWAYS_ENABLED: LevelFilter = LevelFilter::WARN;
 const LIBRARY_LEVELS: [(&str, LevelFilter); 2] =
     [("openraft", LevelFilter::OFF), ("hyper", LevelFilter::OFF)];
 
+/// Maximum time that [`flush`] waits for all lines, and for a single one.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+const LINE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Maximum time that [`before_reply`] waits.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// The handle on the log: its levels, patterns and files can be changed at any time.
 #[derive(Clone)]
 pub struct Logging {
     sinks: Arc<Sinks>,
+    /// Limits the threads that open files.
+    openers: Arc<Semaphore>,
 }
 
 /// The log of the process, after [`Logging::start`].
@@ -85,7 +94,17 @@ static GLOBAL: OnceLock<Logging> = OnceLock::new();
 /// Waits until all lines are written, with a time limit for outputs that nothing reads. Returns whether the console
 /// has all its lines. To be called before the process ends, and before a direct write to the console.
 pub fn flush() -> bool {
-    GLOBAL.get().is_none_or(|logging| logging.sinks.flush())
+    GLOBAL.get().is_none_or(Logging::flush)
+}
+
+/// Waits a moment for lines that are not written yet, while other tasks continue. Scripts read the log as soon as they
+/// have the reply to a control command.
+pub(crate) fn before_reply() {
+    if let Some(Logging { sinks, .. }) = GLOBAL.get()
+        && sinks.wait(Duration::ZERO, Duration::ZERO) != (true, true)
+    {
+        run_blocking(|| sinks.wait(REPLY_TIMEOUT, REPLY_TIMEOUT));
+    }
 }
 
 impl Logging {
@@ -103,6 +122,15 @@ impl Logging {
         tracing::subscriber::set_global_default(subscriber)?;
         // It is not set yet: the line above fails for a second log.
         let _ = GLOBAL.set(logging.clone());
+        let print = std::panic::take_hook();
+        // The process may end with the panic. To print it to a console that hangs would block the thread for good.
+        std::panic::set_hook(Box::new(move |panic| match flush() {
+            true => print(panic),
+            false => {
+                tracing::error!("{panic}");
+                flush();
+            }
+        }));
         Ok(logging)
     }
 
@@ -113,55 +141,18 @@ impl Logging {
     ) -> (Self, impl Subscriber + Send + Sync) {
         let sinks = Arc::new(Sinks::new(levels, shape, per_database));
         let subscriber = Registry::default().with(LineLayer(Arc::clone(&sinks)));
-        (Logging { sinks }, subscriber)
+        let openers = Arc::new(Semaphore::new(opening::MAX_OPENERS));
+        (Logging { sinks, openers }, subscriber)
     }
 
-    /// Opens the log file of a database, or the only log file of a process without `per_database` (`None`).
-    ///
-    /// # Errors
-    /// If the file cannot be opened. The log continues as before, and [`Logging::reopen`] tries the path again.
-    pub fn open(&self, database: Option<IcDatabase>, path: &Path) -> io::Result<()> {
-        let state = &self.sinks.file(database).state;
-        let opened = append_to(path);
-        let mut log = state.lock();
-        log.path = Some(path.to_owned());
-        let opened = opened?;
-        let was_open = log.file.is_some();
-        if log.file.as_ref().is_some_and(|old| is_same(old, &opened)) {
-            return Ok(());
+    /// See [`flush`].
+    fn flush(&self) -> bool {
+        let wait = || self.sinks.wait(FLUSH_TIMEOUT, LINE_TIMEOUT);
+        match wait() {
+            // The last lines may have been followed by the number of dropped ones.
+            (true, true) => wait().0,
+            (console, _) => console,
         }
-        drop(log);
-        let db = database.map(IcDatabase::short);
-        if was_open {
-            tracing::info!(db, "closing log file");
-        }
-        state.lock().file = Some(Arc::new(opened));
-        tracing::info!(db, "opened log file {}", path.display());
-        Ok(())
-    }
-
-    /// Reopens a log file after log rotation has renamed it (`vlog/reopen`). Returns `None` if there is no log file.
-    pub fn reopen(&self, database: Option<IcDatabase>) -> Option<io::Result<()>> {
-        // The path is copied, so that the lock is not held while the file is opened.
-        let path = self.sinks.file(database).state.lock().path.clone()?;
-        Some(self.open(database, &path))
-    }
-
-    /// Reopens all log files, for SIGHUP. Logs failures.
-    pub fn reopen_all(&self) {
-        for file in &self.sinks.files {
-            if let Some(Err(error)) = self.reopen(file.database) {
-                tracing::warn!("cannot reopen the log file: {error}");
-            }
-            if file.database.is_none() {
-                return;
-            }
-        }
-    }
-
-    /// Closes a log file (`vlog/close`).
-    pub fn close(&self, database: Option<IcDatabase>) {
-        self.sinks.file(database).state.lock().file = None;
     }
 
     /// Starts to send messages to syslog, with the values of `--syslog-method` (default `libc`) and `--syslog-target`.
@@ -221,20 +212,6 @@ impl Logging {
         change(&self.sinks);
         tracing::callsite::rebuild_interest_cache();
     }
-}
-
-/// Opens a file for appending. The group can read it, as a log file of `ovsdb-server`.
-fn append_to(path: &Path) -> io::Result<File> {
-    OpenOptions::new()
-        .append(true)
-        .create(true)
-        .mode(0o640)
-        .open(path)
-}
-
-fn is_same(one: &File, other: &File) -> bool {
-    let inode = |file: &File| file.metadata().map(|data| (data.dev(), data.ino())).ok();
-    inode(one).is_some_and(|one| Some(one) == inode(other))
 }
 
 /// The `tracing` layer that turns each event into a line for the destinations.

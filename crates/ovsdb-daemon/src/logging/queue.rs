@@ -1,8 +1,10 @@
-//! The queue in front of an output where a write can block, as for a pipe that nothing reads. A thread writes its
-//! lines, so that the threads that log never wait. Lines for a regular file are written directly.
+//! The queue in front of the console or a log file. A thread writes its lines, as any write can block: on a pipe that
+//! nothing reads, and on a disk that hangs.
 //!
-//! The queue is bounded. Lines that find it full are dropped, and their number is logged once there is room again.
+//! The queue is bounded. Lines that find it full or cannot be written are dropped, and their number is logged once lines
+//! are written again.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, Write};
@@ -10,7 +12,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
-use rustix::fs::{FileType, fstat};
 use rustix::io::Errno;
 
 /// Maximum number of queued lines. When reached, more lines are dropped.
@@ -19,10 +20,11 @@ const MAX_LINES: usize = 8192;
 const MAX_BYTES: usize = 4 << 20;
 /// Factor of both limits for errors: the last one is the reason why the program ends.
 const ERROR_LIMIT_FACTOR: usize = 2;
-/// Maximum time that [`LineQueue::flush`] waits for a single line to be written.
-const LINE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Maximum time that [`LineQueue::flush`] waits for all lines.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
+
+thread_local! {
+    /// Whether this thread writes the lines of a queue. It logs, too, and must not wait for itself.
+    static IS_WRITER: Cell<bool> = const { Cell::new(false) };
+}
 
 #[derive(Debug, Clone)]
 pub(crate) enum LineOutput {
@@ -32,23 +34,12 @@ pub(crate) enum LineOutput {
 }
 
 impl LineOutput {
-    /// Returns whether a write can block until another process reads.
-    fn may_block(&self) -> bool {
-        let found = match self {
-            LineOutput::Console => fstat(rustix::stdio::stderr()),
-            LineOutput::File(file) => fstat(file),
-        };
-        let kind = found.map(|found| FileType::from_raw_mode(found.st_mode));
-        !kind.is_ok_and(|kind| kind == FileType::RegularFile)
-    }
-
-    /// Writes a line. Ignores errors, such as that of a full disk: the line is lost, and the next one is tried again.
-    fn write(&self, line: &str) {
-        let _ = match self {
+    fn write(&self, line: &str) -> io::Result<()> {
+        match self {
             // Not by `std::io::stderr`: another thread may hold its lock for long in a write that blocks.
             LineOutput::Console => write_console(line.as_bytes()),
             LineOutput::File(file) => (&**file).write_all(line.as_bytes()),
-        };
+        }
     }
 }
 
@@ -66,58 +57,65 @@ fn write_console(mut bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// The queue of one destination. It has no thread until a line has to wait.
-#[derive(Debug)]
+/// The queue of one destination. It has no thread until the first line.
 pub(crate) struct LineQueue {
     queue: Arc<Queue>,
 }
 
-#[derive(Debug)]
 struct Queue {
     state: Mutex<State>,
-    changed: Condvar,
+    has_lines: Condvar,
+    has_written: Condvar,
+    /// Logs the number of dropped lines.
+    report_dropped: Box<dyn Fn(u64) + Send + Sync>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     lines: VecDeque<(LineOutput, String)>,
     bytes: usize,
     /// Whether the writing thread has been started.
     has_thread: bool,
-    /// Whether the thread is writing a line, which it has removed from the queue.
-    writing: bool,
-    /// The number of lines that the thread has written.
-    written: u64,
-    /// The number of lines that found the queue full since [`LineQueue::take_dropped`] returned it last.
+    /// Since when the thread has been writing a line, which it has removed from the queue. `None` if it is not.
+    writing_since: Option<Instant>,
+    /// The number of lines that were queued, and of those that the thread has finished with.
+    queued: u64,
+    finished: u64,
+    /// The number of lines that were dropped since the last report.
     dropped: u64,
 }
 
 impl LineQueue {
-    pub(crate) fn new() -> LineQueue {
+    pub(crate) fn new(report_dropped: impl Fn(u64) + Send + Sync + 'static) -> LineQueue {
         LineQueue {
             queue: Arc::new(Queue {
                 state: Mutex::default(),
-                changed: Condvar::new(),
+                has_lines: Condvar::new(),
+                has_written: Condvar::new(),
+                report_dropped: Box::new(report_dropped),
             }),
         }
     }
 
-    /// Writes a line directly if this cannot block, otherwise queues it. Errors have a larger limit (`is_error`).
-    pub(crate) fn put(&self, output: &LineOutput, line: String, is_error: bool) {
-        if !output.may_block() {
-            return output.write(&line);
-        }
+    /// Queues a line. Errors have a larger limit (`is_error`).
+    pub(crate) fn put(&self, output: LineOutput, line: String, is_error: bool) {
         let mut state = self.queue.state.lock();
         let factor = if is_error { ERROR_LIMIT_FACTOR } else { 1 };
         let full = state.lines.len() >= factor * MAX_LINES
             || state.bytes.saturating_add(line.len()) > factor * MAX_BYTES;
         if full || !self.start_thread(&mut state) {
-            state.dropped += 1;
+            state.dropped += u64::from(!line.is_empty());
             return;
         }
         state.bytes += line.len();
-        state.lines.push_back((output.clone(), line));
-        self.queue.changed.notify_all();
+        state.queued += 1;
+        state.lines.push_back((output, line));
+        self.queue.has_lines.notify_one();
+    }
+
+    /// Lets the thread close a file after its last line. On a network file system, closing waits for the server.
+    pub(crate) fn close(&self, file: Arc<File>) {
+        self.put(LineOutput::File(file), String::new(), true);
     }
 
     /// Starts the writing thread if there is none. Returns whether there is one.
@@ -130,27 +128,18 @@ impl LineQueue {
         state.has_thread
     }
 
-    /// Returns the number of lines that were dropped since the last call, and resets it. Returns `None` if it is 0, or
-    /// as long as the queue is more than half full.
-    pub(crate) fn take_dropped(&self) -> Option<u64> {
+    /// Waits until the lines that are queued by now are written, and returns whether they are. Gives up at `deadline`,
+    /// or once a single write has taken `line_timeout`. So an output that hangs costs that time only once.
+    pub(crate) fn wait(&self, deadline: Instant, line_timeout: Duration) -> bool {
         let mut state = self.queue.state.lock();
-        let has_room = state.lines.len() < MAX_LINES / 2 && state.bytes < MAX_BYTES / 2;
-        let dropped = (has_room && state.dropped > 0).then_some(state.dropped)?;
-        state.dropped = 0;
-        Some(dropped)
-    }
-
-    /// Waits until all lines are written, but at most [`FLUSH_TIMEOUT`]. Returns whether they are.
-    pub(crate) fn flush(&self) -> bool {
-        let begin = Instant::now();
-        let mut state = self.queue.state.lock();
-        while state.writing || !state.lines.is_empty() {
-            let before = state.written;
-            let timeout = self.queue.changed.wait_for(&mut state, LINE_TIMEOUT);
-            let stuck = timeout.timed_out() && state.written == before;
-            if stuck || begin.elapsed() > FLUSH_TIMEOUT {
+        let queued = state.queued;
+        while state.finished < queued {
+            let now = Instant::now();
+            let end = deadline.min(state.writing_since.unwrap_or(now) + line_timeout);
+            if end <= now || IS_WRITER.get() {
                 return false;
             }
+            self.queue.has_written.wait_until(&mut state, end);
         }
         true
     }
@@ -159,13 +148,22 @@ impl LineQueue {
 impl Queue {
     /// Writes lines until the process ends.
     fn write_lines(&self) {
+        IS_WRITER.set(true);
         loop {
             let (output, line) = self.next();
-            output.write(&line);
+            let written = output.write(&line);
+            drop(output);
+            if written.is_err() {
+                self.state.lock().dropped += 1;
+            } else if !line.is_empty()
+                && let Some(dropped) = self.take_dropped()
+            {
+                (self.report_dropped)(dropped);
+            }
             let mut state = self.state.lock();
-            state.writing = false;
-            state.written += 1;
-            self.changed.notify_all();
+            state.writing_since = None;
+            state.finished += 1;
+            self.has_written.notify_all();
         }
     }
 
@@ -175,11 +173,19 @@ impl Queue {
         loop {
             if let Some((output, line)) = state.lines.pop_front() {
                 state.bytes = state.bytes.saturating_sub(line.len());
-                state.writing = true;
+                state.writing_since = Some(Instant::now());
                 return (output, line);
             }
-            self.changed.wait(&mut state);
+            self.has_lines.wait(&mut state);
         }
+    }
+
+    /// Returns the number of lines that were dropped since the last call, and resets it. Returns `None` if it is 0, or
+    /// as long as the queue is more than half full.
+    fn take_dropped(&self) -> Option<u64> {
+        let mut state = self.state.lock();
+        let has_room = state.lines.len() < MAX_LINES / 2 && state.bytes < MAX_BYTES / 2;
+        (has_room && state.dropped > 0).then(|| std::mem::take(&mut state.dropped))
     }
 }
 
@@ -187,8 +193,11 @@ impl Queue {
 mod tests {
     use std::io::{BufRead, BufReader};
     use std::os::fd::OwnedFd;
+    use std::sync::mpsc::{Receiver, channel};
 
     use super::*;
+
+    const LONG: Duration = Duration::from_secs(60);
 
     fn pipe() -> io::Result<(BufReader<File>, LineOutput)> {
         let (reader, writer) = io::pipe()?;
@@ -197,19 +206,32 @@ mod tests {
         Ok((BufReader::new(reader), output))
     }
 
+    /// Returns a queue, and the receiver of its reports of dropped lines.
+    fn queue() -> (LineQueue, Receiver<u64>) {
+        let (reports, received) = channel();
+        let report = move |lines| reports.send(lines).expect("a receiver");
+        (LineQueue::new(report), received)
+    }
+
+    fn flush(queue: &LineQueue) -> bool {
+        queue.wait(Instant::now() + LONG, LONG)
+    }
+
     #[test]
     fn pipe_without_reader_drops_lines_and_blocks_no_writer() -> io::Result<()> {
         let (mut reader, output) = pipe()?;
-        let queue = LineQueue::new();
+        let (queue, dropped) = queue();
         let filler = "x".repeat(1000);
         for n in 0..20_000 {
-            queue.put(&output, format!("{n} {filler}\n"), false);
+            queue.put(output.clone(), format!("{n} {filler}\n"), false);
         }
-        assert_eq!(queue.take_dropped(), None, "the queue is full");
-        queue.put(&output, "last line\n".to_owned(), true);
+        assert_eq!(dropped.try_recv().ok(), None, "the queue is full");
+        queue.put(output.clone(), "last line\n".to_owned(), true);
         let begin = Instant::now();
-        assert!(!queue.flush());
-        assert!(begin.elapsed() < FLUSH_TIMEOUT);
+        for _ in 0..1000 {
+            assert!(!queue.wait(begin + LONG, Duration::from_millis(100)));
+        }
+        assert!(begin.elapsed() < LONG, "only the first call waits");
         let (mut lines, mut line) = (0u64, String::new());
         let mut numbers = Vec::new();
         while line != "last line\n" {
@@ -224,35 +246,26 @@ mod tests {
             }
         }
         assert!(numbers.is_sorted() && numbers.len() < 20_000);
-        assert!(queue.flush());
+        assert!(flush(&queue));
         let bytes = filler.len() + 2;
         assert!(lines > (MAX_BYTES / (bytes + 6)) as u64, "{lines}");
-        assert_eq!(queue.take_dropped(), Some(20_001 - lines));
-        assert_eq!(queue.take_dropped(), None);
+        assert_eq!(Vec::from_iter(dropped.try_iter()), [20_001 - lines]);
         Ok(())
     }
 
     #[test]
-    fn closed_pipe_drops_lines_without_error() -> io::Result<()> {
-        let (reader, output) = pipe()?;
+    fn failed_writes_are_reported_after_the_next_successful_one() -> io::Result<()> {
+        let ((reader, closed), (_reader, open)) = (pipe()?, pipe()?);
         drop(reader);
-        let queue = LineQueue::new();
+        let (queue, dropped) = queue();
         for _ in 0..1000 {
-            queue.put(&output, "lost\n".to_owned(), false);
+            queue.put(closed.clone(), "lost\n".to_owned(), false);
         }
-        assert!(queue.flush());
-        Ok(())
-    }
-
-    #[test]
-    fn regular_file_is_written_directly() -> io::Result<()> {
-        let dir = tempfile::tempdir()?;
-        let path = dir.path().join("log");
-        let output = LineOutput::File(Arc::new(File::create(&path)?));
-        let queue = LineQueue::new();
-        queue.put(&output, "one\n".to_owned(), false);
-        assert_eq!(std::fs::read_to_string(&path)?, "one\n");
-        assert!(!queue.queue.state.lock().has_thread);
+        assert!(flush(&queue));
+        assert_eq!(dropped.try_recv().ok(), None);
+        queue.put(open, "written\n".to_owned(), false);
+        assert!(flush(&queue));
+        assert_eq!(Vec::from_iter(dropped.try_iter()), [1000]);
         Ok(())
     }
 }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ic_schemas::IcDatabase;
 use jiff::Timestamp;
@@ -23,6 +23,7 @@ use crate::logging::problem::Problem;
 use crate::logging::queue::{LineOutput, LineQueue};
 use crate::logging::rate_limit::{LineRateLimit, RateDecision};
 use crate::logging::syslog::{Method, SyslogSender, TARGET_PATTERN};
+use crate::logging::wait_budget::{MAX_WAIT, WaitBudget};
 use crate::logging::{ALWAYS_ENABLED, Shape};
 
 pub(crate) enum LineFormat {
@@ -60,6 +61,16 @@ pub(crate) struct FileSink {
     pub(crate) format: RwLock<LineFormat>,
     pub(crate) state: Mutex<LogFile>,
     queue: LineQueue,
+}
+
+impl FileSink {
+    /// Sets the file of the next lines, and closes the former one.
+    pub(crate) fn replace(&self, file: Option<File>) {
+        let former = std::mem::replace(&mut self.state.lock().file, file.map(Arc::new));
+        if let Some(former) = former {
+            self.queue.close(former);
+        }
+    }
 }
 
 #[derive(Default)]
@@ -129,6 +140,12 @@ impl Syslog {
         self.senders.read().method.prefix()
     }
 
+    /// Returns the number of messages that syslog has not taken, once it takes them again.
+    fn take_dropped(&self) -> Option<u64> {
+        let senders = self.senders.read();
+        senders.sender.as_ref()?.lock().take_dropped()
+    }
+
     fn write(&self, details: &EventDetails<'_>, text: &str) {
         let senders = self.senders.read();
         if let Some(sender) = &senders.sender {
@@ -153,6 +170,7 @@ pub(crate) struct Sinks {
     /// The log file of the northbound database, or of all databases, and that of the southbound one.
     pub(crate) files: [FileSink; 2],
     pub(crate) rate_limit: LineRateLimit,
+    wait_budget: Mutex<WaitBudget>,
     /// The number of the next line (`%N`).
     next_line: AtomicU64,
     program: &'static str,
@@ -176,7 +194,12 @@ impl Sinks {
             levels: Levels::new(files),
             format: LineFormat::new(shape, pattern::FILE),
             state: Mutex::default(),
-            queue: LineQueue::new(),
+            queue: LineQueue::new(move |lines| {
+                tracing::warn!(
+                    db = per_database.then(|| database.short()),
+                    "{lines} lines for the log file were dropped: it was too slow, or could not be written"
+                );
+            }),
         };
         let (program, syslog) = match per_database {
             true => ("ovn-ic-db", LevelFilter::OFF),
@@ -187,11 +210,16 @@ impl Sinks {
             console: Console {
                 levels: Levels::new(console),
                 format: LineFormat::new(shape, pattern::CONSOLE),
-                queue: LineQueue::new(),
+                queue: LineQueue::new(|lines| {
+                    tracing::warn!(
+                        "{lines} lines for the console were dropped: the reader was too slow"
+                    );
+                }),
             },
             syslog: Syslog::new(syslog),
             files: IcDatabase::BOTH.map(file),
             rate_limit: LineRateLimit::new(),
+            wait_budget: Mutex::new(WaitBudget::new(Instant::now())),
             next_line: AtomicU64::new(1),
             program,
             subprogram: RwLock::new(""),
@@ -235,7 +263,6 @@ impl Sinks {
     pub(crate) fn log(&self, parts: &Parts, metadata: &Metadata<'_>) {
         let module = module_of(metadata, self.default_module);
         self.record_problem(parts, *metadata.level());
-        self.report_dropped_lines(metadata, module);
         match self.rate_limit.check(metadata, module, Instant::now()) {
             RateDecision::Drop => return,
             RateDecision::After(message) => {
@@ -249,30 +276,22 @@ impl Sinks {
             RateDecision::Write => {}
         }
         self.write(parts, metadata, module);
+        if let Some(lines) = self.syslog.take_dropped() {
+            tracing::warn!("{lines} lines for syslog were dropped: the reader was too slow");
+        }
+        let now = Instant::now();
+        let left = self.wait_budget.lock().left(now);
+        self.wait(left, MAX_WAIT);
+        self.wait_budget.lock().spend(now.elapsed());
     }
 
-    /// Logs to all destinations how many lines a slow reader has missed, once there is room for lines again.
-    fn report_dropped_lines(&self, metadata: &Metadata<'_>, module: usize) {
-        let files = self.files.iter().map(|file| (&file.queue, "log file"));
-        for (queue, name) in files.chain([(&self.console.queue, "console")]) {
-            if let Some(lines) = queue.take_dropped() {
-                let report = Parts {
-                    message: format!(
-                        "{lines} lines for the {name} were dropped: the reader was too slow"
-                    ),
-                    ..Parts::default()
-                };
-                self.write(&report, metadata, module);
-            }
-        }
-    }
-
-    /// Waits until all lines are written, with a time limit. Returns whether the console has all its lines.
-    pub(crate) fn flush(&self) -> bool {
-        for file in &self.files {
-            file.queue.flush();
-        }
-        self.console.queue.flush()
+    /// Waits at most `timeout` until the lines so far are written, and not for an output at which a single write takes
+    /// `line_timeout`. Returns whether the console has its lines, and whether the files have theirs.
+    pub(crate) fn wait(&self, timeout: Duration, line_timeout: Duration) -> (bool, bool) {
+        let deadline = Instant::now() + timeout;
+        let wait = |queue: &LineQueue| queue.wait(deadline, line_timeout);
+        let files = self.files.each_ref().map(|file| wait(&file.queue));
+        (wait(&self.console.queue), files == [true; 2])
     }
 
     /// Returns the log files that an event goes to.
@@ -332,20 +351,20 @@ impl Sinks {
         if self.console.levels.is_enabled(module, level) {
             let line = line(&self.console.format, &details(), true);
             let is_error = level == Level::ERROR;
-            self.console.queue.put(&LineOutput::Console, line, is_error);
+            self.console.queue.put(LineOutput::Console, line, is_error);
         }
         if self.syslog.levels.is_enabled(module, level) {
             let text = parts.named_text(max_length(level));
             self.syslog.write(&details(), &text);
         }
         for file in self.files_of(parts) {
-            let open = file.state.lock().file.clone();
-            let Some(open) = open.filter(|_| file.levels.is_enabled(module, level)) else {
+            let is_enabled = file.levels.is_enabled(module, level);
+            let Some(open) = is_enabled.then(|| file.state.lock().file.clone()).flatten() else {
                 continue;
             };
             let line = line(&file.format, &details(), false);
             let is_error = level == Level::ERROR;
-            file.queue.put(&LineOutput::File(open), line, is_error);
+            file.queue.put(LineOutput::File(open), line, is_error);
         }
     }
 }

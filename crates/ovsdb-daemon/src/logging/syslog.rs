@@ -123,6 +123,8 @@ pub(crate) struct SyslogSender {
     retry_at: Option<Instant>,
     /// The maximum message length that the socket accepts, in bytes, as far as is known.
     max_length: usize,
+    /// The number of messages that found the socket full and are not reported yet, and the time of the last one.
+    dropped: Option<(u64, Instant)>,
 }
 
 impl SyslogSender {
@@ -132,6 +134,7 @@ impl SyslogSender {
             socket: None,
             retry_at: None,
             max_length: usize::MAX,
+            dropped: None,
         }
     }
 
@@ -155,10 +158,20 @@ impl SyslogSender {
         }
         match result {
             Ok(()) => {}
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                let before = self.dropped.map_or(0, |(count, _)| count);
+                self.dropped = Some((before + 1, Instant::now()));
+            }
             // The syslog daemon may have restarted with a new socket at the same path.
             Err(_) => self.close_until_retry(),
         }
+    }
+
+    /// Returns the number of messages that found the socket full, and resets it. Returns `None` if there were none, or
+    /// if the last one is so recent that the report would be dropped as well.
+    pub(crate) fn take_dropped(&mut self) -> Option<u64> {
+        let dropped = self.dropped.take_if(|(_, last)| last.elapsed() >= RETRY_INTERVAL);
+        dropped.map(|(count, _)| count)
     }
 
     fn open(&mut self) -> Option<&Socket> {
@@ -258,6 +271,12 @@ mod tests {
         for _ in 0..100_000 {
             sender.send("dropped");
         }
+        listener.set_nonblocking(true)?;
+        let received = std::iter::from_fn(|| listener.recv(&mut bytes).ok()).count() as u64;
+        let (_, last) = sender.dropped.as_mut().expect("dropped messages");
+        *last -= RETRY_INTERVAL;
+        assert_eq!(sender.take_dropped(), Some(100_000 - received));
+        assert_eq!(sender.take_dropped(), None);
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 use super::*;
 use crate::logging::log_control::LogControl;
-use std::fs;
+use std::path::Path;
+use std::{fs, io};
 
 const NB: Option<IcDatabase> = Some(IcDatabase::Northbound);
 const SB: Option<IcDatabase> = Some(IcDatabase::Southbound);
@@ -28,6 +29,7 @@ fn databases_have_separate_log_files_that_can_be_rotated() -> io::Result<()> {
         tracing::info!("only north");
         Ok(())
     })?;
+    logging.flush();
     let old = fs::read_to_string(dir.path().join("nb.log.1"))?;
     assert!(old.contains("|vlog|INFO|north rows=3\n"), "{old}");
     assert!(old.contains("|WARN|two\\nlines\n"), "{old}");
@@ -52,6 +54,7 @@ fn single_log_file_has_lines_of_all_databases() -> io::Result<()> {
         tracing::info!(db = "sb", "south");
         Ok(())
     })?;
+    logging.flush();
     let text = fs::read_to_string(&path)?;
     assert_eq!(text.lines().count(), 3, "{text}");
     let first = text.lines().next().unwrap_or_default();
@@ -83,6 +86,7 @@ fn logged(shape: Shape, work: impl FnOnce(&Logging)) -> io::Result<[String; 2]> 
         work(&logging);
         Ok(())
     })?;
+    logging.flush();
     let [north, south] = files.map(fs::read_to_string);
     Ok([north?, south?])
 }

@@ -142,7 +142,6 @@ impl ClusteredDatabase {
         settings: NodeConfig,
         connections: Option<JoinConnections>,
     ) -> Result<Arc<ClusteredDatabase>, StartError> {
-        ovsdb_raft::failure_test::set_crash_hook(ovsdb_net::runtime_files::remove_all);
         let identity = file.replayed().header.identity.clone();
         let (events, to_handle) = mpsc::unbounded_channel();
         let (queued_requests, to_execute) = mpsc::channel(MAX_QUEUED_REQUESTS);
