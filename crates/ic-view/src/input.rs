@@ -174,6 +174,19 @@ pub struct MemberReport {
     pub findings: Vec<FindingStart>,
     /// What its guard has refused, and its clients.
     pub guard: GuardReport,
+    /// The recent elections that it knows of.
+    pub elections: Vec<Election>,
+}
+
+/// An election that has replaced a leader that was lost. Transfers of the leadership are not among them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Election {
+    /// See [`DatabaseReport::name`].
+    pub database: String,
+    pub term: u64,
+    /// When it was won.
+    pub time: Timestamp,
 }
 
 /// What runs a server.

@@ -7,6 +7,7 @@
 
 pub mod acceptance;
 pub mod clients;
+pub mod clock_step;
 pub mod contents;
 #[cfg(any(test, feature = "examples"))]
 pub mod examples;

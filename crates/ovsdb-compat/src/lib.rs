@@ -184,7 +184,10 @@ fn open_log(logging: &Logging, paths: &Paths) -> bool {
         tracing::warn!(target: "vlog", "failed to open {path} for logging: {why}");
     }
     // A file whose disk hangs is used later.
-    opened.map_or_else(|error| error.kind() == std::io::ErrorKind::TimedOut, |()| true)
+    opened.map_or_else(
+        |error| error.kind() == std::io::ErrorKind::TimedOut,
+        |()| true,
+    )
 }
 
 /// Serves until the shutdown is requested or the server fails.

@@ -8,7 +8,6 @@ mod programs;
 mod sandbox;
 
 use std::fs;
-use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -52,8 +51,8 @@ impl Default for Options {
 #[derive(Debug)]
 pub struct World {
     sandbox: Sandbox,
-    /// How far the nodes' wall clocks are ahead.
-    skipped: Mutex<Duration>,
+    /// The number of the database's nodes.
+    nodes: u8,
 }
 
 /// Returns the address from which the host with this number reaches the database. That of `dbN` has the number 100 + N.
@@ -122,7 +121,6 @@ impl World {
     /// If this process is not root, a program is missing, or the pods do not reach each other.
     pub fn start(options: &Options) -> Result<Self> {
         let mut variables = options.ovn.variables()?.to_vec();
-        variables.push(("LIBFAKETIME", libfaketime()?.display().to_string()));
         let nodes: Vec<String> = (1..=options.nodes).map(|n| host_address(100 + n)).collect();
         for (name, port) in [("NB_REMOTES", 6645), ("SB_REMOTES", 6646)] {
             let remotes: Vec<_> = nodes.iter().map(|ip| format!("tcp:{ip}:{port}")).collect();
@@ -130,11 +128,10 @@ impl World {
         }
         let sandbox = Sandbox::create()?;
         sandbox.write("variables", &assignments(&variables))?;
-        sandbox.write("clock", "+0\n")?;
         sandbox.link("ovn-ic-db", executable(Program::OvnIcDb)?)?;
         let world = Self {
             sandbox,
-            skipped: Mutex::default(),
+            nodes: options.nodes,
         };
         world.with_logs(|world| {
             let networks = "for name in mgmt wan; do ip link add $name up type bridge; done";
@@ -246,17 +243,21 @@ impl World {
         self.json(node, &call)
     }
 
-    /// Sets the wall clocks of all nodes ahead, and waits until `node` has made a view at the new time. Findings wait by
+    /// Sets the view's clock of all nodes ahead, and waits until `node` has made a view after that. Findings wait by
     /// that clock before they count, so one that the node has noticed by now is reported without the wait.
     ///
     /// # Errors
     /// If the node makes no view.
     pub fn skip_time(&self, node: &str, time: Duration) -> Result<()> {
-        let mut skipped = self.skipped.lock().map_err(|_| anyhow!("poisoned"))?;
-        *skipped += time;
-        let offset = format!("+{}\n", skipped.as_secs());
-        self.sandbox.write("clock", &offset)?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH)? + *skipped;
+        let skip = format!(
+            "ovn-appctl -t $HOME/ovn_ic_sb_db.ctl ovn-ic-db/skip-time {}",
+            time.as_millis()
+        );
+        for number in 1..=self.nodes {
+            self.run(&format!("db{number}"), &skip)?;
+        }
+        // The times of a view can be some milliseconds off.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH)? + Duration::from_millis(20);
         eventually(|| {
             let time = self.view(node)?["time"].as_u64().context("no time")?;
             ensure!(

@@ -79,10 +79,8 @@ serve() {
     daemon "$1" ovsdb-server --remote="punix:$HOME/$1.sock" "$1.db"
 }
 
-# The server's wall clock is ahead by the seconds in /run/world/clock. Its timers use the monotonic clock.
 start_database() {
-    LD_PRELOAD=$LIBFAKETIME FAKETIME_TIMESTAMP_FILE=/run/world/clock FAKETIME_NO_CACHE=1 \
-        FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1 setsid ovn-ic-db run </dev/null >>database.log 2>&1 &
+    setsid ovn-ic-db run </dev/null >>database.log 2>&1 &
     echo $! >database.pid
 }
 

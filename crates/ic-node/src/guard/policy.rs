@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
+use std::time::Instant;
 
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
 use ic_guard::rules::{Grant, Mode, Rules};
@@ -53,7 +53,7 @@ impl Guard {
         let (what, table, owner) = violation
             .map(|it| (it.what, it.table, it.owner))
             .unwrap_or_default();
-        let (is_enforced, now) = (rules.mode() == Mode::Enforce, SystemTime::now());
+        let (is_enforced, now) = (rules.mode() == Mode::Enforce, Instant::now());
         let is_new = self.refusals.lock().add(Refusal {
             kind,
             is_enforced,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::SystemTime;
+use std::time::Instant;
 
 /// Maximum number of refusals that are kept. When full, the one that has not been repeated for longest is dropped.
 const MAX_REFUSALS: usize = 256;
@@ -35,8 +35,8 @@ pub struct Refusal {
     /// What it has tried last, such as `delete Route 10.1.0.0/24 of zone az1`. Empty for a connection.
     pub what: String,
     pub count: u64,
-    pub first: SystemTime,
-    pub last: SystemTime,
+    pub first: Instant,
+    pub last: Instant,
 }
 
 /// The kind, whether it was enforced, the address, the certificate and the owner.
@@ -92,9 +92,9 @@ mod tests {
 
     #[test]
     fn repeated_refusal_outlasts_a_scan_from_many_hosts() {
-        let mut refusals = Refusals::default();
+        let (mut refusals, start) = (Refusals::default(), Instant::now());
         let mut add = |host: u32, second: u32| {
-            let time = SystemTime::UNIX_EPOCH + Duration::from_secs(second.into());
+            let time = start + Duration::from_secs(second.into());
             refusals.add(Refusal {
                 kind: RefusalKind::Connection,
                 is_enforced: true,
@@ -115,7 +115,7 @@ mod tests {
         }
         let all = refusals.all();
         assert_eq!(all.len(), MAX_REFUSALS);
-        assert_eq!((all[0].count, all[0].first), (1000, SystemTime::UNIX_EPOCH));
+        assert_eq!((all[0].count, all[0].first), (1000, start));
         assert_eq!(refusals.total(RefusalKind::Connection, true), 2000);
     }
 }

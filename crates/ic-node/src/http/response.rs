@@ -72,6 +72,9 @@ async fn respond_to_reader(
         let text = "this host name is not allowed: use the IP address, or add the name to OVN_IC_DB_HTTP_NAMES\n";
         return text_response(StatusCode::FORBIDDEN, PLAIN, text);
     }
+    if let Err(why) = handle.check_current() {
+        return text_response(StatusCode::SERVICE_UNAVAILABLE, PLAIN, format!("{why}\n"));
+    }
     match api {
         Some(Ok(api)) => match api.answer(handle).await {
             Ok(ApiAnswer::Json(json)) => text_response(StatusCode::OK, JSON, json),

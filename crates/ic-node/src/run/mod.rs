@@ -34,7 +34,7 @@ use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
 use crate::settings::{self, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
-use crate::view::{Interconnection, InterconnectionConfig};
+use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
 
 /// Reply to the control command `version`.
 const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
@@ -151,6 +151,7 @@ async fn serve(
             let key_files = settings.tls.as_ref().map(|tls| &tls.files);
             pending_decisions::register(commands, decisions, key_files);
             leadership_transfer::register(commands, database, &context.members);
+            register_skip_time(commands);
         })?;
         // `ovn-ctl` also listens on the remotes that `set-connection` writes to the database.
         let connections = connections_column(database);

@@ -68,6 +68,9 @@ impl EventsFile {
     /// Adds a change. It may be empty: then only what could not be written before is tried again.
     pub fn write(&mut self, now: Timestamp, change: HistoryChange) {
         let line = (change != HistoryChange::default()).then(|| line(&change));
+        if change.is_whole {
+            self.size = None;
+        }
         self.history.apply(change);
         let written = match (self.failed, line) {
             (Some(failed), _) if now.abs_diff(failed) < RETRY_INTERVAL => return,

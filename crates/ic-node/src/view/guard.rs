@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use ic_guard::rules::Rules;
 use ic_schemas::IcDatabase;
 use ic_view::guard::{GuardClient, GuardClients, GuardReport, revision};
 use ic_view::input::MemberReport;
-use ic_view::view::{Refusal, RefusalKind, Timestamp};
+use ic_view::view::{Refusal, RefusalKind};
 use ovsdb_server::program_methods::MethodHandler;
 use ovsdb_server::service::client_host;
 
-use super::{InterconnectionHandle, json, milliseconds, timestamp};
+use super::clock::{timestamp, timestamp_of};
+use super::{InterconnectionHandle, json};
 use crate::guard;
 use crate::observed_server::ObservedServer;
 
@@ -119,8 +119,4 @@ fn shown_refusal(refusal: guard::Refusal) -> Refusal {
         first: timestamp_of(refusal.first),
         last: timestamp_of(refusal.last),
     }
-}
-
-fn timestamp_of(time: SystemTime) -> Timestamp {
-    time.duration_since(UNIX_EPOCH).map_or(0, milliseconds)
 }

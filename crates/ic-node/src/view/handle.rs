@@ -1,17 +1,23 @@
 //! The handle through which other parts of the program see the interconnection.
 
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ic_view::input::MemberReport;
 use ic_view::observer::Observer;
 use ic_view::text::Text;
-use ic_view::view::{Event, Trace, View};
+use ic_view::view::{Event, Trace, View, is_starting};
 use ovsdb_util::blocking;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::timestamp;
+
+/// How the error begins that a server replies with in the place of a view that has stopped.
+pub const STOPPED: &str = "the view stopped";
+/// Age from which a view counts as stopped. A new one is made each second.
+const MAX_AGE: Duration = Duration::from_secs(10);
 
 /// A cheap handle on the view of the interconnection.
 #[derive(Clone)]
@@ -29,6 +35,7 @@ struct Shared {
 /// What was made at the last look.
 struct Current {
     view: Arc<View>,
+    made: Instant,
     /// The view as JSON text, for all clients that ask for it.
     json: Arc<OnceLock<Result<Bytes, String>>>,
     report: MemberReport,
@@ -42,6 +49,7 @@ impl InterconnectionHandle {
             observer: Mutex::new(observer),
             current: Mutex::new(Current {
                 view: Arc::new(view),
+                made: Instant::now(),
                 json: Arc::default(),
                 report: MemberReport::default(),
             }),
@@ -50,7 +58,20 @@ impl InterconnectionHandle {
         }))
     }
 
-    /// Returns the view, which is at most about a second old.
+    /// Checks that views are still made. Nothing of one that has stopped may be shown, or reported to other members.
+    ///
+    /// # Errors
+    /// If the last view is too old. One that says that the server is starting stays true while large databases load.
+    pub fn check_current(&self) -> Result<(), String> {
+        let current = self.0.current.lock();
+        let age = current.made.elapsed();
+        match age < MAX_AGE || is_starting(&current.view.databases) {
+            true => Ok(()),
+            false => Err(format!("{STOPPED} {} s ago; see the log", age.as_secs())),
+        }
+    }
+
+    /// Returns the last view. See [`InterconnectionHandle::check_current`].
     pub fn view(&self) -> Arc<View> {
         Arc::clone(&self.0.current.lock().view)
     }
@@ -95,17 +116,8 @@ impl InterconnectionHandle {
 
     /// Returns this server's report, with what the observer knows now.
     pub(super) fn report(&self) -> MemberReport {
-        let observer = self.observer();
-        let (sightings, findings) = (observer.sightings(), observer.finding_starts());
-        let clients = Some(observer.client_report());
-        drop(observer);
-        MemberReport {
-            clients,
-            time: timestamp(),
-            sightings,
-            findings,
-            ..self.0.current.lock().report.clone()
-        }
+        let own = self.0.current.lock().report.clone();
+        self.observer().complete_report(timestamp(), own)
     }
 
     /// Locks the observer, which may be reading the rows of a large database.
@@ -123,7 +135,7 @@ impl InterconnectionHandle {
         let view = Arc::new(view);
         let mut current = self.0.current.lock();
         let old = std::mem::replace(&mut current.view, Arc::clone(&view));
-        current.json = Arc::default();
+        (current.json, current.made) = (Arc::default(), Instant::now());
         drop(current);
         if differ(&old, &view) {
             self.0.changes.send_modify(|number| *number += 1);
@@ -170,7 +182,38 @@ fn differ(old: &View, new: &View) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ic_view::view::{Member, Switch};
+    use crate::view::methods;
+    use ic_view::view::{Database, Member, Switch};
+    use ovsdb_server::program_methods::MethodCall;
+
+    #[test]
+    fn stopped_view_is_neither_served_nor_reported() {
+        let handle = InterconnectionHandle::new(Observer::new("10.0.0.1".to_owned()));
+        let handler = methods::handler(handle.clone());
+        let call = |method: &str| {
+            handler(&MethodCall {
+                method: method.to_owned(),
+                params: "[]".to_owned(),
+                host: "10.0.0.9".to_owned(),
+                may_write: false,
+                peer: None,
+            })
+        };
+        let database = Database {
+            clustered: true,
+            ..Database::default()
+        };
+        let view = View {
+            databases: vec![database],
+            ..View::default()
+        };
+        for method in [methods::INTERCONNECTION, methods::EVENTS, methods::REPORT] {
+            handle.set_view(view.clone());
+            assert!(call(method).is_ok(), "{method}");
+            handle.0.current.lock().made -= MAX_AGE;
+            assert!(call(method).is_err_and(|why| why.starts_with(STOPPED)));
+        }
+    }
 
     #[test]
     fn only_real_changes_are_announced() {

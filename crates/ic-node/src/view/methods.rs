@@ -92,6 +92,9 @@ fn answer(
     records: &LogRateLimiter,
     call: &MethodCall,
 ) -> MethodResult {
+    if call.method != RECORD {
+        interconnection.check_current()?;
+    }
     match &*call.method {
         INTERCONNECTION => match parameter::<ZoneParameter>(call, r#"{"zone": NAME}"#)? {
             None => interconnection.json(),

@@ -4,8 +4,11 @@
 //! state and the answers of other members, and makes the view. All of that is on a blocking thread, and the pauses are
 //! much longer than the work, so that clients do not notice it.
 
+mod background;
+mod clock;
 mod counters;
 mod events_file;
+mod files;
 mod follow;
 mod guard;
 mod handle;
@@ -23,9 +26,10 @@ mod testing;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use ic_schemas::IcDatabase;
+use ic_view::clock_step::ClockStep;
 use ic_view::input::{Commit, MemberReport};
 use ic_view::observer::Observer;
 use ic_view::view::{Event, Timestamp};
@@ -35,19 +39,20 @@ use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use self::events_file::EventsFile;
+use self::clock::{milliseconds, timestamp};
+use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
-use self::remembered::RememberedFile;
 use self::sessions::SessionReader;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
 
+pub use self::clock::register_skip_time;
 pub use self::counters::ROLL_CALL_KEY;
 pub use self::guard::GUARD;
-pub use self::handle::InterconnectionHandle;
+pub use self::handle::{InterconnectionHandle, STOPPED};
 pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, TRACE, TraceReply, json};
 pub use self::rows::RowReader;
 
@@ -137,8 +142,8 @@ struct Driver {
     expects_writers: bool,
     nodes: BTreeSet<String>,
     peers: Peers,
-    file: RememberedFile,
-    events_file: EventsFile,
+    files: Files,
+    step: ClockStep,
     /// Whether both databases have had data. Until then no file is written: a startup that fails must change nothing.
     has_started: bool,
     event_log_limit: LogRateLimiter,
@@ -157,12 +162,12 @@ impl Driver {
         let host = reporter.host();
         let [northbound, southbound] = config.client_ports;
         let databases = config.databases.iter();
-        let events_file = EventsFile::open(&config.directory);
         let mut observer = Observer::new(host.clone());
-        observer.restore_history(events_file.history());
+        let files = Files::open(&config.directory, &mut observer);
         Driver {
             handle: InterconnectionHandle::new(observer),
-            events_file,
+            files,
+            step: ClockStep::default(),
             has_started: false,
             host,
             followers: databases
@@ -187,7 +192,6 @@ impl Driver {
                 southbound,
                 tls: config.tls.is_some(),
             }),
-            file: RememberedFile::new(&config.directory),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
         }
     }
@@ -221,9 +225,12 @@ impl Driver {
         let (sessions, visits) = (self.sessions.open(now), self.sessions.visits(now));
         let counters = counters::read(&self.servers);
         let answers = self.peers.take_answers(now);
-        let report = self.due_report(now);
+        let disk_free = self.files.disk_free();
+        let report = self.due_report(now, disk_free);
+        self.step = clock::step(self.step);
 
         let mut observer = self.handle.observer();
+        observer.set_clock_step(self.step);
         if !self.served.contains(&false) {
             observer.set_rules(now, IcDatabase::BOTH.map(|it| self.guards.rules(it)));
         }
@@ -248,11 +255,8 @@ impl Driver {
         drop(observer);
 
         self.handle.set_view(view);
-        self.save_events(now);
+        self.save(now, SaveZones::IfDue);
         self.log(&events);
-        if self.file.is_due(now) {
-            self.save(now);
-        }
     }
 
     /// Resets the observer when a database finishes loading, so that existing rows raise no events, or when this
@@ -267,11 +271,11 @@ impl Driver {
             return;
         }
         let mut observer = Observer::new(host.clone());
-        if let Some(remembered) = self.file.read() {
-            observer.remember(remembered);
-        }
         let mut current = self.handle.observer();
         observer.take_history_of(&mut current);
+        if let Some(remembered) = self.files.remembered() {
+            observer.remember(timestamp(), remembered);
+        }
         *current = observer;
         drop(current);
         self.host = host;
@@ -282,7 +286,7 @@ impl Driver {
     }
 
     /// Returns this server's report if it is time for one. Also determines the members to ask.
-    fn due_report(&mut self, now: Timestamp) -> Option<MemberReport> {
+    fn due_report(&mut self, now: Timestamp, disk_free: Option<u64>) -> Option<MemberReport> {
         let leaders = self
             .reporter
             .members()
@@ -307,6 +311,7 @@ impl Driver {
         self.peers.set_hosts(&hosts);
         let mut report = self.reporter.report(now);
         report.ports = ports;
+        report.disk_free = disk_free;
         report.guard = self.guards.report(&report);
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();
@@ -332,32 +337,13 @@ impl Driver {
         }
     }
 
-    fn save_events(&mut self, now: Timestamp) {
-        self.has_started |= !self.served.contains(&false);
-        if !self.has_started {
-            return;
+    /// Starts to write what is kept over a restart: only the events, if this server lacks data.
+    fn save(&mut self, now: Timestamp, zones: SaveZones) {
+        let has_data = !self.served.contains(&false);
+        self.has_started |= has_data;
+        if self.has_started {
+            let zones = if has_data { zones } else { SaveZones::Never };
+            self.files.save(now, &mut self.handle.observer(), zones);
         }
-        let change = self.handle.observer().take_history_change();
-        self.events_file.write(now, change);
     }
-
-    /// Writes what is kept over a restart: only the events, if this server lacks data.
-    fn save(&mut self, now: Timestamp) {
-        self.save_events(now);
-        if self.served.contains(&false) {
-            return;
-        }
-        let remembered = self.handle.observer().remembered();
-        self.file.write(now, remembered);
-    }
-}
-
-/// Returns the current time.
-fn timestamp() -> Timestamp {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    now.map_or(0, milliseconds)
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
 use ic_view::guard::GuardReport;
-use ic_view::input::{DatabaseReport, Deployment, MemberReport, RaftMember, RaftReport};
+use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftMember, RaftReport};
 use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
 use ovsdb_net::tls::Tls;
-use ovsdb_raft::status::{self as raft, MemberState, MemberStatus, Phase, ServerStatus};
+use ovsdb_raft::status::{
+    self as raft, ElectionReason, MemberState, MemberStatus, Phase, ServerStatus,
+};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::service::client_host;
@@ -91,7 +93,7 @@ impl OwnReporter {
         violations.map(|(_, count)| count).sum()
     }
 
-    /// Returns the report, without what the observer adds and with only those ports of members that the cluster itself
+    /// Returns the report, without the free space and what the observer adds, and with only those ports of members that the cluster itself
     /// cannot reach.
     pub fn report(&mut self, now: Timestamp) -> MemberReport {
         let handles: Vec<DatabaseHandle> = self
@@ -121,7 +123,7 @@ impl OwnReporter {
                 .iter()
                 .map(|(database, server)| database_report(*database, server))
                 .collect(),
-            disk_free: disk_free(&self.directory),
+            disk_free: None,
             disk_failure: handles.iter().find_map(disk_failure),
             sync: syncs,
             latency,
@@ -147,6 +149,7 @@ impl OwnReporter {
             clients: None,
             findings: Vec::new(),
             guard: GuardReport::default(),
+            elections: handles.iter().filter_map(|it| election(now, it)).collect(),
         }
     }
 }
@@ -233,6 +236,25 @@ fn unreachable(member: &MemberStatus) -> Vec<String> {
     .collect()
 }
 
+/// Returns the election that has made this server the leader of a database. `None` if it is not the leader, got the
+/// leadership by a transfer, or has known no other leader, as at the first start of a cluster.
+fn election(now: Timestamp, handle: &DatabaseHandle) -> Option<Election> {
+    let DatabaseHandle::Member(member) = handle else {
+        return None;
+    };
+    let node = member.node()?;
+    let status = node.status();
+    let election = status.election?;
+    let has_replaced_leader = status.role == raft::Role::Leader
+        && election.reason == ElectionReason::Timeout
+        && node.counters().leader_changes.get() > 1;
+    has_replaced_leader.then_some(Election {
+        database: status.name,
+        term: status.term,
+        time: now.saturating_sub(election.won?),
+    })
+}
+
 /// Returns the durations of a database's disk syncs.
 fn syncs(handle: &DatabaseHandle) -> Option<HistogramValues> {
     Some(match handle {
@@ -246,11 +268,6 @@ fn disk_failure(handle: &DatabaseHandle) -> Option<String> {
     let status = handle.storage_status();
     let status = status.strip_prefix("status: ").unwrap_or(&status);
     (status != "ok").then(|| status.to_owned())
-}
-
-fn disk_free(directory: &Path) -> Option<u64> {
-    let disk = rustix::fs::statvfs(directory).ok()?;
-    disk.f_bavail.checked_mul(disk.f_frsize)
 }
 
 /// Returns a path for a command that is typed in any directory.

@@ -18,8 +18,8 @@ use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
+use super::clock::{time_of_day, timestamp};
 use super::methods::REPORT;
-use super::timestamp;
 
 /// Pause between two questions.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -220,7 +220,7 @@ impl PeerPort {
         PeerAnswer::Report(Box::new(MemberReport {
             host: host.to_owned(),
             program: self.other_program.clone().unwrap_or_default(),
-            time: timestamp(),
+            time: time_of_day(),
             ..MemberReport::default()
         }))
     }

@@ -10,7 +10,7 @@ use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{Driver, timestamp};
+use super::{Driver, SaveZones, timestamp};
 
 /// Minimum pause between two looks.
 const MIN_PAUSE: Duration = Duration::from_millis(200);
@@ -24,8 +24,13 @@ const FOLLOW_PAUSE: Duration = Duration::from_millis(10);
 
 /// Looks at the databases until `stopped` is ready.
 pub(super) async fn run(driver: Driver, stopped: oneshot::Receiver<()>) {
-    if let Some(driver) = look_until(driver, stopped).await {
-        work(driver, |driver| driver.save(timestamp())).await;
+    let Some(mut driver) = look_until(driver, stopped).await else {
+        return;
+    };
+    driver.files.finish().await;
+    let save = |driver: &mut Driver| driver.save(timestamp(), SaveZones::Now);
+    if let Some(mut driver) = work(driver, save).await {
+        driver.files.finish().await;
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use super::history::History;
 use super::wording;
+use crate::clock_step::ClockStep;
 use crate::format;
 use crate::text::{Span, Text};
 use crate::view::{Event, Timestamp};
@@ -29,7 +30,7 @@ const MAX_WHOLE_TEXT: usize = 600;
 /// Maximum difference between the times of an event and its repetition, in milliseconds.
 const REPETITION_TOLERANCE: u64 = 1_000;
 
-/// What has happened lately.
+/// What has happened lately. It is told the observer's times, and keeps times of day.
 #[derive(Debug, Default)]
 pub struct EventLog {
     events: VecDeque<Event>,
@@ -40,6 +41,11 @@ pub struct EventLog {
     saved: u64,
     /// The number of the last event of a former observer in this process, or 0 if there was none.
     inherited: u64,
+    /// The number of the last event of before the restart, or 0 if there was none.
+    restored: u64,
+    /// Whether events have changed their times since [`EventLog::take_has_moved`] was last called.
+    has_moved: bool,
+    pub(super) step: ClockStep,
     limits: BTreeMap<String, Limit>,
 }
 
@@ -60,8 +66,31 @@ impl EventLog {
             last_number,
             taken: last_number,
             saved: last_number,
+            restored: last_number,
             ..EventLog::default()
         }
+    }
+
+    /// Moves the events since the restart along with the clock, so that they keep their ages and their order. Earlier
+    /// ones stay: a clock that was wrong at startup says nothing about them.
+    pub fn set_clock_step(&mut self, step: ClockStep) {
+        let change = ClockStep(step.0.saturating_sub(self.step.0));
+        self.step = step;
+        if change.0 != 0 {
+            for event in self
+                .events
+                .iter_mut()
+                .filter(|it| it.number > self.restored)
+            {
+                event.time = change.apply(event.time);
+                self.has_moved = true;
+            }
+        }
+    }
+
+    /// Returns whether events have changed their times since the last call.
+    pub fn take_has_moved(&mut self) -> bool {
+        std::mem::take(&mut self.has_moved)
     }
 
     /// Notes that the observer starts again. It reads the last commits once more, which must not repeat their events.
@@ -71,13 +100,14 @@ impl EventLog {
 
     /// Adds an event about changed rows, unless there are too many about its subject.
     pub fn add_limited(&mut self, now: Timestamp, time: Timestamp, subject: &str, what: Text) {
+        let time_of_day = self.step.apply(time);
         let is_same = |event: &Event| {
             event.number <= self.inherited
-                && event.time.abs_diff(time) <= REPETITION_TOLERANCE
+                && event.time.abs_diff(time_of_day) <= REPETITION_TOLERANCE
                 && (event.subject.as_str(), &event.what) == (subject, &what)
         };
         // Numbers are times, so a later change cannot be a repetition.
-        if time <= self.inherited && self.events.iter().any(is_same) {
+        if time_of_day <= self.inherited && self.events.iter().any(is_same) {
             return;
         }
         let key = match self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
@@ -119,10 +149,11 @@ impl EventLog {
         let mut subject = subject.to_owned();
         shorten_event(&mut subject, &mut what);
         // Numbers also grow over a restart, so that a client that asks for later events misses none.
-        self.last_number = now.max(self.last_number.saturating_add(1));
+        let next = self.last_number.saturating_add(1);
+        self.last_number = next.max(self.step.apply(now));
         self.events.push_back(Event {
             number: self.last_number,
-            time,
+            time: self.step.apply(time),
             subject,
             what,
         });

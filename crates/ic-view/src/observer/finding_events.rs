@@ -17,6 +17,8 @@ pub struct FindingEvents {
     open: BTreeMap<String, (OpenFinding, Option<Timestamp>)>,
     /// What has changed since the last call of [`FindingEvents::take_changes`].
     changes: BTreeMap<String, Option<OpenFinding>>,
+    /// Whether changes were dropped since then, as there were more than [`MAX_OPEN_FINDINGS`].
+    has_dropped_changes: bool,
 }
 
 /// An event with its time and its subject.
@@ -30,7 +32,7 @@ impl FindingEvents {
             open: findings
                 .map(|(key, finding)| (key.clone(), (finding.clone(), None)))
                 .collect(),
-            changes: BTreeMap::new(),
+            ..FindingEvents::default()
         }
     }
 
@@ -41,6 +43,11 @@ impl FindingEvents {
 
     /// Returns the findings that have begun since the last call. `own` is the subject of those that have none.
     pub fn began(&mut self, now: Timestamp, own: &str, tracker: &Tracker) -> Vec<FindingEvent> {
+        // Nothing takes them while the file of events hangs.
+        if self.changes.len() > MAX_OPEN_FINDINGS {
+            self.changes.clear();
+            self.has_dropped_changes = true;
+        }
         for (key, (_, seen)) in &mut self.open {
             *seen = tracker.last_seen(key).or(*seen);
         }
@@ -89,9 +96,17 @@ impl FindingEvents {
         self.open.get(key).map(|(open, _)| open.subject.as_str())
     }
 
-    /// Returns the findings that have begun or ended since the last call.
-    pub fn take_changes(&mut self) -> BTreeMap<String, Option<OpenFinding>> {
-        std::mem::take(&mut self.changes)
+    /// Returns the findings that have begun or ended since the last call, or `None` if they were too many to keep.
+    pub fn take_changes(&mut self) -> Option<BTreeMap<String, Option<OpenFinding>>> {
+        let changes = std::mem::take(&mut self.changes);
+        (!std::mem::take(&mut self.has_dropped_changes)).then_some(changes)
+    }
+
+    /// Returns all open findings as if they had just begun.
+    pub fn all_open(&self) -> BTreeMap<String, Option<OpenFinding>> {
+        let open = self.open.iter();
+        open.map(|(key, (open, _))| (key.clone(), Some(open.clone())))
+            .collect()
     }
 }
 

@@ -37,6 +37,9 @@ pub struct HistoryChange {
     /// By key, the findings that have begun, and `None` for those that have ended.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub findings: BTreeMap<String, Option<OpenFinding>>,
+    /// Whether this is the whole history, which replaces the former one. It is not stored.
+    #[serde(skip)]
+    pub is_whole: bool,
 }
 
 /// The last events and the open findings.
@@ -49,6 +52,9 @@ pub struct History {
 impl History {
     /// Applies a change, which may come from a damaged file. The oldest events are dropped.
     pub fn apply(&mut self, change: HistoryChange) {
+        if change.is_whole {
+            *self = History::default();
+        }
         for mut event in change.events {
             let last = self.events.back().map_or(0, |last| last.number);
             if event.number > last && event.number <= MAX_NUMBER {
@@ -96,15 +102,29 @@ impl Observer {
     pub fn take_history_of(&mut self, former: &mut Observer) {
         self.events = std::mem::take(&mut former.events);
         self.events.start_again();
+        self.set_clock_step(self.events.step);
         self.finding_events = std::mem::take(&mut former.finding_events);
         self.finding_events.start_again();
     }
 
     /// Returns what was added to the history since the last call.
     pub fn take_history_change(&mut self) -> HistoryChange {
-        HistoryChange {
-            events: self.events.take_unsaved(),
-            findings: self.finding_events.take_changes(),
+        let (unsaved, changes) = (
+            self.events.take_unsaved(),
+            self.finding_events.take_changes(),
+        );
+        let has_moved = self.events.take_has_moved();
+        match changes.filter(|_| !has_moved) {
+            Some(findings) => HistoryChange {
+                events: unsaved,
+                findings,
+                is_whole: false,
+            },
+            None => HistoryChange {
+                events: self.events.after(0),
+                findings: self.finding_events.all_open(),
+                is_whole: true,
+            },
         }
     }
 }

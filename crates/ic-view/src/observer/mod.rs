@@ -2,6 +2,9 @@
 //!
 //! An [`Observer`] is told of commits, sessions and reports of members, each with its time. [`Observer::tick`], called
 //! about once a second, draws the conclusions; views and lists are as of the last tick.
+//!
+//! These times are those of a monotonic clock. Views, events, stored values and the reports that members exchange have
+//! times of day ([`ClockStep`]).
 
 mod acceptances;
 mod announcements;
@@ -10,6 +13,7 @@ mod connections;
 mod contests;
 mod counters;
 mod counting;
+mod elections;
 mod events;
 mod finding_events;
 mod gateway_changes;
@@ -45,12 +49,13 @@ mod zone_list;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use crate::clients::Session;
+use crate::clock_step::ClockStep;
 use crate::contents::Contents;
 use crate::finding::Issue;
 use crate::guard::GuardObserver;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
 use crate::text::Text;
-use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, View};
+use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, Verdict, View};
 use acceptances::Acceptances;
 use contests::Contests;
 use events::EventLog;
@@ -101,7 +106,9 @@ pub struct Observer {
     former_findings: Vec<FindingStart>,
     events: EventLog,
     member_events: MemberEvents,
+    elections: elections::Elections,
     load: LoadHistory,
+    step: ClockStep,
     /// The time of the first tick. What was there before is no event.
     started: Option<Timestamp>,
 }
@@ -133,9 +140,18 @@ impl Observer {
             former_findings: Vec::new(),
             events: EventLog::default(),
             member_events: MemberEvents::default(),
+            elections: elections::Elections::default(),
             load: LoadHistory::default(),
+            step: ClockStep::default(),
             started: None,
         }
+    }
+
+    /// Sets by how much the time of day differs from the times that the observer is told.
+    pub fn set_clock_step(&mut self, step: ClockStep) {
+        self.step = step;
+        self.members.step = step;
+        self.events.set_clock_step(step);
     }
 
     /// See [`Contents::set_northbound_unknown`].
@@ -213,8 +229,12 @@ impl Observer {
         self.writers.set_sessions(now, sessions, is_registered);
     }
 
-    /// Takes the report of a member, or of this server.
+    /// Takes the report of a member, or that of this server, which has the observer's times.
     pub fn report(&mut self, now: Timestamp, mut report: MemberReport) {
+        if report.host != self.host {
+            report = self.step.reversed().applied(report);
+        }
+        self.elections.report(now, &mut report);
         self.guard.report(now, &mut report);
         if report.host == self.host {
             self.load.add(now, &report);
@@ -266,9 +286,16 @@ impl Observer {
         sightings
     }
 
-    /// Returns since when findings are known, for the report of this server.
-    pub fn finding_starts(&self) -> Vec<FindingStart> {
-        self.tracker.starts()
+    /// Returns the report of this server for the other members, with what the observer knows.
+    pub fn complete_report(&self, now: Timestamp, own: MemberReport) -> MemberReport {
+        self.step.applied(MemberReport {
+            time: now,
+            sightings: self.sightings(),
+            clients: Some(self.client_report()),
+            findings: self.tracker.starts(),
+            elections: self.elections.recent(now).collect(),
+            ..own
+        })
     }
 
     /// Draws the conclusions from what has happened since the last call, and returns the new events.
@@ -322,6 +349,7 @@ impl Observer {
     /// Returns all that is wrong now.
     fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut issues = members::issues(&self.members, now);
+        issues.extend(self.elections.issue(now));
         for zone in self.zones.iter() {
             if let Some(contest) = self.contests.get(&zone.name) {
                 issues.push(twins_issue::twins(zone, contest));
@@ -368,35 +396,33 @@ impl Observer {
 
     /// Returns the whole interconnection. Zones have their first subnets.
     pub fn view(&self, now: Timestamp) -> View {
-        let databases = self.members.databases(now);
-        let members = self.members.members(now);
-        let findings = self.tracker.findings().to_vec();
-        let view = View {
+        let mut view = self.step.applied(View {
             server: self.host.clone(),
             time: now,
-            verdict: verdict::verdict(
-                now,
-                &self.host,
-                &databases,
-                &members,
-                self.zones.iter(),
-                self.contents.reach(),
-                &findings,
-            ),
+            verdict: Verdict::default(),
             notes: (members::schemas::notes(&self.members).into_iter())
                 .chain(self.count_note())
                 .collect(),
             checks: members::checks(&self.members, now),
             accepted: self.acceptances.list(self.tracker.accepted()),
-            databases,
-            members,
+            databases: self.members.databases(now),
+            members: self.members.members(now),
             switches: self.contents.switches(),
             zones: self.zones.to_vec(),
-            findings,
+            findings: self.tracker.findings().to_vec(),
             events: self.events.by_time(),
             load: self.load.series(),
             guard: self.guard.view(),
-        };
+        });
+        view.verdict = verdict::verdict(
+            view.time,
+            &self.host,
+            &view.databases,
+            &view.members,
+            self.zones.iter(),
+            self.contents.reach(),
+            &view.findings,
+        );
         reservations::qualify_verdict(view)
     }
 

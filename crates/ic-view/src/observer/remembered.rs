@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Observer;
+use crate::clock_step::HasTimes;
 use crate::input::FindingStart;
 use crate::view::Timestamp;
 
@@ -77,18 +78,21 @@ impl Observer {
             zones.truncate(MAX_ZONES);
         }
         let findings = self.tracker.starts();
-        Remembered {
+        self.step.applied(Remembered {
             zones,
             findings,
             ..Remembered::default()
-        }
+        })
     }
 
     /// Takes what was kept over a restart, before the first tick. Other versions of the format are ignored.
-    pub fn remember(&mut self, remembered: Remembered) {
+    pub fn remember(&mut self, now: Timestamp, remembered: Remembered) {
         if remembered.version != VERSION {
             return;
         }
+        let mut remembered = self.step.reversed().applied(remembered);
+        // The clock may have been set back since. A finding would wait until it has reached that time again.
+        remembered.for_each_time(&mut |time| *time = now.min(*time));
         for zone in remembered.zones.into_iter().take(MAX_ZONES) {
             if zone.last_write > 0 {
                 self.last_changes.insert(zone.name.clone(), zone.last_write);

@@ -38,7 +38,7 @@ impl Observer {
                 way.notes.push(Text::new().name(&zone.name).plain(note));
             }
         }
-        Ok(trace)
+        Ok(self.step.applied(trace))
     }
 
     /// Returns the finding about the missing link of a trace. If that link only follows from rejected writes or from two

@@ -185,6 +185,8 @@ pub enum FindingKind {
     SchemaSettingsDiffer,
     /// The clocks of members differ.
     ClocksDiffer,
+    /// A database keeps losing its leader.
+    FrequentElections,
     /// A kind that only a later version knows. It must be the last variant.
     #[serde(untagged)]
     Other(KindName),
@@ -200,7 +202,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 42] = [
+    pub const ALL: [FindingKind; 43] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -243,6 +245,7 @@ impl FindingKind {
         FindingKind::ConversionFailed,
         FindingKind::SchemaSettingsDiffer,
         FindingKind::ClocksDiffer,
+        FindingKind::FrequentElections,
     ];
 }
 

@@ -1,14 +1,16 @@
 //! Tests of the view of the interconnection that clients can ask for.
 
+use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::ovn_ic::MockOvnIc;
+use ovn_ic_db_tests::packets::libfaketime;
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 
-use crate::program::{DEADLINE, Program};
+use crate::program::{DEADLINE, Program, tool};
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
@@ -130,5 +132,61 @@ fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
             && hosts("az3") == Some(vec!["127.0.0.3".to_owned()]);
         Ok(are_known.then_some(()))
     })?;
+    program.stop()
+}
+
+/// Waits until a zone is connected, and returns the view.
+fn view_with_connected(program: &mut Program, name: &str) -> Result<Value> {
+    program.wait("the zone", |program| {
+        let view = view(program)?;
+        let is_connected = zone(&view, name).is_some_and(|(state, _)| state == "connected");
+        Ok(is_connected.then_some(view))
+    })
+}
+
+/// Opening a FIFO that nothing reads blocks, as writing to a disk that hangs does.
+#[test]
+fn view_continues_while_its_files_block() -> Result<()> {
+    let mut program = Program::new()?;
+    let directory = program.database("sb")?.with_file_name("");
+    for name in ["ovn_ic_zones.json.new", "ovn_ic_events.jsonl.new"] {
+        tool("mkfifo", [directory.join(name)])?;
+    }
+    program.start()?;
+    for number in [2, 3] {
+        let mut ovn_ic = ovn_ic_from(&format!("127.0.0.{number}"), &program)?;
+        register(&mut ovn_ic, number)?;
+        view_with_connected(&mut program, &format!("az{number}"))?;
+    }
+    ensure!(!directory.join("ovn_ic_zones.json").exists());
+    program.stop()
+}
+
+#[test]
+fn step_of_the_clock_changes_times_of_day_and_no_age() -> Result<()> {
+    const HOUR: u64 = 3_600_000;
+    let program = Program::new()?;
+    let (clock, new) = (program.path("clock"), program.path("clock.new"));
+    fs::write(&clock, "+0\n")?;
+    let mut program = program
+        .set("LD_PRELOAD", &libfaketime()?.to_string_lossy())
+        .set("FAKETIME_TIMESTAMP_FILE", &clock.to_string_lossy())
+        .set("FAKETIME_NO_CACHE", "1")
+        .set("FAKETIME_DONT_FAKE_MONOTONIC", "1")
+        .set("NO_FAKE_STAT", "1");
+    program.start()?;
+    let mut ovn_ic = ovn_ic_from("127.0.0.2", &program)?;
+    register(&mut ovn_ic, 2)?;
+    let time = |time: &Value| time.as_u64().context("a time");
+    let before = time(&view_with_connected(&mut program, "az2")?["time"])?;
+
+    fs::write(&new, "+1d\n")?;
+    fs::rename(new, clock)?;
+    let after = program.wait("the step", |program| {
+        let view = view(program)?;
+        Ok((time(&view["time"])? > before + 23 * HOUR).then_some(view))
+    })?;
+    let since = time(&after["zones"][0]["connection"]["since"])?;
+    ensure!(time(&after["time"])?.abs_diff(since) < HOUR, "{after}");
     program.stop()
 }

@@ -170,7 +170,9 @@ impl SyslogSender {
     /// Returns the number of messages that found the socket full, and resets it. Returns `None` if there were none, or
     /// if the last one is so recent that the report would be dropped as well.
     pub(crate) fn take_dropped(&mut self) -> Option<u64> {
-        let dropped = self.dropped.take_if(|(_, last)| last.elapsed() >= RETRY_INTERVAL);
+        let dropped = self
+            .dropped
+            .take_if(|(_, last)| last.elapsed() >= RETRY_INTERVAL);
         dropped.map(|(count, _)| count)
     }
 

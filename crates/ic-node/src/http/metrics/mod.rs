@@ -31,7 +31,9 @@ pub fn text(context: &HttpContext) -> prometheus::Result<String> {
         add_certificates(&mut exposition, &tls.current());
     }
     process::add(&mut exposition);
-    if let Some(handle) = &context.interconnection {
+    if let Some(handle) = &context.interconnection
+        && handle.check_current().is_ok()
+    {
         interconnection::add(&mut exposition, &handle.view());
     }
     if let Some((_, server)) = context.databases.first() {

@@ -35,7 +35,7 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
         free_disk(&reports),
         open_files(&reports),
         versions(members, now, &reports).filter(|_| is_whole_cluster),
-        certificates(now, &reports),
+        certificates(members.step.apply(now), &reports),
     ];
     let checks = checks.into_iter().flatten();
     checks

@@ -288,6 +288,7 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let host = &member.host;
     let report = members.fresh(now, host)?;
     let end = report.certificate_end?;
+    let now = members.step.apply(now);
     if end > now.saturating_add(CERTIFICATE_WARNING) {
         return None;
     }
@@ -311,7 +312,8 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
     issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
     issue.details = vec![end.to_string()];
-    issue.since = Some(end.saturating_sub(CERTIFICATE_WARNING).min(now));
+    let since = end.saturating_sub(CERTIFICATE_WARNING).min(now);
+    issue.since = Some(members.step.reversed().apply(since));
     Some(issue)
 }
 

@@ -12,6 +12,7 @@ pub mod schemas;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::wording;
+use crate::clock_step::ClockStep;
 use crate::contents::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
@@ -43,6 +44,8 @@ const MAX_LAGS: usize = 4;
 #[derive(Debug, Default)]
 pub struct Members {
     own: String,
+    /// Gives the time of day, by which certificates expire.
+    pub step: ClockStep,
     servers: BTreeMap<String, Server>,
     /// Since when each database has had no leader or no quorum, by name.
     unserved_since: BTreeMap<String, Timestamp>,

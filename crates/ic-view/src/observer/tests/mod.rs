@@ -39,13 +39,13 @@ fn remembered_zones_are_read_from_later_versions_of_the_program() {
     let json = r#"{"version": 1, "zones": [{"name": "az1", "host": "h", "new": 1}], "more": {}}"#;
     let remembered: Remembered = serde_json::from_str(json).expect("what was remembered");
     let mut observer = Observer::new("s".to_owned());
-    observer.remember(remembered);
+    observer.remember(0, remembered);
     let [zone] = observer.remembered().zones.try_into().expect("a zone");
     assert_eq!((zone.name.as_str(), zone.host.as_str()), ("az1", "h"));
 
     let mut observer = Observer::new("s".to_owned());
     let json = r#"{"version": 2, "zones": [{"name": "az1", "host": "h"}]}"#;
-    observer.remember(serde_json::from_str(json).expect("what was remembered"));
+    observer.remember(0, serde_json::from_str(json).expect("what was remembered"));
     assert_eq!(observer.remembered().zones, []);
 }
 
@@ -172,4 +172,30 @@ fn damaged_and_removing_members_do_not_count_for_a_quorum() {
         observer.tick(1);
         assert_eq!(observer.view(1).databases[0].connected, connected);
     }
+}
+
+#[test]
+fn step_of_the_clock_moves_the_stored_times_of_this_run_only() {
+    let mut former = Observer::new("s".to_owned());
+    former.record(1_000, "s", Text::from("before the restart"));
+    let mut history = History::default();
+    history.apply(former.take_history_change());
+    let mut observer = Observer::new("s".to_owned());
+    observer.restore_history(&history);
+    let json = r#"{"version": 1, "zones": [{"name": "az1", "host": "h", "last_write": 9000}]}"#;
+    observer.remember(
+        2_000,
+        serde_json::from_str(json).expect("what was remembered"),
+    );
+    observer.record(2_000, "s", Text::from("before the step"));
+    history.apply(observer.take_history_change());
+
+    observer.set_clock_step(ClockStep(50_000));
+    observer.record(3_000, "s", Text::from("after the step"));
+    history.apply(observer.take_history_change());
+    let times = Vec::from_iter(history.events.iter().map(|event| event.time));
+    assert_eq!(times, [1_000, 52_000, 53_000]);
+    assert_eq!(observer.view(4_000).events, Vec::from(history.events));
+    // It was later than the start.
+    assert_eq!(observer.remembered().zones[0].last_write, 52_000);
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::world::World;
 use crate::format::{age, utc};
-use crate::input::Row;
+use crate::input::{Election, Row};
 use crate::view::{Connection, Evidence, Timestamp, View, Zone};
 
 /// 2026-12-18, the day of all scripts.
@@ -59,9 +59,10 @@ pub fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
             let clock = utc(event.time).strftime("%H:%M:%S");
             let (subject, what) = (event.subject, event.what);
             write!(out, "  {clock} {subject}: {what}").expect("a line");
-            match world.now - event.time {
+            let now = world.servers[0].step.apply(world.now);
+            match now - event.time {
                 0..=3000 => writeln!(out),
-                _ => writeln!(out, " (seen {})", utc(world.now).strftime("%H:%M:%S")),
+                _ => writeln!(out, " (seen {})", utc(now).strftime("%H:%M:%S")),
             }
             .expect("a line");
         }
@@ -137,6 +138,15 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             let leader = world.server(host);
             world.leader = Some(leader);
         }
+        [host, "is", "elected", "in", "term", term] => {
+            let leader = world.server(host);
+            world.leader = Some(leader);
+            world.servers[leader].election = Some(Election {
+                database: "OVN_IC_Southbound".to_owned(),
+                term: term.parse().expect("a number"),
+                time: now,
+            });
+        }
         ["no", "leader"] => {
             world.leader = None;
             for server in 0..world.servers.len() {
@@ -186,6 +196,11 @@ fn change_server(world: &mut World, host: &str, change: &[&str]) {
         }
         ["rejects", "until", end] => world.servers[server].rejects_until = DAY + read_time(end),
         ["is", "ahead", "by", time] => world.servers[server].clock_ahead = read_time(time),
+        ["sets", "its", "clock", "by", hours, "h"] => {
+            let server = &mut world.servers[server];
+            server.step.0 += hours.parse::<i64>().expect("a number") * 3_600_000;
+            server.observer.set_clock_step(server.step);
+        }
         ["has", "space"] => {
             let server = &mut world.servers[server];
             server.disk_failure = None;

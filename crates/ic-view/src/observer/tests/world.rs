@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::clients::{Counters, Session, Side};
+use crate::clock_step::ClockStep;
 use crate::input::{
-    Commit, DatabaseReport, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange, RowId,
+    Commit, DatabaseReport, Election, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange,
+    RowId,
 };
 use crate::observer::{History, Observer};
 use crate::view::{Role, Timestamp};
@@ -33,6 +35,10 @@ pub struct Server {
     pub lag: u64,
     pub rejects_until: Timestamp,
     pub clock_ahead: u64,
+    /// The steps of its clock.
+    pub step: ClockStep,
+    /// The election that has made it the leader, if it was no transfer.
+    pub election: Option<Election>,
     pub program: String,
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
@@ -73,6 +79,8 @@ impl World {
             lag: 0,
             rejects_until: 0,
             clock_ahead: 0,
+            step: ClockStep::default(),
+            election: None,
             program: "ovn-ic-db 0.1.0".to_owned(),
             certificate_end: None,
             silent_since: 0,
@@ -239,11 +247,16 @@ impl World {
         let mut old = std::mem::replace(&mut self.servers[server].observer, Observer::new(host));
         let json = serde_json::to_string(&old.remembered()).expect("JSON");
         let Server {
-            observer, history, ..
+            observer,
+            history,
+            step,
+            ..
         } = &mut self.servers[server];
         history.apply(old.take_history_change());
         observer.restore_history(history);
-        observer.remember(serde_json::from_str(&json).expect("what was remembered"));
+        observer.set_clock_step(*step);
+        let remembered = serde_json::from_str(&json).expect("what was remembered");
+        observer.remember(self.now, remembered);
         let rows = self.rows.iter();
         observer.commit(Commit {
             time: self.now,
@@ -272,8 +285,17 @@ impl World {
             for i in 0..self.servers.len() {
                 for (j, report) in reports.iter().enumerate() {
                     let is_up = self.servers[j].is_up;
-                    let observer = &mut self.servers[i].observer;
-                    if is_up {
+                    let Server {
+                        observer,
+                        step,
+                        election,
+                        ..
+                    } = &mut self.servers[i];
+                    if is_up && i == j {
+                        let mut own = step.reversed().applied(report.clone());
+                        own.elections = election.clone().into_iter().collect();
+                        observer.report(now, own);
+                    } else if is_up {
                         observer.report(now, report.clone());
                     } else {
                         observer.member_lost(now, &report.host, "connection refused");
@@ -339,10 +361,9 @@ impl World {
             raft: raft.clone(),
             ..DatabaseReport::default()
         });
-        MemberReport {
+        let own = MemberReport {
             host: server.host.clone(),
             program: server.program.clone(),
-            time: self.now + server.clock_ahead,
             databases: databases.into(),
             disk_free: Some(if server.disk_failure.is_some() {
                 0
@@ -355,11 +376,13 @@ impl World {
             violations: self.now.min(server.rejects_until),
             ports: (6645..=6648).collect(),
             open_files: Some((58, 1024)),
-            sightings: server.observer.sightings(),
-            clients: (!server.program.ends_with("earlier"))
-                .then(|| server.observer.client_report()),
-            findings: server.observer.finding_starts(),
             ..MemberReport::default()
-        }
+        };
+        let now = self.now + server.clock_ahead;
+        let mut report = server.observer.complete_report(now, own);
+        report
+            .clients
+            .take_if(|_| server.program.ends_with("earlier"));
+        report
     }
 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ic_node::settings::Environment;
-use ic_node::view::{INTERCONNECTION, MAX_TEXT, RECORD};
+use ic_node::view::{INTERCONNECTION, MAX_TEXT, RECORD, STOPPED};
 use ic_schemas::IcDatabase;
 use ic_view::view::{View, is_starting};
 use ovsdb_daemon::program;
@@ -115,7 +115,15 @@ impl ViewQuery {
     ) -> Result<Option<ViewReply>, NoReply> {
         let started = Instant::now();
         loop {
-            let Some(reply) = self.current_view(servers, zone).await? else {
+            let mut reply = self.current_view(servers, zone).await;
+            if let Err(NoReply::Servers(failures)) = &reply
+                && failures.iter().any(|it| it.why.contains(STOPPED))
+            {
+                // A server whose process was paused makes its next view at once.
+                sleep(VIEW_DELAY).await;
+                reply = self.current_view(servers, zone).await;
+            }
+            let Some(reply) = reply? else {
                 return Ok(None);
             };
             // The databases are served a moment before the view shows it.

@@ -1,0 +1,84 @@
+//! The clock of the view. It begins at the time of day, and is monotonic.
+
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use ic_view::clock_step::ClockStep;
+use ic_view::view::Timestamp;
+use ovsdb_daemon::control::Commands;
+
+/// The control command that sets this clock ahead by some milliseconds. It is not listed: tests use it, so that they
+/// need not wait for the delays of findings.
+const SKIP_TIME: &str = "ovn-ic-db/skip-time";
+/// A smaller change of the step is ignored, in milliseconds. Otherwise rounding would keep changing all times.
+const TOLERANCE: i64 = 10;
+
+/// The first reading of the monotonic clock, and the time of day at that moment.
+static START: LazyLock<(Instant, Timestamp)> = LazyLock::new(|| (Instant::now(), time_of_day()));
+/// The milliseconds that [`SKIP_TIME`] has added.
+static SKIPPED: AtomicU64 = AtomicU64::new(0);
+
+/// Returns the current time.
+pub fn timestamp() -> Timestamp {
+    let (start, time) = *START;
+    let skipped = SKIPPED.load(Ordering::Relaxed);
+    time.saturating_add(milliseconds(start.elapsed()) + skipped)
+}
+
+/// Returns the time of an instant, which is the same at each call.
+pub fn timestamp_of(instant: Instant) -> Timestamp {
+    let (start, time) = *START;
+    let skipped = SKIPPED.load(Ordering::Relaxed);
+    time.saturating_add(milliseconds(instant.saturating_duration_since(start)) + skipped)
+}
+
+/// Returns the time of the system clock, which can step.
+pub fn time_of_day() -> Timestamp {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.map_or(0, milliseconds)
+}
+
+/// Returns by how much the system clock has stepped. That is `known`, unless it has stepped again.
+pub fn step(known: ClockStep) -> ClockStep {
+    step_between(known, [timestamp(), time_of_day(), timestamp()])
+}
+
+/// The thread can be interrupted between two readings, so those before and after that of the time of day are limits.
+fn step_between(known: ClockStep, readings: [Timestamp; 3]) -> ClockStep {
+    let [before, of_day, after] = readings.map(|time| i64::try_from(time).unwrap_or(i64::MAX));
+    let (least, most) = (of_day - after, of_day - before);
+    match (least - TOLERANCE..=most.saturating_add(TOLERANCE)).contains(&known.0) {
+        true => known,
+        false => ClockStep(most),
+    }
+}
+
+pub fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Registers [`SKIP_TIME`].
+pub fn register_skip_time(commands: &mut Commands) {
+    commands.register(SKIP_TIME, None, 1, 1, |arguments| {
+        let time = arguments.concat().parse::<u32>();
+        let skipped = time.map(|time| SKIPPED.fetch_add(time.into(), Ordering::Relaxed));
+        let reply = skipped.map(|_| String::new());
+        std::future::ready(reply.map_err(|_| "not a number of milliseconds".to_owned()))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_rounding_nor_an_interruption_is_a_step() {
+        let step = |known, readings| step_between(ClockStep(known), readings).0;
+        assert_eq!(step(0, [5_000, 5_001, 5_000]), 0);
+        assert_eq!(step(0, [5_000, 7_000, 9_000]), 0);
+        assert_eq!(step(0, [5_000, 7_000, 5_000]), 2_000);
+        assert_eq!(step(2_000, [6_000, 7_999, 6_000]), 2_000);
+        assert_eq!(step(2_000, [6_000, 1_000, 6_000]), -5_000);
+    }
+}

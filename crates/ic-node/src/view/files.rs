@@ -1,0 +1,102 @@
+//! The files of the view, which are written in the background. While their disk hangs, the observer keeps the changes.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ic_view::observer::{Observer, Remembered};
+use ic_view::view::Timestamp;
+
+use super::background::Background;
+use super::events_file::EventsFile;
+use super::remembered::{RememberedFile, warn};
+
+/// Time after which a write that has not returned is logged, and the free space counts as unknown.
+const HANG_TIME: Duration = Duration::from_secs(10);
+
+/// The file of events, the file of zones, and the free space beside them.
+pub struct Files {
+    directory: PathBuf,
+    files: Background<(EventsFile, RememberedFile)>,
+    /// What the file of zones had at startup, or was last given. `None` if there is nothing.
+    remembered: Option<Remembered>,
+    has_logged_hang: bool,
+    /// The free bytes as they were last measured, and the next measurement.
+    free: Option<u64>,
+    next_free: Background<Option<u64>>,
+}
+
+impl Files {
+    /// Reads the files at startup, and gives their history to the observer.
+    pub fn open(directory: &Path, observer: &mut Observer) -> Files {
+        let (events, mut zones) = (EventsFile::open(directory), RememberedFile::new(directory));
+        observer.restore_history(events.history());
+        Files {
+            directory: directory.to_owned(),
+            remembered: zones.read(),
+            files: Background::new((events, zones)),
+            has_logged_hang: false,
+            free: None,
+            next_free: Background::new(disk_free(directory)),
+        }
+    }
+
+    pub fn remembered(&self) -> Option<Remembered> {
+        self.remembered.clone()
+    }
+
+    /// Starts to write what has changed, unless the last write is still in progress. `zones` says when to write those.
+    pub fn save(&mut self, now: Timestamp, observer: &mut Observer, zones: SaveZones) {
+        let Some((_, file)) = self.files.idle() else {
+            if self.files.busy_for() >= HANG_TIME && !self.has_logged_hang {
+                self.has_logged_hang = true;
+                let seconds = HANG_TIME.as_secs();
+                let text =
+                    format!("events and zones not saved: a write has taken over {seconds} s");
+                warn(&self.directory, &text);
+            }
+            return;
+        };
+        self.has_logged_hang = false;
+        let is_due = zones == SaveZones::Now || (zones == SaveZones::IfDue && file.is_due(now));
+        let remembered = is_due.then(|| observer.remembered());
+        if is_due {
+            self.remembered.clone_from(&remembered);
+        }
+        let change = observer.take_history_change();
+        self.files.start(move |(events, zones)| {
+            events.write(now, change);
+            if let Some(remembered) = remembered {
+                zones.write(now, remembered);
+            }
+        });
+    }
+
+    /// Waits for the write in progress.
+    pub async fn finish(&mut self) {
+        self.files.finish().await;
+    }
+
+    /// Returns the free bytes on the disk as of an earlier call, or `None` if they are unknown.
+    pub fn disk_free(&mut self) -> Option<u64> {
+        if let Some(free) = self.next_free.idle() {
+            self.free = *free;
+            let directory = self.directory.clone();
+            self.next_free
+                .start(move |free| *free = disk_free(&directory));
+        }
+        self.free.filter(|_| self.next_free.busy_for() < HANG_TIME)
+    }
+}
+
+/// When the file of zones is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SaveZones {
+    Never,
+    IfDue,
+    Now,
+}
+
+fn disk_free(directory: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
+    disk.f_bavail.checked_mul(disk.f_frsize)
+}
