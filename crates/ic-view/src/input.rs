@@ -141,6 +141,12 @@ pub struct MemberReport {
     pub disk_free: Option<u64>,
     /// Why a database file cannot be written.
     pub disk_failure: Option<String>,
+    /// Whether the reason is that its disk hangs.
+    pub is_disk_stalled: bool,
+    /// Which database file was replaced by another one, and where the data in use is. `None` if none was.
+    pub displacement: Option<String>,
+    /// Number of times that it has written a deleted file again, since its start.
+    pub restorations: u64,
     /// 99 of 100 disk syncs of the last minutes took no longer, in milliseconds.
     pub sync: Option<f64>,
     /// 99 of 100 transactions of the last minutes took no longer, in milliseconds.
@@ -278,6 +284,9 @@ pub struct RaftMember {
     pub last_message: Option<u64>,
     /// Whether there is no Raft connection with it.
     pub disconnected: bool,
+    /// Whether a long message to it makes progress, or it waits for a slow disk. Only the leader and the member itself
+    /// know that; `None` from others, and from earlier versions.
+    pub is_busy: Option<bool>,
 }
 
 /// Since when a server knows of a finding.

@@ -217,6 +217,21 @@ async fn replies_wait_for_the_disk() {
     assert_eq!(world.ic_db.reply(), vote(6, 3));
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn blocked_sync_is_slow_at_first_and_then_a_failure_until_it_returns() {
+    let mut world = World::start(147).await;
+    let began = Instant::now();
+    world.block_vote(6);
+    let failure = || world.node.file_status().and_then(|status| status.failed);
+    wait_for("a slow disk", || world.node.is_busy(id(1)) == Some(true));
+    wait_for("a disk that hangs", || failure().is_some());
+    assert!(began.elapsed() >= ovsdb_file::STALL_TIME);
+    assert_eq!(world.node.is_busy(id(1)), Some(false));
+    world.disk.set_slow(false);
+    assert_eq!(world.ic_db.reply(), vote(6, 3));
+    assert!(failure().is_none());
+}
+
 /// The leader commits entries on the basis of these replies.
 #[tokio::test(flavor = "multi_thread")]
 async fn append_reply_contains_the_end_of_the_synced_log() {

@@ -50,7 +50,12 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
     let member = server.members.get(name).map(|member| member.status());
     let served = server.service.database(name).is_some();
     let accepts = server.accepts.load(Ordering::Acquire);
-    let (ready, state) = describe(served, accepts, member.as_ref());
+    // Unlike a full disk, one that hangs gives clients no error: they would wait for ever.
+    let is_stalled = (server.databases.get(name)).is_some_and(|it| it.is_disk_stalled());
+    let (ready, state) = match is_stalled {
+        true => (false, "the disk hangs".to_owned()),
+        false => describe(served, accepts, member.as_ref()),
+    };
     Readiness {
         database: name,
         ready,

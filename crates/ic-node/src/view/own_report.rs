@@ -10,6 +10,7 @@ use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftMem
 use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
 use ovsdb_net::tls::Tls;
+use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{
     self as raft, ElectionReason, MemberState, MemberStatus, Phase, ServerStatus,
 };
@@ -114,6 +115,8 @@ impl OwnReporter {
             .iter()
             .filter_map(|(database, server)| server.service.load(database.database()));
         let transactions = loads.map(|load| load.transactions.minute).sum();
+        let stalled = handles.iter().find(|handle| handle.is_disk_stalled());
+        let files = || handles.iter().filter_map(DatabaseHandle::file);
         MemberReport {
             host: self.host(),
             program: self.program.clone(),
@@ -124,7 +127,11 @@ impl OwnReporter {
                 .map(|(database, server)| database_report(*database, server))
                 .collect(),
             disk_free: None,
-            disk_failure: handles.iter().find_map(disk_failure),
+            disk_failure: (stalled.into_iter().chain(&handles)).find_map(|it| it.write_failure()),
+            is_disk_stalled: stalled.is_some(),
+            displacement: files()
+                .find_map(|(path, file)| Some(file.displacement(path)?.to_string())),
+            restorations: files().map(|(_, file)| file.restorations.get()).sum(),
             sync: syncs,
             latency,
             transactions: per_second(transactions),
@@ -161,18 +168,23 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
     let changes = server.service.load(name).map(|load| load.changes.minute);
     let member = server.members.get(name).map(|member| member.status());
     let damage = member.as_ref().and_then(|member| member.damage.clone());
+    let handle = server.databases.get(name);
+    let is_busy = |id| match &handle {
+        Some(DatabaseHandle::Member(member)) => member.node()?.is_busy(id),
+        _ => None,
+    };
     DatabaseReport {
         repair: damage.as_ref().and_then(|damage| damage.command.clone()),
         damage: damage.map(|damage| damage.error),
         name: name.to_owned(),
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
-        raft: member.as_ref().map(raft_report),
+        raft: member.as_ref().map(|member| raft_report(member, is_busy)),
         decision: member.and_then(|member| member.decision),
     }
 }
 
-fn raft_report(member: &MemberStatus) -> RaftReport {
+fn raft_report(member: &MemberStatus, is_busy: impl Fn(ServerId) -> Option<bool>) -> RaftReport {
     let role = match (member.state, member.role) {
         (MemberState::Joining, _) => Role::Joining,
         (_, raft::Role::Leader) => Role::Leader,
@@ -198,6 +210,7 @@ fn raft_report(member: &MemberStatus) -> RaftReport {
             },
             last_message: server.last_message,
             disconnected: !is_own && !is_connected(member, server),
+            is_busy: is_busy(server.id),
         });
     }
     RaftReport {
@@ -263,13 +276,6 @@ fn syncs(handle: &DatabaseHandle) -> Option<HistogramValues> {
     })
 }
 
-/// Returns why a database's file cannot be written, or `None` if it can.
-fn disk_failure(handle: &DatabaseHandle) -> Option<String> {
-    let status = handle.storage_status();
-    let status = status.strip_prefix("status: ").unwrap_or(&status);
-    (status != "ok").then(|| status.to_owned())
-}
-
 /// Returns a path for a command that is typed in any directory.
 fn absolute(path: &Path) -> String {
     let absolute = std::path::absolute(path);
@@ -307,7 +313,6 @@ fn per_second(in_minute: u64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use ovsdb_raft::entry::ServerId;
     use ovsdb_raft::status::{ConnectionStatus, PeerLogProgress};
 
     use super::*;
@@ -330,7 +335,7 @@ mod tests {
     fn report_of_leader_has_its_members() {
         let own = ServerId::from_u128(1);
         let mut member = MemberStatus::joining("D", own, "tcp:10.0.0.1:6647".to_owned());
-        assert_eq!(raft_report(&member).role, Role::Joining);
+        assert_eq!(raft_report(&member, |_| None).role, Role::Joining);
         member.state = MemberState::Member;
         member.role = raft::Role::Leader;
         member.leader = Some(own);
@@ -348,7 +353,7 @@ mod tests {
             waiting: 0,
         };
         member.connections = vec![connection(2), connection(3)];
-        let report = raft_report(&member);
+        let report = raft_report(&member, |_| None);
         let leader = (report.role, report.leader.as_deref(), report.last_index);
         assert_eq!(leader, (Role::Leader, Some("10.0.0.1"), 9));
         let members = report.members.iter();

@@ -100,7 +100,12 @@ impl Observer {
         let events = self
             .member_events
             .update(&self.host, &members, &databases, is_gone);
-        for (host, what) in events {
+        let restored = self.members.take_restorations().into_iter();
+        let what = "files of its databases were deleted; written again";
+        for (host, what) in events
+            .into_iter()
+            .chain(restored.map(|host| (host, Text::from(what))))
+        {
             self.events.add(now, now, &host, what);
         }
     }

@@ -25,6 +25,8 @@ struct MemberFacts {
     is_gone: bool,
     votes: bool,
     is_disk_full: bool,
+    /// Its note if it takes no entries for another reason.
+    stall: Option<String>,
 }
 
 impl MemberEvents {
@@ -55,7 +57,10 @@ impl MemberEvents {
                     let facts = MemberFacts {
                         is_gone: is_gone(member),
                         votes: member.votes,
-                        is_disk_full: member.note == "disk full",
+                        is_disk_full: member.note == Member::DISK_FULL,
+                        stall: [Member::DISK_STALLED, Member::STALLED]
+                            .contains(&member.note.as_str())
+                            .then(|| member.note.clone()),
                     };
                     (member.host.clone(), facts)
                 })
@@ -110,6 +115,15 @@ impl MemberEvents {
                 );
             } else if former.is_gone && !member.is_gone {
                 add(host, Text::from("connected again"));
+            }
+            match (&former.stall, &member.stall) {
+                (former, Some(note)) if former.as_ref() != Some(note) => {
+                    add(host, Text::new().plain(note));
+                }
+                (Some(_), None) if !member.is_gone && !member.is_disk_full => {
+                    add(host, Text::from("makes progress again"));
+                }
+                _ => {}
             }
             let consequence = match is_clustered {
                 true => "no space left on its disk; stops following",

@@ -52,6 +52,9 @@ fn quorum(databases: &[Database]) -> String {
     );
     match (worst.voters, has_quorum(worst)) {
         (0, _) => "This server has not joined its cluster yet.".to_owned(),
+        (_, true) if worst.has_no_margin() => {
+            format!("Quorum: {members}. No further member may fail.")
+        }
         (_, true) => format!("Quorum: {members}."),
         (voters, false) => format!("No quorum: {members}. {} are needed.", voters / 2 + 1),
     }

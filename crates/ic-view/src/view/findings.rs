@@ -175,6 +175,8 @@ pub enum FindingKind {
     MemberBehind,
     /// A member's disk is full, or its file cannot be written.
     DiskFull,
+    /// Another file was put in the place of a database file in use.
+    FileReplaced,
     /// Members have different versions.
     MixedVersions,
     /// A certificate ends soon or has ended.
@@ -202,7 +204,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 43] = [
+    pub const ALL: [FindingKind; 44] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -240,6 +242,7 @@ impl FindingKind {
         FindingKind::MemberRemoved,
         FindingKind::MemberBehind,
         FindingKind::DiskFull,
+        FindingKind::FileReplaced,
         FindingKind::MixedVersions,
         FindingKind::CertificateEnds,
         FindingKind::ConversionFailed,

@@ -183,15 +183,33 @@ pub struct Member {
     pub program: String,
 }
 
+impl Database {
+    /// Returns whether members are missing, and the quorum ends with the next one.
+    pub(crate) fn has_no_margin(&self) -> bool {
+        self.connected < self.voters && self.connected == self.voters / 2 + 1
+    }
+}
+
 impl Member {
     /// The note of a member whose disk is full.
     pub(crate) const DISK_FULL: &str = "disk full";
     /// The note of a member that cannot write a file for another reason.
     pub(crate) const DISK_FAILURE: &str = "disk failure";
 
-    /// Returns whether the member reports that it cannot write a database file.
-    pub fn has_disk_failure(&self) -> bool {
-        [Member::DISK_FULL, Member::DISK_FAILURE].contains(&self.note.as_str())
+    /// The note of a member whose writes or syncs make no progress.
+    pub(crate) const DISK_STALLED: &str = "disk hangs";
+    /// The note of a member that answers and reports no failure, but whose log makes no progress.
+    pub(crate) const STALLED: &str = "takes no entries";
+
+    /// Returns whether the member takes no entries although it answers, so that it does not count for a quorum.
+    pub fn takes_no_entries(&self) -> bool {
+        let notes = [
+            Member::DISK_FULL,
+            Member::DISK_FAILURE,
+            Member::DISK_STALLED,
+            Member::STALLED,
+        ];
+        notes.contains(&self.note.as_str())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests with pid files and sockets that another program removes while the server runs.
+//! Tests with database files, pid files and sockets that another program removes while the server runs.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -116,5 +116,47 @@ fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
     program.wait_for_output("cannot be created again: in use by a live server")?;
     program.stop()?;
     assert_eq!(fs::metadata(control)?.ino(), inode);
+    Ok(())
+}
+
+/// Runs a command against the server until its output contains `words`. Returns its exit status.
+fn wait_for_command(server: &mut Program, command: &str, words: &str) -> Result<i32> {
+    let run = server.path("run").display().to_string();
+    server.wait(words, |_| {
+        let mut program = Program::new()?
+            .set("OVN_RUNDIR", &run)
+            .arguments(&[command]);
+        let (status, said) = program.run_to_end()?;
+        Ok(said.contains(words).then_some(status))
+    })
+}
+
+#[test]
+fn deleted_database_is_written_again_and_another_file_is_left_alone() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    program.ctl("nb", &["ts-add", "first"])?;
+    let file = program.database("nb")?;
+    assert_eq!(wait_for_command(&mut program, "status", "standalone")?, 0);
+    fs::rename(program.path("db"), program.path("gone"))?;
+    program.wait_for_output("nb_db.db: deleted by another program; written again")?;
+    wait_for_command(&mut program, "events", "were deleted; written again")?;
+
+    // This writes into the file in use, so only the server's memory has the data.
+    fs::write(&file, "a backup")?;
+    assert_eq!(wait_for_command(&mut program, "health", "displaced-1")?, 1);
+    wait_for_command(&mut program, "doctor", "was replaced while in use")?;
+    program.ctl("nb", &["ts-add", "second"])?;
+    program.control("nb", &["ovsdb-server/compact"])?;
+    assert_eq!(fs::read_to_string(&file)?, "a backup");
+
+    fs::remove_file(&file)?;
+    program.stop()?;
+    program.start()?;
+    let switches = program.ctl("nb", &["show"])?;
+    ensure!(
+        switches.contains("first") && switches.contains("second"),
+        "{switches}"
+    );
     Ok(())
 }

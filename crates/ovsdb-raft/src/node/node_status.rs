@@ -1,6 +1,6 @@
 //! The leadership that a member reports to its clients, and what it records for its status.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::core::MemberCore;
 use super::foreign_members::ForeignMembers;
@@ -9,6 +9,11 @@ use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember};
 use crate::entry::{ServerId, Term};
 use crate::replica::Leadership;
+
+/// Time for which a transfer counts as in progress after its last sign. It covers the pause between two reports.
+const RECENT_PROGRESS: Duration = Duration::from_secs(5);
+/// Duration from which a call of the disk delays entries noticeably.
+const SLOW_DISK_WAIT: Duration = Duration::from_secs(1);
 
 /// Details for status reports.
 #[derive(Debug, Default)]
@@ -120,6 +125,26 @@ impl Node {
     pub fn may_be_delayed(&self, server: ServerId) -> bool {
         let core = self.member.core.lock();
         core.may_be_delayed(server, Instant::now())
+    }
+
+    /// Returns whether a member is working on entries that it has not confirmed yet: a long message to it makes progress,
+    /// or its disk is slow. `None` unless this server is that member or the leader.
+    pub fn is_busy(&self, server: ServerId) -> Option<bool> {
+        let (member, peers) = (&self.member, &self.member.wire.peers);
+        let is_recent = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() < RECENT_PROGRESS);
+        if server == member.identity.server_id {
+            let leader = member.core.lock().leadership.reported().leader;
+            let wait = member.counters.file.disk_wait();
+            let receives = is_recent(leader.and_then(|it| peers.progress(it).received));
+            return Some(receives || (SLOW_DISK_WAIT..ovsdb_file::STALL_TIME).contains(&wait));
+        }
+        let progress = peers.progress(server);
+        // An `ovsdb-server` sends no receipts.
+        let last = match peers.has_extensions(server) {
+            true => progress.receipt,
+            false => progress.by_kernel,
+        };
+        member.instance()?.is_leader().then(|| is_recent(last))
     }
 
     /// Sets whether this member is reported to clients as disconnected, so that they use other servers.

@@ -145,7 +145,7 @@ catalogue! {
     RAFT_MEMBERS: Gauge "ovn_ic_db_raft_members" ["database"]
         "Members of the cluster, this one included.";
     RAFT_CONNECTED: Gauge "ovn_ic_db_raft_connected_members" ["database"]
-        "Other members that there is a connection with.";
+        "Other members that there is a connection with, except those that take no entries.";
     RAFT_LAST_INDEX: Gauge "ovn_ic_db_raft_last_index" ["database"]
         "The last entry of this member's log.";
     RAFT_COMMITTED_INDEX: Gauge "ovn_ic_db_raft_committed_index" ["database"]

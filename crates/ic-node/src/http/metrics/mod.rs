@@ -13,6 +13,7 @@ mod raft;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ic_schemas::IcDatabase;
+use ic_view::view::Member;
 use ovsdb_net::tls::KeySet;
 use ovsdb_server::database_handles::DatabaseHandle;
 
@@ -31,16 +32,17 @@ pub fn text(context: &HttpContext) -> prometheus::Result<String> {
         add_certificates(&mut exposition, &tls.current());
     }
     process::add(&mut exposition);
-    if let Some(handle) = &context.interconnection
-        && handle.check_current().is_ok()
-    {
-        interconnection::add(&mut exposition, &handle.view());
+    let current = (context.interconnection.as_ref()).filter(|it| it.check_current().is_ok());
+    let view = current.map(|handle| handle.view());
+    if let Some(view) = &view {
+        interconnection::add(&mut exposition, view);
     }
+    let members = view.as_ref().map_or(&[][..], |view| &view.members);
     if let Some((_, server)) = context.databases.first() {
         clients::add_memory(&mut exposition, server.service.memory());
     }
     for (database, server) in &context.databases {
-        add_database(&mut exposition, *database, server);
+        add_database(&mut exposition, *database, server, members);
     }
     exposition.text()
 }
@@ -61,7 +63,12 @@ fn add_certificates(exposition: &mut Exposition, keys: &KeySet) {
     }
 }
 
-fn add_database(exposition: &mut Exposition, database: IcDatabase, server: &ObservedServer) {
+fn add_database(
+    exposition: &mut Exposition,
+    database: IcDatabase,
+    server: &ObservedServer,
+    members: &[Member],
+) {
     let name = database.database();
     let ready = readiness::check_database(database, server).ready;
     exposition.flag(&catalogue::READY, &[name], ready);
@@ -75,7 +82,7 @@ fn add_database(exposition: &mut Exposition, database: IcDatabase, server: &Obse
         file::add(exposition, name, handle);
     }
     if let Some(member) = server.members.get(name) {
-        raft::add_status(exposition, name, &member.status());
+        raft::add_status(exposition, name, &member.status(), members);
     }
     if let Some(DatabaseHandle::Member(member)) = &handle
         && let Some(node) = member.node()

@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use ic_view::view::Member;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::status::{MemberStatus, Role};
+use ovsdb_server::service::client_host;
 
 use super::catalogue::{
     RAFT_APPLIED_INDEX, RAFT_APPLY_LAG, RAFT_COMMITTED_INDEX, RAFT_CONNECTED, RAFT_DECISION,
@@ -20,8 +22,13 @@ const ROLES: [(Role, &str); 3] = [
     (Role::Follower, "follower"),
 ];
 
-/// Adds the metrics of a member's current state.
-pub fn add_status(exposition: &mut Exposition, name: &str, member: &MemberStatus) {
+/// Adds the metrics of a member's current state. `reports` has the members in the view.
+pub fn add_status(
+    exposition: &mut Exposition,
+    name: &str,
+    member: &MemberStatus,
+    reports: &[Member],
+) {
     for (role, text) in ROLES {
         exposition.flag(&RAFT_ROLE, &[name, text], member.role == role);
     }
@@ -34,7 +41,11 @@ pub fn add_status(exposition: &mut Exposition, name: &str, member: &MemberStatus
     exposition.number(&RAFT_MEMBERS, &[name], members);
     let links = member.connections.iter().filter(|link| link.connected);
     let connected: BTreeSet<_> = links.filter_map(|link| link.server).collect();
-    let connected = others().filter(|server| connected.contains(&server.id));
+    let connected = others().filter(|server| {
+        let host = client_host(&server.address);
+        let is_stalled = |report: &Member| report.host == host && report.takes_no_entries();
+        connected.contains(&server.id) && !reports.iter().any(is_stalled)
+    });
     let connected = u64::try_from(connected.count()).unwrap_or(u64::MAX);
     exposition.number(&RAFT_CONNECTED, &[name], connected);
     let (log, last) = (&member.log, member.log.end.saturating_sub(1));

@@ -55,13 +55,18 @@ fn clocks(members: &Members, now: Timestamp) -> Option<String> {
 
 fn syncs(reports: &[&MemberReport]) -> Option<String> {
     let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
-    (sync <= MAX_SYNC).then(|| format!("Disks sync in {sync:.1} ms (p99) at most"))
+    // Only syncs that have succeeded were measured.
+    (sync <= MAX_SYNC && all_write(reports))
+        .then(|| format!("Disks sync in {sync:.1} ms (p99) at most"))
+}
+
+fn all_write(reports: &[&MemberReport]) -> bool {
+    reports.iter().all(|report| report.disk_failure.is_none())
 }
 
 fn free_disk(reports: &[&MemberReport]) -> Option<String> {
     let free = reports.iter().filter_map(|report| report.disk_free).min()?;
-    let all_write = reports.iter().all(|report| report.disk_failure.is_none());
-    (free >= MIN_DISK_FREE && all_write)
+    (free >= MIN_DISK_FREE && all_write(reports))
         .then(|| format!("Free disk: {} at least", format::size(free)))
 }
 

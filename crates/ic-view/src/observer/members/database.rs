@@ -33,23 +33,15 @@ impl Members {
                 ..database
             };
         }
-        // A leader that does not report, such as an ovsdb-server, is known from this member alone.
-        let (leader, seen) = match self.leader_report(now, &own.name) {
-            Some((leader, raft)) => (Some(leader), raft),
-            None => {
-                let leader = raft.leader.as_deref().filter(|&host| {
-                    let seen = raft_member(raft, host).and_then(|member| member.last_message);
-                    host != self.own && seen.is_none_or(|age| age <= MAX_SILENCE)
-                });
-                (leader, raft)
-            }
-        };
+        let (leader, seen) = self.leader_of(now, &own.name, raft);
         let voters = seen.members.iter().filter(|member| member.votes);
         let (mut all, mut connected) = (0, 0);
         for voter in voters {
             all += 1;
             let is_apart = leader.is_none() && self.is_apart(now, &own.name, &voter.host);
-            connected += u32::from(!is_apart && self.is_connected(now, leader, seen, &voter.host));
+            let is_useless = is_apart || self.takes_no_entries(now, &own.name, &voter.host);
+            connected +=
+                u32::from(!is_useless && self.is_connected(now, leader, seen, &voter.host));
         }
         database.voters = all;
         database.connected = connected;
@@ -60,6 +52,24 @@ impl Members {
             database.leaderless_since = Some(since.copied().unwrap_or(now));
         }
         database
+    }
+
+    /// Returns the leader of a database and its report. A leader that does not report, such as an `ovsdb-server`, is
+    /// known from `own`, the report of this member, which is returned then.
+    pub(super) fn leader_of<'a>(
+        &'a self,
+        now: Timestamp,
+        name: &str,
+        own: &'a RaftReport,
+    ) -> (Option<&'a str>, &'a RaftReport) {
+        if let Some((leader, raft)) = self.leader_report(now, name) {
+            return (Some(leader), raft);
+        }
+        let leader = own.leader.as_deref().filter(|&host| {
+            let seen = raft_member(own, host).and_then(|member| member.last_message);
+            host != self.own && seen.is_none_or(|age| age <= MAX_SILENCE)
+        });
+        (leader, own)
     }
 
     /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has

@@ -52,7 +52,9 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
             unserved.is_none(),
         ));
         issues.extend(disk(members, now, member, &databases));
+        issues.extend(super::files::replaced(members, now, member));
         if !is_gone {
+            issues.extend(super::stalls::stalled(members, now, member, &databases));
             issues.extend(behind(members, member));
         }
         issues.extend(certificate(members, now, member));
@@ -104,6 +106,7 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let needed = database.voters / 2 + 1;
     let spare = database.connected.saturating_sub(needed);
     let end = match spare {
+        0 if database.connected < needed => "there is no quorum".to_owned(),
         0 => "if one more fails, there is no quorum".to_owned(),
         1 => "one more may fail".to_owned(),
         _ => format!("{spare} more may fail"),
@@ -114,6 +117,17 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
     ))
 }
 
+/// Appends to a remedy that no further member may fail, if that is so. Short screens show no effect.
+pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
+    let clustered = databases.iter().filter(|database| database.clustered);
+    match clustered.min_by_key(|database| database.connected) {
+        Some(worst) if worst.has_no_margin() => {
+            Text::new().plain(format!("{remedy} No further member may fail."))
+        }
+        _ => Text::from(remedy),
+    }
+}
+
 fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Member]) -> Issue {
     let gone: Vec<&str> = list
         .iter()
@@ -122,7 +136,18 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         .map(|member| member.host.as_str())
         .collect();
     let lacking = (database.voters / 2 + 1).saturating_sub(database.connected) as usize;
-    let (what, remedy) = if gone.is_empty() || lacking == 0 {
+    let stalled = list.iter().filter(|member| member.takes_no_entries());
+    let stalled: Vec<&str> = stalled.map(|member| member.host.as_str()).collect();
+    let (what, remedy) = if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
+        let verb = if stalled.len() == 1 { "takes" } else { "take" };
+        let what = format!(
+            "{} of {} members {verb} no entries",
+            stalled.len(),
+            list.len()
+        );
+        let remedy = addresses(Text::from("See the findings about "), &stalled, "and");
+        (Text::new().plain(what), remedy.plain("."))
+    } else if gone.is_empty() || lacking == 0 {
         let what = Text::new().plain(format!("{} has no leader", database.name));
         let mut reports = members
             .fresh_reports(now)
@@ -138,7 +163,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };
         let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
-        let remedy = match gone.len() == lacking {
+        let remedy = match gone.len() <= lacking {
             true => addresses(Text::from("Start ovn-ic-db on "), &gone, "and").plain("."),
             false => {
                 let count = match lacking {
@@ -211,6 +236,10 @@ fn disk(
     };
     let has_failed = report.disk_failure.is_some();
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
+        (Some(_), _) if report.is_disk_stalled => (
+            of_member("The disk").plain(" hangs"),
+            "See what blocks its storage, such as a lost path or a frozen file system; then it continues by itself.",
+        ),
         (Some(_), _) if is_disk_full(report) => (
             of_member("The disk").plain(" is full"),
             match is_clustered {
@@ -232,7 +261,10 @@ fn disk(
         true => Severity::Critical,
         false => Severity::Warning,
     };
-    let remedy = Text::from(remedy);
+    let remedy = match has_failed {
+        true => with_margin(remedy, databases),
+        false => Text::from(remedy),
+    };
     let mut issue = issue(FindingKind::DiskFull, severity, "disk", host, what, remedy);
     if has_failed {
         issue.details = vec!["writes fail".to_owned()];
@@ -251,7 +283,11 @@ fn disk(
         evidence = evidence.plain(format!(" It is {} entries behind.", format::count(lag)));
     }
     issue.evidence = evidence;
-    issue.commands = vec![with_path(host, "df -h", &report.directory, "/etc/ovn")];
+    issue.commands = vec![match report.is_disk_stalled {
+        // `df` would hang, too.
+        true => Command::new(host, "dmesg | tail"),
+        false => with_path(host, "df -h", &report.directory, "/etc/ovn"),
+    }];
     Some(issue)
 }
 
@@ -259,13 +295,9 @@ fn behind(members: &Members, member: &Member) -> Option<Issue> {
     let host = &member.host;
     let lag = member.lag?;
     let server = members.servers.get(host)?;
-    let has_failed_disk = server
-        .report
-        .as_ref()
-        .is_some_and(|report| report.disk_failure.is_some());
     let first = server.lags.front().map_or(lag, |&(_, lag)| lag);
     let is_behind = lag >= LARGE_LAG || (lag >= MIN_LAG && lag >= first);
-    if !is_behind || has_failed_disk {
+    if !is_behind || member.takes_no_entries() {
         return None;
     }
     let what = Text::from("Member ").address(host);

@@ -5,9 +5,11 @@ mod commands;
 mod damage;
 mod database;
 mod differences;
+mod files;
 mod issues;
 mod membership;
 pub mod schemas;
+mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -49,6 +51,7 @@ pub struct Members {
     servers: BTreeMap<String, Server>,
     /// Since when each database has had no leader or no quorum, by name.
     unserved_since: BTreeMap<String, Timestamp>,
+    backlogs: stalls::Backlogs,
 }
 
 /// What is known of a server.
@@ -63,6 +66,8 @@ struct Server {
     failure: Option<String>,
     /// Its lag every [`LAG_INTERVAL`], oldest first.
     lags: VecDeque<(Timestamp, u64)>,
+    /// Its number of restorations that the events know of. `None` before its first report.
+    restorations: Option<u64>,
 }
 
 impl Members {
@@ -131,6 +136,7 @@ impl Members {
                 Some(_) => {}
             }
         }
+        self.backlogs = self.next_backlogs(now);
         for database in self.databases(now) {
             if database.served {
                 self.unserved_since.remove(&database.name);
@@ -247,11 +253,14 @@ impl Members {
         };
         let heard = known.iter().flatten().filter_map(|m| m.last_message);
         let failure = server.and_then(|server| server.failure.as_deref());
+        let has_stalled = (names.iter()).any(|name| self.takes_no_entries(now, name, host));
         let note = match report {
+            Some(report) if report.is_disk_stalled => Member::DISK_STALLED,
             Some(report) if report.disk_failure.is_some() => match is_disk_full(report) {
                 true => Member::DISK_FULL,
                 false => Member::DISK_FAILURE,
             },
+            _ if has_stalled => Member::STALLED,
             _ if !votes && northbound.is_some() => "no vote yet",
             _ => failure.unwrap_or_default(),
         };
@@ -291,13 +300,12 @@ impl Members {
             return Some(Role::Leader);
         }
         let member = self.seen_by_leader(now, name, host)?;
-        let is_heard = member.last_message.is_some_and(|age| age <= MAX_SILENCE);
         let role = if member.votes {
             Role::Follower
         } else {
             Role::Joining
         };
-        (is_heard && self.leader_report(now, name).is_some()).then_some(role)
+        (member.is_heard() && self.leader_report(now, name).is_some()).then_some(role)
     }
 
     /// Returns the databases of this server, with what its cluster knows of them.
@@ -306,6 +314,12 @@ impl Members {
         databases
             .map(|database| self.database(now, database))
             .collect()
+    }
+}
+
+impl RaftMember {
+    fn is_heard(&self) -> bool {
+        self.last_message.is_some_and(|age| age <= MAX_SILENCE)
     }
 }
 

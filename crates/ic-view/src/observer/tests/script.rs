@@ -206,7 +206,22 @@ fn change_server(world: &mut World, host: &str, change: &[&str]) {
             server.disk_failure = None;
             server.lag = 0;
         }
-        ["lags", lag] => world.servers[server].lag = lag.parse().expect("a number"),
+        [verb @ ("lags" | "lacks"), lag] => {
+            world.servers[server].lag = lag.parse().expect("a number");
+            world.servers[server].is_busy = *verb == "lags";
+        }
+        ["disk", state @ ("hangs" | "responds")] => {
+            let server = &mut world.servers[server];
+            server.is_disk_stalled = *state == "hangs";
+            server.disk_failure = (server.is_disk_stalled).then(|| "a.db: no progress".to_owned());
+        }
+        ["file", "is", "replaced"] => {
+            world.servers[server].displacement = Some("a.db: replaced".to_owned());
+        }
+        ["file", "is", "restored"] => {
+            world.servers[server].displacement = None;
+            world.servers[server].restorations += 1;
+        }
         ["has", "a", "certificate", "for", days, "days"] => {
             let days: u64 = days.parse().expect("a number");
             world.servers[server].certificate_end = Some(now + days * 86_400_000);

@@ -33,6 +33,11 @@ pub struct Server {
     pub is_up: bool,
     pub disk_failure: Option<String>,
     pub lag: u64,
+    /// Whether a transfer to it makes progress.
+    pub is_busy: bool,
+    pub is_disk_stalled: bool,
+    pub displacement: Option<String>,
+    pub restorations: u64,
     pub rejects_until: Timestamp,
     pub clock_ahead: u64,
     /// The steps of its clock.
@@ -76,6 +81,10 @@ impl World {
             history: History::default(),
             is_up: true,
             disk_failure: None,
+            is_busy: false,
+            is_disk_stalled: false,
+            displacement: None,
+            restorations: 0,
             lag: 0,
             rejects_until: 0,
             clock_ahead: 0,
@@ -325,7 +334,7 @@ impl World {
         }
         let leader = self.leader.map(|leader| self.servers[leader].host.clone());
         let members = self.servers.iter().enumerate().map(|(j, member)| {
-            let is_heard = member.is_up && member.disk_failure.is_none();
+            let is_heard = member.is_up;
             let last_message = if is_heard {
                 100
             } else {
@@ -337,6 +346,9 @@ impl World {
                 disconnected: !member.is_up,
                 matched: (self.leader == Some(i)).then(|| 1_000_000 - member.lag),
                 last_message: (i != j).then_some(last_message),
+                is_busy: (!server.program.ends_with("earlier")
+                    && (self.leader == Some(i) || i == j))
+                    .then_some(member.is_busy),
             }
         });
         let raft = (self.servers.len() > 1).then(|| RaftReport {
@@ -371,6 +383,9 @@ impl World {
                 38 << 30
             }),
             disk_failure: server.disk_failure.clone(),
+            is_disk_stalled: server.is_disk_stalled,
+            displacement: server.displacement.clone(),
+            restorations: server.restorations,
             certificate_end: server.certificate_end,
             sync: Some(1.6),
             violations: self.now.min(server.rejects_until),

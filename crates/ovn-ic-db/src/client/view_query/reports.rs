@@ -78,6 +78,7 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         host: host_of(&member.remote),
         votes: true,
         disconnected: false,
+        is_busy: None,
         matched: member.log().map(|(_, last)| last),
         // A server that has just replied is there.
         last_message: member.is_known().then_some(0).or(member.last_message),

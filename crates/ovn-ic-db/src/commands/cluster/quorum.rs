@@ -19,16 +19,20 @@ pub fn detection_time(status: &MemberStatus) -> Duration {
     (Duration::from_millis(status.election_timer) + Duration::from_millis(1250)) * 2
 }
 
+/// Returns what the view of the interconnection has about a member.
+pub fn report_of<'a>(reports: &'a [Member], server: &ServerStatus) -> Option<&'a Member> {
+    let host = canonical(&client_host(&server.address));
+    reports
+        .iter()
+        .find(|report| canonical(&report.host) == host)
+}
+
 /// Returns whether a member takes part in its cluster, by the status of this machine's member. `reports` has the members
 /// in the view of the interconnection, which is empty if there is none.
 pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerStatus) -> bool {
     let max_silence = status.election_timer.saturating_mul(MAX_SILENCE_TIMERS);
-    let host = canonical(&client_host(&server.address));
-    let report = reports
-        .iter()
-        .find(|report| canonical(&report.host) == host);
-    // A member that cannot write its file still sends messages, but confirms no entry.
-    if report.is_some_and(Member::has_disk_failure) {
+    let report = report_of(reports, server);
+    if report.is_some_and(Member::takes_no_entries) {
         return false;
     }
     if server.id == status.server_id {
@@ -70,7 +74,7 @@ pub fn check_without(
         .collect();
     bail!(
         "the cluster would lose its quorum: only {} of the {} remaining members would work, as {} does not answer or \
-         cannot write; start or remove that member first, or pass --force",
+         takes no entries; start or remove that member first, or pass --force",
         answering.len(),
         answering.len() + absent.len(),
         hosts.join(" and ")
@@ -118,11 +122,13 @@ mod tests {
             let mut stopped = healthy(leader);
             stopped.connections[1].dialled = true;
             assert_eq!(removable(&stopped, &[]), [3]);
-            let full = Member {
-                note: "disk full".to_owned(),
-                ..third.clone()
-            };
-            assert_eq!(removable(&healthy(leader), &[full]), [3]);
+            for note in ["disk full", "disk hangs", "takes no entries"] {
+                let stalled = Member {
+                    note: note.to_owned(),
+                    ..third.clone()
+                };
+                assert_eq!(removable(&healthy(leader), &[stalled]), [3]);
+            }
         }
         let mut silent = healthy(1);
         silent.servers[2].last_message = Some(2000);

@@ -5,12 +5,12 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use ic_node::member::leadership_transfer::TRANSFER_LEADERSHIP;
 use ic_schemas::IcDatabase;
-use ic_view::view::View;
-use ovsdb_raft::status::{MemberStatus, Role};
+use ic_view::view::{Member, View};
+use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member, leader_host};
-use super::{print_step, run_change};
+use super::{print_step, quorum, run_change};
 use crate::command_line::TransferLeaderFlags;
 
 /// What to do about one database.
@@ -29,8 +29,9 @@ pub fn main(flags: &TransferLeaderFlags) -> ExitCode {
 
 async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
     let members = local.all(flags.local.only).await?;
+    let reports = local.reports().await;
     let plans = members.iter().map(|(database, status)| {
-        let plan = plan(status, flags.host.as_deref()).context(database.database())?;
+        let plan = plan(status, &reports, flags.host.as_deref()).context(database.database())?;
         anyhow::Ok((*database, plan))
     });
     // Nothing is changed if one of the databases cannot be transferred.
@@ -75,17 +76,28 @@ async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::
     Ok(result)
 }
 
-/// Decides what to do about a database, from the status of this machine's member.
-fn plan(status: &MemberStatus, host: Option<&str>) -> anyhow::Result<Transfer> {
+/// Decides what to do about a database, from the status of this machine's member and the members in the view.
+fn plan(status: &MemberStatus, reports: &[Member], host: Option<&str>) -> anyhow::Result<Transfer> {
     let Some(leader) = leader_host(status) else {
         bail!("no quorum, so there is no leader");
     };
     let successor = host.map(|host| find_member(status, host)).transpose()?;
     let leads = status.role == Role::Leader;
+    let is_stalled = |server: &ServerStatus| {
+        quorum::report_of(reports, server).is_some_and(Member::takes_no_entries)
+    };
+    let mut others = (status.servers.iter()).filter(|server| Some(server.id) != status.leader);
     match successor {
         Some(successor) if Some(successor.id) == status.leader => Ok(Transfer::Done(leader)),
         None if !leads => Ok(Transfer::Done(leader)),
         _ if status.servers.len() == 1 => bail!("this is the only member"),
+        Some(successor) if is_stalled(successor) => {
+            bail!(
+                "{} takes no entries, so it cannot lead",
+                host.unwrap_or_default()
+            )
+        }
+        None if others.all(is_stalled) => bail!("no other member takes entries"),
         successor => Ok(Transfer::To(successor.map(|s| s.address.clone()))),
     }
 }
@@ -121,7 +133,7 @@ mod tests {
     #[test]
     fn follower_transfers_only_to_a_named_member() {
         let plan = |leader, host| {
-            let plan = plan(&status(leader), host);
+            let plan = plan(&status(leader), &[], host);
             plan.map_err(|error| error.to_string())
         };
         let done = |host: &str| Ok(Transfer::Done(host.to_owned()));
@@ -140,5 +152,18 @@ mod tests {
             to(Some("tcp:[fd00::3]:6647"))
         );
         assert_eq!(plan(None, None), error("no quorum, so there is no leader"));
+    }
+
+    #[test]
+    fn member_that_takes_no_entries_is_no_successor() {
+        let stalled = ["fd00::3", "10.0.0.2"].map(|host| Member {
+            host: host.to_owned(),
+            note: "takes no entries".to_owned(),
+            ..Member::default()
+        });
+        let is_refused = |reports, host| plan(&status(Some(1)), reports, host).is_err();
+        assert!(is_refused(&stalled[..1], Some("fd00::3")));
+        assert!(!is_refused(&stalled[..1], Some("10.0.0.2")) && !is_refused(&stalled[..1], None));
+        assert!(is_refused(&stalled, None));
     }
 }

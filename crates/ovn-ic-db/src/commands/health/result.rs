@@ -37,9 +37,11 @@ impl HealthResult {
                 HealthRequirement::Alive => server.is_known(),
             });
             let mut text = format!("{}: {}", database.database, describe(database));
-            // The file only grows. Clients are still served, so a probe must not take the server from them.
             let status = server.and_then(|server| server.status.as_ref());
-            if let Some(error) = status.and_then(compaction_failure) {
+            if let Some(error) = status.and_then(|it| it.file.as_ref()?.failure.as_ref()) {
+                text.push_str(&format!(": {error}"));
+            } else if let Some(error) = status.and_then(compaction_failure) {
+                // The file only grows. Clients are still served, so a probe must not take the server from them.
                 text.push_str(&format!(", but the last compaction failed: {error}"));
             }
             (healthy, text)

@@ -1,0 +1,39 @@
+//! Database files that another program has deleted or replaced.
+
+use super::Members;
+use super::commands::with_path;
+use super::issues::issue;
+use crate::finding::Issue;
+use crate::text::Text;
+use crate::view::{FindingKind, Member, Severity, Timestamp};
+
+impl Members {
+    /// Returns the hosts that have written deleted files again since the last call.
+    pub fn take_restorations(&mut self) -> Vec<String> {
+        let servers = self.servers.iter_mut();
+        let restored = servers.filter_map(|(host, server)| {
+            let count = server.report.as_ref()?.restorations;
+            let before = server.restorations.replace(count)?;
+            (count > before).then(|| host.clone())
+        });
+        restored.collect()
+    }
+}
+
+/// Returns an issue if another file is in the place of a member's database file.
+pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host)?;
+    let displacement = report.displacement.as_deref()?;
+    let what = Text::from("A database file on ").address(host);
+    let what = what.plain(" was replaced while in use");
+    let remedy = Text::from(
+        "To keep the data in use, move the new file away. To use the new file, restart ovn-ic-db there.",
+    );
+    let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
+    let mut issue = issue(kind, severity, "replaced", host, what, remedy);
+    issue.effect = Text::from("After a restart, the server lacks all that the new file lacks.");
+    issue.evidence = Text::new().plain(displacement).plain(".");
+    issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
+    Some(issue)
+}
