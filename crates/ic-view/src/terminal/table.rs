@@ -302,8 +302,9 @@ impl Line<'_> {
             self.out.push('\n');
             self.used = 0;
         }
-        let gap = start - self.used;
-        let _ = write!(self.out, "{:gap$}{}", "", paint(text, style));
+        // A width in a format string panics beyond 65,535, and a client can choose a longer name.
+        let gap = " ".repeat(start - self.used);
+        let _ = write!(self.out, "{gap}{}", paint(text, style));
         self.used = start + text.width();
     }
 }
@@ -316,6 +317,15 @@ mod tests {
         let mut out = String::new();
         table.write(&mut out);
         anstream::adapter::strip_str(&out).to_string()
+    }
+
+    #[test]
+    fn column_can_be_wider_than_a_format_width() {
+        let rows = ["x".repeat(70_000), "y".to_owned()];
+        let rows = rows.map(|name| vec![Cell::new(name), Cell::new("end")]);
+        let mut out = String::new();
+        Table::of(&["A", "B"], rows.into_iter()).write_uncut(&mut out, 0);
+        assert_eq!(out.matches("end").count(), 2);
     }
 
     #[test]
