@@ -55,8 +55,13 @@ fn beside_kube_ovn(host: &DebianHost) -> Result<()> {
     Ok(())
 }
 
-/// Checks that the capability which ignores modes opens nothing else for writing, and that the passwords stay hidden.
+/// Checks that the capability which ignores modes opens nothing else for writing, and that secrets stay hidden.
 fn check_confinement(host: &DebianHost) -> Result<()> {
+    let secrets = "/var/lib/rancher /var/lib/docker /var/snap/microk8s /run/k3s /etc/rancher";
+    host.run(&format!(
+        "for at in {secrets}; do mkdir -p $at && echo secret > $at/token; done"
+    ))?;
+    let secrets_are_hidden = format!("! grep -rqs secret {secrets}");
     // These commands have the user, the capability and the mounts of the server. If one fails, the start does.
     let commands = [
         "touch /etc/ovn/new",
@@ -64,6 +69,7 @@ fn check_confinement(host: &DebianHost) -> Result<()> {
         "! touch /run/new",
         "! touch /var/lib/ovn/new",
         "! grep -q root /etc/shadow",
+        &secrets_are_hidden,
     ];
     let setting = format!("ExecStartPost=sh -c \"{}\"", commands.join(" && "));
     add_drop_in(host, "test", &setting)?;
@@ -109,6 +115,14 @@ fn other_database_directory(host: &DebianHost) -> Result<()> {
     add_drop_in(host, "test", "ReadWritePaths=/var/lib/ovn")?;
     host.run("systemctl start ovn-ic-db && ovn-ic-db compact")?;
     host.run("test ! -e /etc/ovn/ovn_ic_nb_db.db")?;
+    check_served(host)?;
+
+    // The page on security has these lines.
+    let hiding =
+        "TemporaryFileSystem=/var/lib:ro\\nInaccessiblePaths=-/var/snap\\nBindPaths=/var/lib/ovn";
+    let check = "ExecStartPost=test ! -e /var/lib/dpkg";
+    add_drop_in(host, "hiding", &format!("{hiding}\\n{check}"))?;
+    host.run("systemctl restart ovn-ic-db && ovn-ic-db compact")?;
     check_served(host)
 }
 
