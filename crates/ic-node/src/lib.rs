@@ -21,6 +21,7 @@ mod service_manager;
 pub mod settings;
 mod standalone;
 mod start_screen;
+pub mod tls_rows;
 pub mod transit_switches;
 pub mod view;
 pub mod zombie_reaper;

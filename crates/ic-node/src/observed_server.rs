@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use ic_schemas::IcDatabase;
+use ovsdb_net::tls::Tls;
 use ovsdb_server::database_handles::Databases;
 use ovsdb_server::local_members::LocalMembers;
+use ovsdb_server::remotes::ServedPort;
 use ovsdb_server::service::Service;
 
 use crate::guard::Guard;
@@ -19,5 +22,20 @@ pub struct ObservedServer {
     pub members: Arc<LocalMembers>,
     /// Whether it accepts clients.
     pub accepts: Arc<AtomicBool>,
+    /// Its client port.
+    pub port: Option<Arc<ServedPort>>,
     pub guard: Arc<Guard>,
+}
+
+impl ObservedServer {
+    /// Returns the keys that the row `SSL` names, or `None` unless the client port uses them.
+    fn keys_of_rows(&self) -> Option<Arc<Tls>> {
+        self.port.as_ref()?.row_admission()?.keys.current()
+    }
+}
+
+/// Returns the keys of the rows `SSL` whose certificate expires first, or `None` if no client port uses any.
+pub fn first_expiring_keys(servers: &[(IcDatabase, Arc<ObservedServer>)]) -> Option<Arc<Tls>> {
+    let keys = servers.iter().filter_map(|(_, it)| it.keys_of_rows());
+    keys.min_by_key(|tls| tls.current().certificate().not_after)
 }

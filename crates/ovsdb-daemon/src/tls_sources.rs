@@ -31,6 +31,8 @@ pub struct TlsSources {
     pub ciphers: Option<String>,
     /// The allowed ciphers of TLS 1.3.
     pub cipher_suites: Option<String>,
+    /// Whether the column of `cipher_suites` may be missing, as it is in older schemas.
+    pub may_lack_cipher_suites: bool,
 }
 
 /// The TLS settings after the lookup of those in databases.
@@ -73,6 +75,8 @@ impl TlsSources {
             authorities: column("ca_cert"),
             protocols: column("ssl_protocols"),
             ciphers: column("ssl_ciphers"),
+            cipher_suites: column("ssl_ciphersuites"),
+            may_lack_cipher_suites: true,
             ..TlsSources::default()
         }
     }
@@ -91,7 +95,9 @@ impl TlsSources {
             let column = ColumnPath::parse(text);
             let found = column.and_then(|column| column.string(&source(column.database())));
             found.unwrap_or_else(|error| {
-                errors.push(error);
+                if !self.may_lack_cipher_suites || self.cipher_suites.as_ref() != Some(text) {
+                    errors.push(error);
+                }
                 None
             })
         };

@@ -41,10 +41,11 @@ impl Service {
                 }
             };
             next.set(next_client());
-            match (accepted, listener.admission()) {
+            let admission = listener.admission().cloned();
+            match (accepted, admission.or_else(|| remotes.admission())) {
                 (Ok(connection), Some(admission)) => {
                     let counters = Arc::clone(&self.counters);
-                    let admit = Arc::clone(admission).admit(connection, counters);
+                    let admit = admission.admit(connection, Arc::clone(&remotes), counters);
                     pending.add(async { Some((admit.await?, descriptor)) });
                 }
                 (Ok(connection), None) => {

@@ -1,11 +1,12 @@
 //! Admission of TCP clients while TLS is on: one port accepts connections with and without TLS. The first byte
-//! tells them apart: it is 22 for TLS (RFC 8446 section 5.1, `handshake`), which no JSON text starts with.
+//! tells them apart.
 //!
 //! Each new connection has its own task ([`ovsdb_net::tls::PendingConnections`]) and a deadline.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb::jsonrpc::TLS_HANDSHAKE_BYTE;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::SharedTls;
 use tokio::net::TcpStream;
@@ -13,9 +14,8 @@ use tracing::Span;
 
 use crate::counters::{ClientRejection, ServiceCounters};
 use crate::per_host_log_limit::PerHostLogLimit;
+use crate::remote_context::RemoteLookup;
 
-/// First byte of a TLS connection.
-const TLS_HANDSHAKE_BYTE: u8 = 22;
 /// Maximum time until the first byte of a client. Then the connection is closed.
 const FIRST_BYTE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum duration of a TLS handshake. Then the connection is closed.
@@ -65,9 +65,10 @@ impl Admission {
     pub(crate) async fn admit(
         self: Arc<Self>,
         connection: Connection,
+        remotes: Arc<dyn RemoteLookup>,
         counters: Arc<ServiceCounters>,
     ) -> Option<Connection> {
-        match self.try_admit(connection).await {
+        match self.try_admit(connection, &*remotes).await {
             Ok(connection) => Some(connection),
             Err(why) => {
                 if let Some(why) = why {
@@ -83,6 +84,7 @@ impl Admission {
     async fn try_admit(
         &self,
         connection: Connection,
+        remotes: &dyn RemoteLookup,
     ) -> Result<Connection, Option<ClientRejection>> {
         let Connection { stream, peer } = connection;
         let Stream::Tcp(socket) = stream else {
@@ -100,7 +102,23 @@ impl Admission {
                 Err(Some(ClientRejection::Silent))
             }
             Ok(None) => Err(None),
+            Ok(Some(TLS_HANDSHAKE_BYTE)) if !remotes.admits(&socket, true) => {
+                self.log_limited(&self.rejected, &peer, || {
+                    tracing::warn!(
+                        "{peer}: connection rejected: no row of Connection names the address that it has connected to"
+                    );
+                });
+                Err(Some(ClientRejection::Handshake))
+            }
             Ok(Some(TLS_HANDSHAKE_BYTE)) => Ok(self.accept_tls(socket, peer).await?),
+            Ok(Some(_)) if !remotes.admits(&socket, false) => {
+                self.log_limited(&self.rejected, &peer, || {
+                    tracing::warn!(
+                        "{peer}: connected without TLS; connection rejected: TLS required by the rows of Connection; OVN_IC_DB_PLAINTEXT=allow admits such clients"
+                    );
+                });
+                Err(Some(ClientRejection::Plaintext))
+            }
             Ok(Some(_)) => Ok(self.admit_plain(socket, peer)?),
         }
     }

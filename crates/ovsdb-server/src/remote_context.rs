@@ -1,10 +1,14 @@
 //! The remote of a session, with the options that all its sessions share.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ovsdb_net::stream::Connection;
+use tokio::net::TcpStream;
+
+use crate::admission::Admission;
 
 /// Default maximum pause between two connection attempts.
 pub const DEFAULT_MAX_BACKOFF: Duration = Duration::from_secs(8);
@@ -69,6 +73,8 @@ impl Default for SessionOptions {
 pub struct RemoteContext {
     name: String,
     options: ArcSwap<SessionOptions>,
+    /// Whether the sessions must not reach a database, as their clients are not known to be admitted.
+    is_held: AtomicBool,
 }
 
 impl RemoteContext {
@@ -76,6 +82,7 @@ impl RemoteContext {
         Arc::new(RemoteContext {
             name: name.to_owned(),
             options: ArcSwap::from_pointee(options),
+            is_held: AtomicBool::new(false),
         })
     }
 
@@ -93,12 +100,33 @@ impl RemoteContext {
     pub fn set_options(&self, options: SessionOptions) {
         self.options.store(Arc::new(options));
     }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Acquire)
+    }
+
+    /// Holds or releases the sessions, and returns whether that is a change. The caller must then notify them as for
+    /// new options.
+    pub(crate) fn set_held(&self, is_held: bool) -> bool {
+        self.is_held.swap(is_held, Ordering::AcqRel) != is_held
+    }
 }
 
 /// Finds the remote of a connection.
 pub trait RemoteLookup: Send + Sync + 'static {
     /// Returns the remote of a connection that was just accepted.
     fn remote_of(self: Arc<Self>, connection: &Connection) -> Arc<RemoteContext>;
+
+    /// Returns the rules for TLS on a listener that has none itself, or `None` if its connections are accepted as they
+    /// are.
+    fn admission(&self) -> Option<Arc<Admission>> {
+        None
+    }
+
+    /// Returns whether a remote admits a connection, which uses TLS or not.
+    fn admits(&self, _socket: &TcpStream, _uses_tls: bool) -> bool {
+        true
+    }
 }
 
 impl RemoteLookup for RemoteContext {

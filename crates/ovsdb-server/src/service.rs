@@ -51,6 +51,7 @@ pub(crate) struct ServedDatabase {
 }
 
 /// The result of looking up a database.
+#[derive(Clone)]
 pub enum DatabaseLookup {
     /// There is no database with that name.
     Unknown,
@@ -273,6 +274,11 @@ impl Service {
 
     pub(crate) fn served(&self, name: &str) -> Option<Arc<ServedDatabase>> {
         self.databases.read().get(name).cloned()
+    }
+
+    /// Returns whether another database than `_Server` is served.
+    pub(crate) fn has_data(&self) -> bool {
+        self.databases.read().len() > 1
     }
 
     /// Returns the sorted names of all databases, including `_Server` and those without data yet.

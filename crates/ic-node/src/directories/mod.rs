@@ -166,6 +166,11 @@ impl Directories {
         file_name(database, "ctl")
     }
 
+    /// Returns the name of the file that lists the keys of the row `SSL` for commands.
+    pub fn key_list_name(database: IcDatabase) -> String {
+        file_name(database, "tls")
+    }
+
     /// Returns the name of the database file: `ovn_ic_nb_db.db`, `ovn_ic_sb_db.db`.
     pub fn database_name(database: IcDatabase) -> String {
         file_name(database, "db")

@@ -86,6 +86,11 @@ pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
     Ok((replay.finish(), damage))
 }
 
+/// Returns the data after all entries, committed or not, or `None` if the file has no usable data. Blocks.
+pub(crate) fn latest_version(replayed: &Replayed) -> Option<Version> {
+    apply_all(replayed).ok()?.version
+}
+
 /// The data after applying the log entries.
 pub(super) struct Applied {
     /// The schema and the rows. `None` for a server that has not joined a cluster yet.

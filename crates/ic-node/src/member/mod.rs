@@ -47,6 +47,7 @@ use crate::repair;
 use crate::repair::DamagedMember;
 use crate::schemas::Schemas;
 use crate::settings::{ClusterSettings, Settings};
+use crate::tls_rows::TlsRows;
 use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::SwitchReconciler;
 
@@ -71,6 +72,8 @@ pub struct ClusterMember {
     replies: Mutex<Vec<MembershipReply>>,
     /// The decisions that wait for an administrator.
     decisions: Arc<Decisions>,
+    /// What the rows decide about the client port, or `None` without such a port.
+    tls_rows: Option<Arc<TlsRows>>,
     context: Arc<ServerContext>,
     host: Arc<dyn Host>,
 }
@@ -99,6 +102,7 @@ impl ClusterMember {
             replies: Mutex::default(),
             tls,
             decisions,
+            tls_rows: None,
             context,
             host,
         }
@@ -108,6 +112,13 @@ impl ClusterMember {
     #[must_use]
     pub fn with_schemas(mut self, schemas: Arc<Schemas>) -> Self {
         self.schemas = schemas;
+        self
+    }
+
+    /// Makes the client port follow the rows that the member gets from its cluster.
+    #[must_use]
+    pub(crate) fn with_tls_rows(mut self, tls_rows: Arc<TlsRows>) -> Self {
+        self.tls_rows = Some(tls_rows);
         self
     }
 
@@ -151,7 +162,7 @@ impl ClusterMember {
             return Ok(());
         };
         match (transport, &self.tls) {
-            (Transport::Ssl, None) => bail!(
+            (Transport::Ssl, None) if self.keys().current().is_none() => bail!(
                 "{}: the members of its cluster use TLS ({address}); set ENABLE_SSL=true, with the keys in /var/run/tls or where --private-key, --certificate and --ca-cert say",
                 file.path().display()
             ),
@@ -169,13 +180,18 @@ impl ClusterMember {
         Ok(())
     }
 
+    /// Returns the keys of the settings, or else those of the row `SSL`.
+    fn keys(&self) -> SharedTls {
+        self.context.remote_reconciler.remotes().keys().clone()
+    }
+
     /// Returns the limits, timeouts and keys for connections between members. `own` is this member's address.
     fn transport_config(&self, own: IpAddr) -> transport::TransportConfig {
         // Without `LOCAL_IP` only the file has the address by which the guards of other members know this one.
         ovsdb_net::client::source::share(own);
         let guard = self.context.service.policy().cloned();
         transport::TransportConfig {
-            keys: self.tls.clone().map(SharedTls::from).unwrap_or_default(),
+            keys: self.keys(),
             network: self.host.member_network(),
             source: Some(own),
             admission: guard.map(|guard| guard as _),
@@ -238,11 +254,18 @@ impl ClusterMember {
         member: &Arc<ClusteredDatabase>,
     ) -> anyhow::Result<(BackupReason, Option<RenamedFile>)> {
         let conflicts = self.conflict_context();
+        let mut following_rows = std::pin::pin!(async {
+            if let Some(tls_rows) = &self.tls_rows {
+                tls_rows.follow_member(member).await?;
+            }
+            std::future::pending::<anyhow::Result<Infallible>>().await
+        });
         loop {
             let switches = self.maintain_switches(member);
             let upgrader = SchemaUpgrader::new(self.database, &self.path, member, &self.schemas);
             tokio::select! {
                 () = switches => {}
+                Err(error) = &mut following_rows => return Err(error),
                 result = upgrader.run() => result?,
                 outcome = conflicts.watch(member) => return Ok(outcome),
             }
@@ -315,6 +338,9 @@ impl ClusterMember {
             *self.replies.lock() = replies;
         }
         let path = file.path().to_owned();
+        if let Some(tls_rows) = &self.tls_rows {
+            tls_rows.before_member_starts(file.replayed()).await?;
+        }
         let start = self.context.add_member(file, settings, connections);
         let span = ovsdb_daemon::logging::of_database(self.database);
         let member = start.instrument(span).await;
@@ -330,7 +356,7 @@ impl ClusterMember {
             path.display(),
             identity.server_id,
             identity.local_address,
-            self.context.remotes.join(", ")
+            self.context.fixed_remotes().join(", ")
         );
         Ok(member)
     }

@@ -10,9 +10,12 @@ use std::sync::Arc;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::Commands;
 use ovsdb_net::address::Address;
-use ovsdb_net::tls::Files;
+use ovsdb_net::client::keys;
+use ovsdb_net::tls::{Files, Tls};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+
+use crate::tls_rows::key_list;
 
 /// The control command that makes the member rename its file to a backup and join the other cluster. It replies with
 /// the path of the backup.
@@ -69,13 +72,7 @@ impl Decisions {
 
 /// Registers the control commands. They are only listed while a decision is pending.
 pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option<&Files>) {
-    let paths = tls
-        .into_iter()
-        .flat_map(|files| [&files.key, &files.certificate, &files.authorities]);
-    let paths = paths.filter_map(|path| std::path::absolute(path).ok());
-    let key_lines: String = paths
-        .map(|path| path.display().to_string() + "\n")
-        .collect();
+    let configured = tls.cloned();
     let all = Arc::clone(decisions);
     commands.register(JOIN_OTHER, Some("DB"), 1, 1, move |names| {
         let pending = all.get(names.first().map_or("", String::as_str));
@@ -94,6 +91,9 @@ pub fn register(commands: &mut Commands, decisions: &Arc<Decisions>, tls: Option
         let pending = all.get(names.first().map_or("", String::as_str));
         std::future::ready(pending.map(|pending| {
             let servers: Vec<String> = pending.servers.iter().map(Address::to_string).collect();
+            let keys = pending.servers.first().and_then(keys::of);
+            let files = configured.as_ref().or(keys.as_deref().map(Tls::files));
+            let key_lines = files.map(key_list::text).unwrap_or_default();
             format!(
                 "{}\n{}\n{key_lines}",
                 pending.file.display(),

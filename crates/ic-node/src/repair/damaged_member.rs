@@ -153,7 +153,7 @@ impl DamagedMember {
         let name = self.context.database.database();
         for tls in [true, false]
             .into_iter()
-            .filter(|tls| self.context.tls || !tls)
+            .filter(|tls| self.context.has_keys() || !tls)
         {
             let remote = self.context.server(node, tls);
             if let Ok(Ok(file)) = timeout(REPLY_TIMEOUT, query(&remote, name, cluster)).await {

@@ -10,6 +10,7 @@ use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_net::tls::Tls;
 use ovsdb_server::standalone::DatabaseFile;
 use tokio::sync::mpsc;
+use tracing::Instrument as _;
 
 use crate::directories::Directories;
 use crate::member::file::{self, LocalFile};
@@ -17,6 +18,7 @@ use crate::member::pending_decisions::Decisions;
 use crate::member::{ClusterMember, Host, ThisHost};
 use crate::schemas::Schemas;
 use crate::settings::{ClusterSettings, Settings};
+use crate::tls_rows::TlsRows;
 use crate::transit_switches::reconciler::SwitchReconciler;
 use crate::{hints, repair, standalone};
 
@@ -56,13 +58,23 @@ pub(super) async fn load(
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
     let found = [northbound?, southbound?];
+    let mut tls_rows = Vec::new();
+    for ((database, local_file), server) in IcDatabase::BOTH.into_iter().zip(&found).zip(&*servers)
+    {
+        let context = Arc::clone(server.context());
+        let rows = TlsRows::at_startup(database, settings, directories, context, local_file);
+        tls_rows.push(rows.await?);
+    }
     for (database, local_file) in IcDatabase::BOTH.into_iter().zip(&found) {
         if let LocalFile::Standalone(file) = local_file {
             schemas.add_file(database, file.version());
         }
     }
-    let databases = IcDatabase::BOTH.into_iter().zip(decisions);
-    for (((database, decisions), local_file), server) in databases.zip(found).zip(servers) {
+    let databases = IcDatabase::BOTH.into_iter().zip(decisions).zip(tls_rows);
+    for ((((database, decisions), tls_rows), local_file), server) in
+        databases.zip(found).zip(servers)
+    {
+        server.spawn(Arc::clone(&tls_rows).keep_key_list());
         match local_file {
             LocalFile::Missing(_) | LocalFile::Standalone(_) if settings.cluster.is_none() => {
                 // Releases the lock, which is acquired again below.
@@ -97,7 +109,8 @@ pub(super) async fn load(
                     context,
                     Arc::new(ThisHost),
                 )
-                .with_schemas(Arc::clone(schemas));
+                .with_schemas(Arc::clone(schemas))
+                .with_tls_rows(tls_rows);
                 let task = member.start(local_file).await?;
                 let failed = failed.clone();
                 server.spawn(async move {
@@ -131,6 +144,9 @@ async fn serve_standalone(
         reconciler.start().await;
         server.spawn(reconciler.run());
     }
+    // The first client must find the options of its row, such as `read_only`. Errors are in the log.
+    let reconciler = &server.context().remote_reconciler;
+    let _ = reconciler.reconcile().instrument(span).await;
     let version = opened.committed().version.clone();
     let (schema, rows) = (version.schema(), version.row_count());
     tracing::info!(

@@ -277,7 +277,7 @@ fn open_resources(
 }
 
 /// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
-fn connections_column(database: IcDatabase) -> String {
+pub(crate) fn connections_column(database: IcDatabase) -> String {
     let table = match database {
         IcDatabase::Northbound => "IC_NB_Global",
         IcDatabase::Southbound => "IC_SB_Global",
@@ -310,6 +310,7 @@ fn observe(
         databases: Arc::clone(&context.databases),
         members: Arc::clone(&context.members),
         accepts: Arc::clone(&context.accepts),
+        port: context.remote_reconciler.remotes().served_port().cloned(),
         guard,
     })
 }

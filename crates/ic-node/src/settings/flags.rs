@@ -32,7 +32,7 @@ pub struct RunFlags {
     /// The TLS files, which are used if `ENABLE_SSL` is `true`.
     #[command(flatten)]
     pub keys: KeyFlags,
-    /// Clients that connect without TLS although ENABLE_SSL=true: allow or refuse [default: allow]
+    /// Clients that connect without TLS while it is on: allow or refuse [default: allow, unless the rows SSL and Connection ask for TLS only]
     #[arg(long, value_name = "allow|refuse")]
     pub plaintext: Option<String>,
     /// Use TLS between members of clusters that this node creates or joins [default: as ENABLE_SSL]

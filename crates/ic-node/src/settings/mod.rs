@@ -38,7 +38,9 @@ pub use cluster::ClusterSettings;
 pub use console::ConsoleOutput;
 pub use pod::PodSettings;
 use switches::transit_switches;
-pub use tls::{TlsSettings, enabled as tls_enabled, files as key_files};
+pub use tls::{
+    RowAuthority, TlsSettings, enabled as tls_enabled, files as key_files, files_or as key_files_or,
+};
 
 /// The settings of `run`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,8 +55,10 @@ pub struct Settings {
     listen_source: &'static str,
     /// The cluster settings, or `None` for a standalone server.
     pub cluster: Option<ClusterSettings>,
-    /// The TLS settings, or `None` if connections are not encrypted.
+    /// The TLS settings, or `None` without `ENABLE_SSL=true`.
     pub tls: Option<TlsSettings>,
+    /// What the rows of the databases decide about TLS.
+    pub row_authority: RowAuthority,
     /// Whether a transaction is synced to disk before its reply.
     pub durability: SyncPolicy,
     /// The policy that selects the schemas of the databases.
@@ -151,6 +155,7 @@ impl Settings {
             listen_source,
             cluster,
             tls,
+            row_authority: RowAuthority::resolve(flags, &sources)?,
             durability: match durability {
                 None => SyncPolicy::Always,
                 Some(given) => sync_policy(&given.word())

@@ -24,6 +24,30 @@ pub struct TlsSettings {
     pub cluster: bool,
 }
 
+/// What the settings leave to the rows `SSL` and `Connection` of a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RowAuthority {
+    /// The rows can turn TLS on, and refuse clients without it.
+    Full,
+    /// The rows can turn TLS on. `OVN_IC_DB_PLAINTEXT` allows clients without it.
+    Keys,
+    /// `ENABLE_SSL` decides. `is_plaintext_set` is whether `OVN_IC_DB_PLAINTEXT` is given, too.
+    Nothing { is_plaintext_set: bool },
+}
+
+impl RowAuthority {
+    pub(super) fn resolve(flags: &RunFlags, sources: &Sources<'_>) -> Result<Self, SettingError> {
+        let plaintext = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
+        Ok(
+            match (sources.boolean("ENABLE_SSL")?, plaintext.is_some()) {
+                (None, false) => RowAuthority::Full,
+                (None, true) => RowAuthority::Keys,
+                (Some(_), is_plaintext_set) => RowAuthority::Nothing { is_plaintext_set },
+            },
+        )
+    }
+}
+
 impl TlsSettings {
     pub(super) fn resolve(
         flags: &RunFlags,
@@ -50,10 +74,10 @@ impl TlsSettings {
             if let Some(given) = cluster.filter(|_| in_cluster == Some(true)) {
                 return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
             }
-            for (flag, value, variable, _) in named_paths(&flags.keys) {
+            for (flag, value, variable) in named_paths(&flags.keys) {
                 if sources.path(flag, value, &[variable])?.is_some() {
                     warnings.push(format!(
-                        "{flag} ({variable}) has no effect without ENABLE_SSL=true: connections are not encrypted"
+                        "{flag} ({variable}) has no effect without ENABLE_SSL=true: connections are not encrypted with this file"
                     ));
                 }
             }
@@ -87,44 +111,45 @@ pub fn enabled(environment: &Environment<'_>) -> Result<bool, SettingError> {
 /// # Errors
 /// If one of the paths is not valid.
 pub fn files(flags: &KeyFlags, environment: &Environment<'_>) -> Result<Files, SettingError> {
-    let sources = Sources { environment };
-    let path_of = |(flag, value, variable, default): NamedPath<'_>| {
-        let named = sources.path(flag, value, &[variable])?;
-        Ok(named.unwrap_or_else(|| Path::new(DEFAULT_TLS_DIR).join(default)))
-    };
-    let [key, certificate, authorities] = named_paths(flags).map(path_of);
-    Ok(Files {
-        key: key?,
-        certificate: certificate?,
-        authorities: authorities?,
+    let directory = Path::new(DEFAULT_TLS_DIR);
+    let defaults = Files {
+        key: directory.join("key"),
+        certificate: directory.join("cert"),
+        authorities: directory.join("cacert"),
         peer_authorities: None,
         bootstrap: false,
+    };
+    files_or(flags, environment, defaults)
+}
+
+/// Returns the paths of the three TLS files. Those that no flag or variable names are from `defaults`.
+///
+/// # Errors
+/// If one of the paths is not valid.
+pub fn files_or(
+    flags: &KeyFlags,
+    environment: &Environment<'_>,
+    defaults: Files,
+) -> Result<Files, SettingError> {
+    let sources = Sources { environment };
+    let path_of = |(flag, value, variable): NamedPath<'_>| sources.path(flag, value, &[variable]);
+    let [key, certificate, authorities] = named_paths(flags).map(path_of);
+    Ok(Files {
+        key: key?.unwrap_or(defaults.key),
+        certificate: certificate?.unwrap_or(defaults.certificate),
+        authorities: authorities?.unwrap_or(defaults.authorities),
+        ..defaults
     })
 }
 
-/// A flag, its value, its variable, and the default name of the file.
-type NamedPath<'a> = (
-    &'static str,
-    &'a Option<OsString>,
-    &'static str,
-    &'static str,
-);
+/// A flag, its value, and its variable.
+type NamedPath<'a> = (&'static str, &'a Option<OsString>, &'static str);
 
 fn named_paths(flags: &KeyFlags) -> [NamedPath<'_>; 3] {
     [
-        (
-            "--private-key",
-            &flags.private_key,
-            "OVN_IC_DB_PRIVATE_KEY",
-            "key",
-        ),
-        (
-            "--certificate",
-            &flags.certificate,
-            "OVN_IC_DB_CERTIFICATE",
-            "cert",
-        ),
-        ("--ca-cert", &flags.ca_cert, "OVN_IC_DB_CA_CERT", "cacert"),
+        ("--private-key", &flags.private_key, "OVN_IC_DB_PRIVATE_KEY"),
+        ("--certificate", &flags.certificate, "OVN_IC_DB_CERTIFICATE"),
+        ("--ca-cert", &flags.ca_cert, "OVN_IC_DB_CA_CERT"),
     ]
 }
 
@@ -160,6 +185,23 @@ mod tests {
         let tls = resolve(&all).expect("settings").tls.expect("TLS");
         assert_eq!(tls.files.authorities, Path::new("/a/ca"));
         assert_eq!((tls.plaintext, tls.cluster), (Plaintext::Refuse, false));
+    }
+
+    #[test]
+    fn rows_decide_what_no_setting_does() {
+        let (allow, off) = (("OVN_IC_DB_PLAINTEXT", "allow"), ("ENABLE_SSL", "false"));
+        let nothing = |is_plaintext_set| RowAuthority::Nothing { is_plaintext_set };
+        for (variables, expected) in [
+            (&[][..], RowAuthority::Full),
+            (&[("ENABLE_SSL", "")], RowAuthority::Full),
+            (&[("OVN_IC_DB_RAFT_TLS", "false")], RowAuthority::Full),
+            (&[allow], RowAuthority::Keys),
+            (&[off], nothing(false)),
+            (&[("ENABLE_SSL", "true"), allow], nothing(true)),
+        ] {
+            let found = resolve(variables).expect("settings").row_authority;
+            assert_eq!(found, expected, "{variables:?}");
+        }
     }
 
     #[test]

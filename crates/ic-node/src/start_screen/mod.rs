@@ -84,7 +84,8 @@ impl StartScreen {
 
     /// Returns the remotes of one database in the notation of `ovn-ic`.
     fn remotes(&self, port: u16) -> String {
-        let method = if self.has_tls { "ssl" } else { "tcp" };
+        let has_tls = self.has_tls || ovsdb_net::client::keys::of_port(port).is_some();
+        let method = if has_tls { "ssl" } else { "tcp" };
         let remote = |host: &IpAddr| format!("{method}:{}", SocketAddr::new(*host, port));
         self.hosts.iter().map(remote).collect::<Vec<_>>().join(",")
     }

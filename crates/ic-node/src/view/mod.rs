@@ -190,7 +190,6 @@ impl Driver {
             peers: Peers::new(ClientPorts {
                 northbound,
                 southbound,
-                tls: config.tls.is_some(),
             }),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
         }
@@ -308,7 +307,11 @@ impl Driver {
             hosts.extend(servers.map(|server| client_host(&server.address)));
         }
         hosts.remove(&self.host);
-        self.peers.set_hosts(&hosts);
+        // Until the files are read, it is not known whether the other members take only TLS.
+        let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
+        if accepts.any(|it| it.load(std::sync::atomic::Ordering::Acquire)) {
+            self.peers.set_hosts(&hosts);
+        }
         let mut report = self.reporter.report(now);
         report.ports = ports;
         report.disk_free = disk_free;

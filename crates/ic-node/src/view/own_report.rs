@@ -60,6 +60,12 @@ impl OwnReporter {
         }
     }
 
+    /// Returns the keys whose expiry is reported, or `None` if no port uses TLS.
+    fn keys(&self) -> Option<Arc<Tls>> {
+        let of_rows = || crate::observed_server::first_expiring_keys(&self.servers);
+        self.tls.clone().or_else(of_rows)
+    }
+
     /// Returns the server's address in its cluster, or the host name of a standalone server.
     pub fn host(&self) -> String {
         if let Some(address) = &self.address {
@@ -136,7 +142,7 @@ impl OwnReporter {
             latency,
             transactions: per_second(transactions),
             open_files: open_files::count().zip(open_files::limit()),
-            certificate_end: self.tls.as_ref().and_then(|tls| {
+            certificate_end: self.keys().and_then(|tls| {
                 let end = tls.current().certificate().not_after;
                 u64::try_from(end).ok()?.checked_mul(1000)
             }),
@@ -148,7 +154,7 @@ impl OwnReporter {
             nodes: Vec::new(),
             deployment: self.deployment,
             directory: absolute(&self.directory),
-            certificate_file: (self.tls.as_ref())
+            certificate_file: (self.keys())
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
             ports: Vec::new(),
             schemas: None,

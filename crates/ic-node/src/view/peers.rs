@@ -37,8 +37,6 @@ pub struct ClientPorts {
     pub northbound: u16,
     /// The southbound port.
     pub southbound: u16,
-    /// Whether this server has TLS keys. Then members are asked with TLS first.
-    pub tls: bool,
 }
 
 /// The answer of a member.
@@ -133,8 +131,8 @@ impl Peers {
 
 /// Asks a member until the task is aborted.
 async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
-    let mut northbound = PeerPort::new(&host, ports.northbound, ports.tls);
-    let mut southbound = PeerPort::new(&host, ports.southbound, ports.tls);
+    let mut northbound = PeerPort::new(&host, ports.northbound);
+    let mut southbound = PeerPort::new(&host, ports.southbound);
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let failures = [
@@ -169,9 +167,9 @@ struct PeerPort {
 }
 
 impl PeerPort {
-    fn new(host: &str, port: u16, tls: bool) -> PeerPort {
-        let transports = [tls.then_some(Transport::Ssl), Some(Transport::Tcp)];
-        let addresses = transports.into_iter().flatten().filter_map(|transport| {
+    fn new(host: &str, port: u16) -> PeerPort {
+        let transports = [Transport::Ssl, Transport::Tcp];
+        let addresses = transports.into_iter().filter_map(|transport| {
             let prefix = match transport {
                 Transport::Ssl => "ssl",
                 Transport::Tcp => "tcp",
@@ -281,7 +279,15 @@ impl PeerPort {
 /// Connects to the first address that works. That is the one with TLS, unless it is not on yet at the member.
 async fn connect_to_any(addresses: &[Address]) -> Result<Client, CallError> {
     let mut first_error = None;
-    for address in addresses {
+    // The rows of a database can bring keys while this server runs.
+    let is_usable = |address: &&Address| match address {
+        Address::Network {
+            transport: Transport::Ssl,
+            ..
+        } => ovsdb_net::client::keys::of(address).is_some(),
+        _ => true,
+    };
+    for address in addresses.iter().filter(is_usable) {
         match connect(address).await {
             Ok(client) => return Ok(client),
             Err(error) => {
@@ -341,7 +347,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
         let server = tokio::spawn(serve(listener, reply));
-        let mut peer = PeerPort::new("127.0.0.1", port, false);
+        let mut peer = PeerPort::new("127.0.0.1", port);
         let first = peer.ask("127.0.0.1").await;
         let second = peer.ask("127.0.0.1").await;
         server.abort();
@@ -392,7 +398,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let port = listener.local_addr().expect("an address").port();
         drop(listener);
-        let mut peer = PeerPort::new("127.0.0.1", port, false);
+        let mut peer = PeerPort::new("127.0.0.1", port);
         let answer = peer.ask("127.0.0.1").await;
         assert_eq!(answer, PeerAnswer::Lost("connection refused".to_owned()));
     }

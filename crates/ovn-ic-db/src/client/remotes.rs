@@ -9,10 +9,13 @@ use ic_node::directories::Directories;
 use ic_node::settings;
 use ic_node::settings::KeyFlags;
 use ic_node::settings::{Environment, SettingError, Settings};
+use ic_node::tls_rows::key_list;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
+use ovsdb_daemon::settings::Sources;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
+use ovsdb_net::tls::Tls;
 
 use crate::command_line::ServerFlags;
 
@@ -69,6 +72,7 @@ impl ServerAddresses {
                 true => Ok(addresses),
                 false => {
                     let addresses = addresses.with_other_nodes(environment)?;
+                    let addresses = addresses.with_tls_of_rows(flags, environment)?;
                     addresses.load_keys(&flags.keys, environment)?;
                     Ok(addresses)
                 }
@@ -94,15 +98,21 @@ impl ServerAddresses {
     /// If the TLS files cannot be used.
     pub fn from_addresses(
         addresses: Vec<Address>,
-        keys: &KeyFlags,
+        flags: &KeyFlags,
         environment: &Environment<'_>,
     ) -> Result<ServerAddresses, RemotesError> {
-        let servers = ServerAddresses {
+        // The other database may have other keys.
+        for address in addresses.iter().filter(|address| uses_tls(address)) {
+            if let Address::Network { port, .. } = address {
+                let tls = Tls::load(settings::key_files(flags, environment)?);
+                let tls = tls.map_err(|error| RemotesError::Keys(error.to_string()))?;
+                keys::share_for_port(*port, tls.into());
+            }
+        }
+        Ok(ServerAddresses {
             northbound: addresses.clone(),
             southbound: addresses,
-        };
-        servers.load_keys(keys, environment)?;
-        Ok(servers)
+        })
     }
 
     /// Returns the servers that the flags select. `environment` supplies the run directory for commands without such
@@ -114,19 +124,64 @@ impl ServerAddresses {
         flags: &ServerFlags,
         environment: &Environment<'_>,
     ) -> Result<ServerAddresses, RemotesError> {
-        let remotes = ServerAddresses::parse(flags, environment)?;
+        let mut remotes = ServerAddresses::parse(flags, environment)?;
+        if flags.host.is_some() {
+            remotes = remotes.with_tls_of_rows(flags, environment)?;
+        }
         remotes.load_keys(&flags.keys, environment)?;
         Ok(remotes)
     }
 
-    /// Loads the TLS files if an address uses TLS.
+    /// Uses TLS for each database that the server on this machine serves only with TLS because of its rows, as the
+    /// other nodes have the same rows. The keys are the server's, unless a flag or a variable names others. Nothing
+    /// changes if `ENABLE_SSL` is set, or if this user cannot read the server's keys.
+    fn with_tls_of_rows(
+        mut self,
+        flags: &ServerFlags,
+        environment: &Environment<'_>,
+    ) -> Result<ServerAddresses, RemotesError> {
+        let sources = Sources { environment };
+        if sources.boolean("ENABLE_SSL")?.is_some() {
+            return Ok(self);
+        }
+        let named = Settings::run_folder(&flags.run_dir, environment)?;
+        let directory = Directories::look_for_run(named, environment);
+        let lists = [&mut self.northbound, &mut self.southbound];
+        for (database, addresses) in IcDatabase::BOTH.into_iter().zip(lists) {
+            let is_local = |address: &Address| matches!(address, Address::Unix(_));
+            if addresses.iter().all(is_local) {
+                continue;
+            }
+            let Some(listed) = key_list::read(&directory, database) else {
+                continue;
+            };
+            let files = settings::key_files_or(&flags.keys, environment, listed.clone())?;
+            let tls = match Tls::load(files.clone()) {
+                Ok(tls) => tls,
+                Err(_) if files == listed => continue,
+                Err(error) => return Err(RemotesError::Keys(error.to_string())),
+            };
+            for address in addresses {
+                if let Address::Network {
+                    transport, port, ..
+                } = address
+                {
+                    *transport = Transport::Ssl;
+                    keys::share_for_port(*port, tls.clone().into());
+                }
+            }
+        }
+        Ok(self)
+    }
+
+    /// Loads the TLS files if an address uses TLS and has none yet.
     fn load_keys(
         &self,
         flags: &KeyFlags,
         environment: &Environment<'_>,
     ) -> Result<(), RemotesError> {
         let mut all = self.northbound.iter().chain(&self.southbound);
-        if all.any(uses_tls) {
+        if all.any(|remote| uses_tls(remote) && keys::of(remote).is_none()) {
             let files = settings::key_files(flags, environment)?;
             keys::load(files).map_err(|error| RemotesError::Keys(error.to_string()))?;
         }

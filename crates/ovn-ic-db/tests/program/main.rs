@@ -41,5 +41,6 @@ mod switches;
 mod takeover;
 mod terminal;
 mod tls;
+mod tls_rows;
 mod trace;
 mod view_commands;

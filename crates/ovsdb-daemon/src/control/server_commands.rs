@@ -7,6 +7,7 @@ use anyhow::{Context, bail};
 use ovsdb_file::SyncPolicy;
 use ovsdb_raft::file::ClusterFile;
 use ovsdb_raft::node::{self, JoinConnections};
+use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases, StandaloneDatabase};
@@ -33,7 +34,7 @@ pub struct ServerContext {
     pub databases: Arc<Databases>,
     /// The cluster members among them.
     pub members: Arc<LocalMembers>,
-    /// The remotes that stay open regardless of the configuration, as `ovsdb-server/list-remotes` shows them.
+    /// The remotes that stay open regardless of the configuration, as they were opened.
     pub remotes: Vec<String>,
     /// The reconciler of the configured remotes.
     pub remote_reconciler: Arc<RemoteReconciler>,
@@ -71,9 +72,23 @@ impl ServerContext {
         Ok(database)
     }
 
+    /// Returns the remotes that stay open regardless of the configuration, with the methods that they accept now.
+    pub fn fixed_remotes(&self) -> Vec<String> {
+        let port = self.remote_reconciler.remotes().served_port();
+        let Some(rules) = port.and_then(|port| port.row_admission()) else {
+            return self.remotes.clone();
+        };
+        let with_tls = self.remotes.iter().flat_map(|name| {
+            let tls = name.strip_prefix("ptcp:").map(|at| format!("pssl:{at}"));
+            let stays = tls.is_none() || rules.plaintext == Plaintext::Allow;
+            [tls, stays.then(|| name.clone())]
+        });
+        with_tls.flatten().collect()
+    }
+
     /// Returns all remotes for a log line, with commas between them.
     pub fn addresses(&self) -> String {
-        let mut all = self.remotes.clone();
+        let mut all = self.fixed_remotes();
         all.extend(self.remote_reconciler.remotes().listening());
         all.join(", ")
     }
@@ -134,7 +149,7 @@ pub fn commands(
     });
     let cloned = Arc::clone(&context);
     commands.register("ovsdb-server/list-remotes", Some(""), 0, 0, move |_| {
-        let mut remotes = cloned.remotes.clone();
+        let mut remotes = cloned.fixed_remotes();
         remotes.extend(cloned.remote_reconciler.named().into_keys());
         remotes.sort();
         std::future::ready(Ok(lines(remotes)))

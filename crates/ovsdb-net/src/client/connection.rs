@@ -68,8 +68,8 @@ impl Client {
     /// # Errors
     /// If the connection or the TLS handshake fails, or if no TLS files are loaded for an `ssl:` address.
     pub async fn connect(remote: &Address) -> io::Result<Client> {
-        let connected =
-            connect_from(source::get(), remote, Path::new(""), keys::get(), TIMEOUTS).await;
+        let (source, keys) = (source::get(), keys::of(remote));
+        let connected = connect_from(source, remote, Path::new(""), keys.as_ref(), TIMEOUTS).await;
         let stream = connected.map_err(|failure| failure.error)?.into();
         Ok(Client::on(stream))
     }

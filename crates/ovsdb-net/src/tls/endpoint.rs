@@ -180,6 +180,10 @@ impl Tls {
         &self.files.certificate
     }
 
+    pub fn files(&self) -> &Files {
+        &self.files
+    }
+
     pub fn current(&self) -> Arc<KeySet> {
         self.current.load_full()
     }

@@ -31,7 +31,7 @@ use crate::service::Service;
 
 pub use column::{ColumnPath, Lookup};
 pub use rows::{StatusLookup, differences};
-pub use served_port::ServedPort;
+pub use served_port::{RowAdmission, ServedPort};
 pub use status::RemoteStatus;
 
 /// The configured remotes by name, with their options.
@@ -139,18 +139,21 @@ impl RemoteManager {
         &self.keys
     }
 
+    /// Returns the port that the service has independently of the configuration, if any.
+    pub fn served_port(&self) -> Option<&Arc<ServedPort>> {
+        self.served.as_ref()
+    }
+
     /// Opens and closes remotes to match `desired`. Must be called inside a tokio runtime. A remote that cannot
     /// be opened is logged once, and tried again on the next call.
     pub fn set(&self, desired: &DesiredRemotes) {
         let _span = self.service.span.enter();
         let mut state = self.state.lock();
-        let (same, others): (DesiredRemotes, DesiredRemotes) = desired
-            .clone()
-            .into_iter()
-            .partition(|(name, _)| self.claim(name) == Claim::Same);
         if let Some(served) = &self.served {
-            served.set(&same, &self.service);
+            served.set(desired, &self.service);
         }
+        let mut others = desired.clone();
+        others.retain(|name, _| self.claim(name) != Claim::Same);
         let desired = &others;
         let accepting = state.accepting;
         let closed: Vec<(String, Open)> = state
@@ -261,7 +264,7 @@ impl RemoteManager {
 
     fn open(&self, name: &str, options: &SessionOptions, accepting: bool) -> io::Result<Open> {
         if self.claim(name) == Claim::NeedsTls {
-            let why = "this port is served without TLS; ENABLE_SSL=true turns it on";
+            let why = "this port is served without TLS; ENABLE_SSL=true turns it on, or without that variable a restart with the keys in the row SSL";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, why));
         }
         let kind = match name.parse::<Remote>() {

@@ -32,6 +32,7 @@ impl Session {
         }
         let id = request.id.source();
         match request.method {
+            _ if self.is_held() => return Handled::Later,
             "transact" => return self.transact(request),
             // Earlier transactions may still depend on the lock or the schema.
             "unlock" | "convert" if !self.transactions.all_answered() => {
@@ -112,7 +113,10 @@ impl Session {
             let details = format!("{method} request params must begin with <db-name>");
             return Err(Error::syntax(params, details));
         };
-        self.service.served(&name).ok_or_else(|| {
+        // Another thread may have added the database since the request was found not to be held.
+        let served = self.service.served(&name);
+        let served = served.filter(|served| served.reserved || !self.remote.is_held());
+        served.ok_or_else(|| {
             if self.service.is_announced(&name) || self.service.is_awaited(&name) {
                 let details = format!(
                     "{method} request specifies database {name} which is not yet available \

@@ -299,7 +299,13 @@ impl Session {
 
     /// Returns whether the next request can be handled.
     fn can_handle_request(&self) -> bool {
-        self.wants_input() && (!self.stalled || self.transactions.all_answered())
+        self.wants_input() && (!self.stalled || self.transactions.all_answered()) && !self.is_held()
+    }
+
+    /// Returns whether requests wait until the client is known to be admitted. A server without data still answers, so
+    /// that other nodes learn what it waits for.
+    fn is_held(&self) -> bool {
+        self.remote.is_held() && self.service.has_data()
     }
 
     fn interest(&self) -> Option<Interest> {

@@ -9,6 +9,8 @@ use crate::json::{Document, Scanner, SyntaxError};
 const EMPTY_CAPACITY: usize = 4 << 10;
 /// Maximum number of bytes per read, so that limits are checked and other tasks run in between.
 const READ_SIZE: usize = 64 << 10;
+/// First byte of a TLS connection (RFC 8446 section 5.1, `handshake`). No JSON text starts with it.
+pub const TLS_HANDSHAKE_BYTE: u8 = 22;
 
 /// A message that is still in the buffer, and its length in bytes.
 pub type Framed<'a> = (Document<&'a [u8]>, usize);
@@ -74,7 +76,14 @@ impl Framer {
 
     /// Returns the length of the next message, or `None` if it is incomplete.
     pub fn scan(&mut self) -> Result<Option<usize>, SyntaxError> {
-        self.scanner.scan(&self.bytes[self.start..])
+        let text = &self.bytes[self.start..];
+        self.scanner.scan(text).map_err(|error| match text {
+            [TLS_HANDSHAKE_BYTE, ..] => SyntaxError {
+                offset: 0,
+                reason: "received SSL/TLS data on JSON-RPC channel: a TLS hello, but this port is served without TLS",
+            },
+            _ => error,
+        })
     }
 
     /// Returns the next message, or `None` if it is incomplete. It is scanned and returned again until it is consumed.
@@ -157,6 +166,16 @@ mod tests {
             assert_eq!(peeked, ["{\"a\":1}", "[2]", &long, "{}"], "{step}");
             assert_eq!(taken, peeked, "{step}");
             assert_eq!((peeking.memory(), taking.memory()), (0, 0));
+        }
+    }
+
+    #[test]
+    fn tls_hello_is_named() {
+        for (bytes, is_hello) in [(&b"\x16\x03\x01"[..], true), (b"[\x16", false)] {
+            let mut framer = Framer::default();
+            framer.push(bytes);
+            let error = framer.scan().expect_err("no JSON");
+            assert_eq!(error.reason.contains("TLS hello"), is_hello, "{error}");
         }
     }
 

@@ -8,5 +8,5 @@ mod framer;
 pub mod limits;
 mod message;
 
-pub use framer::Framer;
+pub use framer::{Framer, TLS_HANDSHAKE_BYTE};
 pub use message::Message;

@@ -28,7 +28,8 @@ use crate::observed_server::ObservedServer;
 pub fn text(context: &HttpContext) -> prometheus::Result<String> {
     let mut exposition = Exposition::default();
     exposition.number(&catalogue::BUILD_INFO, &[env!("CARGO_PKG_VERSION")], 1);
-    if let Some(tls) = &context.tls {
+    let keys_of_rows = || crate::observed_server::first_expiring_keys(&context.databases);
+    if let Some(tls) = context.tls.clone().or_else(keys_of_rows) {
         add_certificates(&mut exposition, &tls.current());
     }
     process::add(&mut exposition);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_net::client::keys;
 use ovsdb_raft::wire::ClusterId;
 use tokio::task::JoinSet;
 
@@ -52,7 +53,11 @@ impl ConflictContext {
         &self,
         ip: IpAddr,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
-        let remotes = [Some(false), self.tls.then_some(true)];
+        // If the rows of this node ask for TLS, the others probably log each connection without it.
+        let remotes = match keys::of_port(self.client_port) {
+            Some(_) => [Some(true), Some(false)],
+            None => [Some(false), self.tls.then_some(true)],
+        };
         let remotes = remotes.into_iter().flatten();
         let remotes: Vec<Address> = remotes.map(|tls| self.server(ip, tls)).collect();
         let (database, host) = (self.database.database(), Arc::clone(&self.host));
@@ -66,6 +71,11 @@ impl ConflictContext {
             }
             None
         }
+    }
+
+    /// Returns whether this node has keys for the client port, from its settings or from its rows.
+    pub fn has_keys(&self) -> bool {
+        self.tls || keys::of_port(self.client_port).is_some()
     }
 
     /// Returns the client address of the server on a node.

@@ -141,7 +141,7 @@ impl ConflictContext {
                     file: self.path.clone(),
                     servers: nodes
                         .into_iter()
-                        .map(|ip| self.server(ip, self.tls))
+                        .map(|ip| self.server(ip, self.has_keys()))
                         .collect(),
                     join: join_other.clone(),
                 },

@@ -1,14 +1,17 @@
 //! The client port that a server has independently of the database. If a remote in a database has the same
 //! port, no other socket is opened. Its options apply to the clients that match it, and its row shows their
-//! number.
+//! number. A port that follows the rows also takes TLS and its clients from them.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use ovsdb_net::stream::{Connection, Stream};
+use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
+use tokio::net::TcpStream;
 
+use crate::admission::{Admission, Plaintext};
 use crate::listener::Listener;
 use crate::remote::Remote;
 use crate::remote_context::{RemoteContext, RemoteLookup, SessionOptions};
@@ -35,7 +38,28 @@ struct ClientEndpoint {
     tls: bool,
 }
 
-/// A remote in a database that matches this port.
+impl ClientEndpoint {
+    fn of(socket: Option<&TcpStream>, tls: bool) -> ClientEndpoint {
+        let address = socket.and_then(|socket| socket.local_addr().ok());
+        ClientEndpoint {
+            // A closed connection has no address.
+            address: address.map_or(IpAddr::from([0; 4]), |its| its.ip().to_canonical()),
+            tls,
+        }
+    }
+}
+
+/// How a port admits clients when the rows of a database configure its TLS.
+#[derive(Debug, Clone)]
+pub struct RowAdmission {
+    pub keys: SharedTls,
+    /// With `Allow`, all clients are admitted. With `Refuse`, only those that a remote describes.
+    pub plaintext: Plaintext,
+    /// The address at which the other nodes of a cluster query this one. TLS is accepted there without a remote.
+    pub member_address: Option<IpAddr>,
+}
+
+/// A TCP or TLS remote in a database.
 #[derive(Debug, Clone)]
 struct MatchingRemote {
     name: String,
@@ -78,7 +102,7 @@ fn best_match(remotes: &[MatchingRemote], endpoint: ClientEndpoint) -> Option<&M
 pub struct ServedPort {
     port: u16,
     addresses: Vec<IpAddr>,
-    /// Whether clients can use TLS here.
+    /// Whether the settings have turned TLS on.
     tls: bool,
     /// Options of clients that no remote matches.
     defaults: SessionOptions,
@@ -89,7 +113,29 @@ pub struct ServedPort {
 struct State {
     /// Matching remotes, sorted by name.
     remotes: Vec<MatchingRemote>,
+    /// The `pssl:` remotes of all ports.
+    tls_remotes: Vec<MatchingRemote>,
     contexts: BTreeMap<ClientEndpoint, Arc<RemoteContext>>,
+    /// Whether sessions wait, as the rows that decide about their clients are not known yet.
+    is_held: bool,
+    /// `None` unless the port follows the rows.
+    by_rows: Option<(RowAdmission, Arc<Admission>)>,
+}
+
+impl State {
+    fn admits(&self, endpoint: ClientEndpoint) -> bool {
+        let Some((rules, _)) = &self.by_rows else {
+            return true;
+        };
+        let is_tls_address = || {
+            self.tls_remotes.is_empty()
+                || rules.member_address == Some(endpoint.address)
+                || best_match(&self.tls_remotes, endpoint).is_some()
+        };
+        rules.plaintext == Plaintext::Allow
+            || best_match(&self.remotes, endpoint).is_some()
+            || endpoint.tls && is_tls_address()
+    }
 }
 
 impl ServedPort {
@@ -125,16 +171,46 @@ impl ServedPort {
                 .addresses
                 .iter()
                 .any(|own| *own == ip || own.is_unspecified() && covers(*own, ip));
+        let state = self.state.lock();
+        let may_have_tls = self.tls || state.by_rows.is_some() || state.is_held;
         match address.port() == self.port && here {
             false => Claim::Other,
-            true if tls && !self.tls => Claim::NeedsTls,
+            true if tls && !may_have_tls => Claim::NeedsTls,
             true => Claim::Same,
         }
     }
 
-    /// Replaces the remotes that are [`Claim::Same`].
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
+    /// Holds the port's sessions, or releases them. While they are held and the service has data, no request is
+    /// handled.
+    pub fn set_held(&self, is_held: bool, service: &Service) {
+        let mut state = self.state.lock();
+        state.is_held = is_held;
+        self.update_sessions(&state, service);
+    }
+
+    /// Turns TLS on, and from now on admits the clients that the remotes describe. Other clients are disconnected.
+    pub fn follow_rows(&self, rules: RowAdmission, service: &Service) {
+        debug_assert!(!self.tls, "the settings take precedence over rows");
+        let mut state = self.state.lock();
+        // `admits` rejects clients without TLS, as it depends on the address.
+        let admission = Admission::new(rules.keys.clone(), Plaintext::Allow);
+        state.by_rows = Some((rules, Arc::new(admission)));
+        self.update_sessions(&state, service);
+    }
+
+    /// Returns the rules since [`follow_rows`](Self::follow_rows), or `None` before.
+    pub fn row_admission(&self) -> Option<RowAdmission> {
+        let state = self.state.lock();
+        state.by_rows.as_ref().map(|(rules, _)| rules.clone())
+    }
+
+    /// Replaces the remotes. `desired` also has those of other ports.
     pub(crate) fn set(&self, desired: &DesiredRemotes, service: &Service) {
-        let matching = desired.iter().filter_map(|(name, options)| {
+        let passive = desired.iter().filter_map(|(name, options)| {
             let (address, tls) = match name.parse().ok()? {
                 Remote::Tcp(address) => (address, false),
                 Remote::Tls(address) => (address, true),
@@ -147,27 +223,42 @@ impl ServedPort {
                 options: options.clone(),
             })
         });
+        let (mut remotes, mut tls_remotes): (Vec<_>, Vec<_>) =
+            (passive.clone().collect(), passive.collect());
+        remotes.retain(|remote| self.claim(&remote.name) == Claim::Same);
+        tls_remotes.retain(|remote| remote.tls);
         let mut state = self.state.lock();
-        let State { remotes, contexts } = &mut *state;
-        *remotes = matching.collect();
-        for (endpoint, context) in contexts {
-            let options = self.options(remotes, *endpoint);
-            let before = context.options();
-            if *before == options {
-                continue;
-            }
-            let other = before.requires_new_session(&options);
+        (state.remotes, state.tls_remotes) = (remotes, tls_remotes);
+        self.update_sessions(&state, service);
+    }
+
+    /// Applies the state to the open sessions.
+    fn update_sessions(&self, state: &State, service: &Service) {
+        for (endpoint, context) in &state.contexts {
+            let (before, options) = (context.options(), self.options(state, *endpoint));
+            let is_admitted = state.admits(*endpoint);
+            let must_end = !is_admitted || before.requires_new_session(&options);
+            let has_other_options = *before != options;
+            // The options come first, so that a released session does not use the old ones.
             context.set_options(options);
-            match other {
-                true => service.disconnect(context),
-                false => service.options_changed(context),
+            let has_other_hold = context.set_held(state.is_held || !is_admitted);
+            if must_end {
+                service.disconnect(context);
+            } else if has_other_options || has_other_hold {
+                service.options_changed(context);
             }
         }
     }
 
-    fn options(&self, remotes: &[MatchingRemote], endpoint: ClientEndpoint) -> SessionOptions {
-        best_match(remotes, endpoint)
-            .map_or_else(|| self.defaults.clone(), |its| its.options.clone())
+    fn options(&self, state: &State, endpoint: ClientEndpoint) -> SessionOptions {
+        // A client must not gain rights by using a port or an address that no row names.
+        let strictest = || {
+            let remotes = state.tls_remotes.iter();
+            let remotes = remotes.filter(|_| endpoint.tls && state.by_rows.is_some());
+            remotes.max_by_key(|its| (its.options.read_only, its.options.role.is_some()))
+        };
+        let remote = best_match(&state.remotes, endpoint).or_else(strictest);
+        remote.map_or_else(|| self.defaults.clone(), |its| its.options.clone())
     }
 
     /// Returns the status of a remote, or `None` if it does not match this port.
@@ -192,132 +283,35 @@ fn covers(own: IpAddr, address: IpAddr) -> bool {
 
 impl RemoteLookup for ServedPort {
     fn remote_of(self: Arc<Self>, connection: &Connection) -> Arc<RemoteContext> {
-        let address = connection.stream.tcp().and_then(|s| s.local_addr().ok());
-        let endpoint = ClientEndpoint {
-            // A closed connection has no address.
-            address: address.map_or(IpAddr::from([0; 4]), |its| its.ip().to_canonical()),
-            tls: matches!(connection.stream, Stream::Tls(_)),
-        };
+        let stream = &connection.stream;
+        let endpoint = ClientEndpoint::of(stream.tcp(), matches!(stream, Stream::Tls(_)));
         let mut state = self.state.lock();
-        let State { remotes, contexts } = &mut *state;
-        if !contexts.contains_key(&endpoint) {
+        let context = state.contexts.get(&endpoint).cloned();
+        let context = context.unwrap_or_else(|| {
             // Entries without connections are removed, as addresses may change.
-            contexts.retain(|_, context| Arc::strong_count(context) > 1);
-        }
-        let context = contexts.entry(endpoint).or_insert_with(|| {
+            state.contexts.retain(|_, it| Arc::strong_count(it) > 1);
             let method = if endpoint.tls { "pssl" } else { "ptcp" };
             let name = format!("{method}:{}", self.port);
-            RemoteContext::new(&name, self.options(remotes, endpoint))
+            let context = RemoteContext::new(&name, self.options(&state, endpoint));
+            // The rules may have changed since the connection was accepted.
+            context.set_held(state.is_held || !state.admits(endpoint));
+            state.contexts.insert(endpoint, Arc::clone(&context));
+            context
         });
-        connection.stream.set_dscp(context.options().dscp);
-        Arc::clone(context)
+        stream.set_dscp(context.options().dscp);
+        context
+    }
+
+    fn admission(&self) -> Option<Arc<Admission>> {
+        let state = self.state.lock();
+        Some(Arc::clone(&state.by_rows.as_ref()?.1))
+    }
+
+    fn admits(&self, socket: &TcpStream, uses_tls: bool) -> bool {
+        let endpoint = ClientEndpoint::of(Some(socket), uses_tls);
+        self.state.lock().admits(endpoint)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    fn port(addresses: &[&str], tls: bool) -> ServedPort {
-        ServedPort {
-            port: 6645,
-            addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
-            tls,
-            defaults: SessionOptions::default(),
-            state: Mutex::default(),
-        }
-    }
-
-    #[test]
-    fn every_form_of_the_served_port_is_the_same_remote() {
-        let everywhere = port(&["::"], false);
-        for name in [
-            "ptcp:6645",
-            "ptcp:6645:0.0.0.0",
-            "ptcp:6645:[::]",
-            "ptcp:6645:::",
-            "ptcp:6645:192.168.65.3",
-            "ptcp:6645:[fd00::3]",
-        ] {
-            assert_eq!(everywhere.claim(name), Claim::Same, "{name}");
-        }
-        for name in [
-            "ptcp:6646",
-            "punix:6645",
-            "tcp:127.0.0.1:6645",
-            "ptcp:x",
-            "pssl:",
-        ] {
-            assert_eq!(everywhere.claim(name), Claim::Other, "{name}");
-        }
-        assert_eq!(everywhere.claim("pssl:6645"), Claim::NeedsTls);
-        assert_eq!(port(&["::"], true).claim("pssl:6645:[::]"), Claim::Same);
-    }
-
-    #[test]
-    fn other_addresses_of_the_port_are_other_remotes() {
-        let one = port(&["10.0.0.1"], false);
-        assert_eq!(one.claim("ptcp:6645:[::]"), Claim::Same);
-        assert_eq!(one.claim("ptcp:6645:10.0.0.1"), Claim::Same);
-        assert_eq!(one.claim("ptcp:6645:10.0.0.2"), Claim::Other);
-        assert_eq!(
-            port(&["0.0.0.0"], false).claim("ptcp:6645:[::1]"),
-            Claim::Other
-        );
-    }
-
-    #[test]
-    fn clients_have_the_options_of_the_closest_remote() {
-        let names = [
-            "pssl:6645",
-            "ptcp:6645:0.0.0.0",
-            "ptcp:6645:10.0.0.1",
-            "ptcp:6645:[::]",
-        ];
-        let remotes: Vec<MatchingRemote> = names
-            .iter()
-            .zip(1..)
-            .map(|(name, seconds)| {
-                let (address, tls) = match name.parse().expect("a remote") {
-                    Remote::Tls(address) => (address, true),
-                    Remote::Tcp(address) => (address, false),
-                    Remote::Unix(_) => panic!("{name}"),
-                };
-                MatchingRemote {
-                    name: (*name).to_owned(),
-                    address: address.ip(),
-                    tls,
-                    options: SessionOptions {
-                        probe_interval: Some(Duration::from_secs(seconds)),
-                        ..SessionOptions::default()
-                    },
-                }
-            })
-            .collect();
-        let best = |remotes: &[MatchingRemote], address: &str, tls| {
-            let address = address.parse().expect("IP");
-            best_match(remotes, ClientEndpoint { address, tls }).map(|remote| remote.name.clone())
-        };
-        for (address, tls, name) in [
-            ("10.0.0.1", false, "ptcp:6645:10.0.0.1"),
-            ("10.0.0.2", false, "ptcp:6645:0.0.0.0"),
-            ("fd00::1", false, "ptcp:6645:[::]"),
-            ("10.0.0.2", true, "pssl:6645"),
-            ("10.0.0.1", true, "ptcp:6645:10.0.0.1"),
-        ] {
-            assert_eq!(
-                best(&remotes, address, tls).as_deref(),
-                Some(name),
-                "{address}"
-            );
-        }
-        assert_eq!(best(&remotes[..1], "10.0.0.1", false), None);
-        // `ptcp:6645` matches all clients of the port.
-        assert_eq!(
-            best(&remotes[1..2], "fd00::1", true).as_deref(),
-            Some(names[1])
-        );
-    }
-}
+mod tests;

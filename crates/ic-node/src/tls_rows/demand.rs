@@ -1,0 +1,63 @@
+//! What the rows of `Connection` ask of a client port.
+
+use ovsdb_server::remote::Remote;
+
+/// Where the rows of a port with TLS admit clients without it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PlainClients {
+    Nowhere,
+    AtSomeAddresses,
+    Everywhere,
+}
+
+/// Returns what the `targets` of a database's rows ask of its client port, or `None` if they do not ask for TLS there.
+///
+/// A database that has only `pssl:` rows asks for TLS whatever their ports are: otherwise a port that `ovsdb-server` did
+/// not open would take writes from any host.
+pub(super) fn of<'a>(targets: impl Iterator<Item = &'a str>, port: u16) -> Option<PlainClients> {
+    let (mut tls, mut plain) = (Vec::new(), Vec::new());
+    for target in targets {
+        match target.parse() {
+            Ok(Remote::Tls(address)) => tls.push(address),
+            Ok(Remote::Tcp(address)) => plain.push(address),
+            Ok(Remote::Unix(_)) | Err(_) => {}
+        }
+    }
+    let has_only_tls = !tls.is_empty() && plain.is_empty();
+    if !has_only_tls && tls.iter().all(|address| address.port() != port) {
+        return None;
+    }
+    plain.retain(|address| address.port() == port);
+    Some(match plain.iter().any(|it| it.ip().is_unspecified()) {
+        true => PlainClients::Everywhere,
+        false if plain.is_empty() => PlainClients::Nowhere,
+        false => PlainClients::AtSomeAddresses,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PlainClients::*;
+    use super::*;
+
+    #[test]
+    fn rows_decide_about_clients_without_tls() {
+        for (targets, expected) in [
+            ("", None),
+            ("ptcp:6645", None),
+            ("punix:a ssl:10.0.0.1:6645 pssl:x", None),
+            ("pssl:6645", Some(Nowhere)),
+            ("pssl:6645:[::] punix:a", Some(Nowhere)),
+            ("pssl:6645:10.0.0.1 pssl:6645:[fd00::1]", Some(Nowhere)),
+            ("pssl:6645 ptcp:7645", Some(Nowhere)),
+            ("pssl:7645", Some(Nowhere)),
+            ("pssl:", Some(Nowhere)),
+            ("pssl:7645 ptcp:6645", None),
+            ("pssl:7645 ptcp:8645", None),
+            ("pssl:6645:10.0.0.1 ptcp:6645:[::1]", Some(AtSomeAddresses)),
+            ("pssl:6645 ptcp:6645:[::]", Some(Everywhere)),
+        ] {
+            assert_eq!(of(targets.split(' '), 6645), expected, "{targets}");
+        }
+    }
+}

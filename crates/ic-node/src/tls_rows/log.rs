@@ -1,0 +1,39 @@
+//! Finds the rows `SSL` and `Connection` in a member's file. A search of the bytes comes first, so that the file of a
+//! database without such rows is not parsed twice.
+
+use memchr::memmem;
+use ovsdb_engine::Version;
+use ovsdb_raft::entry::{Index, Payload};
+use ovsdb_raft::file::{LogStart, Replayed};
+
+use crate::inspection;
+
+/// Returns the data after all entries, or `None` if it cannot have a `pssl:` row. Blocks.
+pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
+    let LogStart::Snapshot(snapshot) = &file.header.origin else {
+        return None;
+    };
+    let is_possible =
+        memmem::find(&snapshot.data, b"pssl:").is_some() || last_entry_with(file, &["pssl:"]) > 0;
+    is_possible.then(|| inspection::latest_version(file))?
+}
+
+/// Returns the index of the last entry that may change the rows, or 0 if there is none. Blocks.
+pub(super) fn last_change_of_rows(file: &Replayed) -> Index {
+    // A record need not list the rows that are removed with their last reference.
+    let names = ["\"SSL\"", "\"ssl\"", "\"Connection\"", "\"connections\""];
+    last_entry_with(file, &names)
+}
+
+/// Returns the index of the last entry that contains one of the texts, or 0 if there is none.
+fn last_entry_with(file: &Replayed, texts: &[&str]) -> Index {
+    let has_text = |data: &[u8]| {
+        let mut texts = texts.iter();
+        texts.any(|text| memmem::find(data, text.as_bytes()).is_some())
+    };
+    let indexes = file.entries.iter().map(|entry| match &entry.payload {
+        Payload::Data { data, .. } if has_text(data) => entry.index,
+        _ => 0,
+    });
+    indexes.max().unwrap_or(0)
+}

@@ -1,0 +1,274 @@
+//! TLS on a client port as the rows `SSL` and `Connection` ask for it.
+//!
+//! `ovsdb-server` opens only the ports that it is told to, whereas this program always has a client port. If the rows
+//! ask for TLS only, a port that took any client would open the databases to all hosts.
+//!
+//! The rows are examined in the file before the first client is accepted, and once more when a member has caught up with
+//! its cluster. A port that has begun to follow them does so until the program exits.
+
+mod demand;
+pub mod key_list;
+mod log;
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::control::server_commands::ServerContext;
+use ovsdb_daemon::logging;
+use ovsdb_daemon::tls_sources::TlsSources;
+use ovsdb_engine::Version;
+use ovsdb_net::client::keys;
+use ovsdb_net::tls::Tls;
+use ovsdb_raft::entry::Index;
+use ovsdb_raft::file::{Address, FileMembership, Replayed};
+use ovsdb_server::admission::Plaintext;
+use ovsdb_server::clustered::ClusteredDatabase;
+use ovsdb_server::remotes::{ColumnPath, DefaultOptions, RowAdmission, ServedPort};
+use ovsdb_server::service::DatabaseLookup;
+use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tracing::Instrument as _;
+
+use self::demand::PlainClients;
+use crate::directories::Directories;
+use crate::member::file::LocalFile;
+use crate::run::connections_column;
+use crate::settings::{RowAuthority, Settings};
+
+/// Interval at which the list of keys is compared with the keys in use.
+const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
+/// Interval at which the progress of a member is checked while its port is held.
+const HOLD_CHECK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The client port of one database, and what its rows may decide.
+pub(crate) struct TlsRows {
+    database: IcDatabase,
+    authority: RowAuthority,
+    context: Arc<ServerContext>,
+    port: Arc<ServedPort>,
+    /// This node's address in its cluster, or `None` for a standalone server.
+    member_address: Option<IpAddr>,
+    key_list: PathBuf,
+    /// Whether the port follows the rows.
+    is_decided: watch::Sender<bool>,
+    /// Index of the entry that the member must apply before the port is released, unless it catches up first. `None` if
+    /// the port is not held.
+    held_until: Mutex<Option<Index>>,
+    /// The warning that the port does not follow the rows.
+    warning: Once,
+}
+
+impl TlsRows {
+    /// Examines the rows of the file that this node starts with, and changes nothing in it.
+    ///
+    /// # Errors
+    /// If they ask for TLS only, and the keys cannot be used.
+    pub async fn at_startup(
+        database: IcDatabase,
+        settings: &Settings,
+        directories: &Directories,
+        context: Arc<ServerContext>,
+        file: &LocalFile,
+    ) -> anyhow::Result<Arc<TlsRows>> {
+        let mut member_address = settings.cluster.as_ref().map(|it| it.nodes.own);
+        let version = match file {
+            LocalFile::Standalone(file) => Some(file.version().clone()),
+            LocalFile::Clustered(file) => {
+                let replayed = file.replayed();
+                let address = replayed.header.identity.local_address.parse::<Address>();
+                let recorded = address.ok().and_then(|address| address.ip_and_port());
+                member_address = member_address.or(recorded.map(|(ip, _)| ip));
+                run_blocking(|| log::version_with_tls_rows(replayed))
+            }
+            LocalFile::Missing(_) | LocalFile::Damaged(_) => None,
+        };
+        let port = context.remote_reconciler.remotes().served_port().cloned();
+        let rows = Arc::new(TlsRows {
+            database,
+            authority: settings.row_authority,
+            port: port.context("no client port is open")?,
+            context,
+            member_address,
+            key_list: directories.run.join(Directories::key_list_name(database)),
+            is_decided: watch::Sender::new(false),
+            held_until: Mutex::default(),
+            warning: Once::new(),
+        });
+        if let Some(version) = version {
+            rows.examine(version).await?;
+        }
+        Ok(rows)
+    }
+
+    /// Examines the file of a member that is about to start, and keeps the port's clients from its data while the rows
+    /// there may be out of date. A member begins with a snapshot, which can have a `ptcp:` row that was removed since.
+    ///
+    /// # Errors
+    /// If the rows ask for TLS only, and the keys cannot be used.
+    pub async fn before_member_starts(self: &Arc<Self>, file: &Replayed) -> anyhow::Result<()> {
+        // The file is another than at startup if it was repaired.
+        if !*self.is_decided.borrow()
+            && let Some(version) = run_blocking(|| log::version_with_tls_rows(file))
+        {
+            self.examine(version).await?;
+        }
+        let held_until = match file.membership() {
+            _ if self.authority != RowAuthority::Full => None,
+            FileMembership::Joining | FileMembership::NotAMember => Some(Index::MAX),
+            FileMembership::Member if *self.is_decided.borrow() => {
+                Some(run_blocking(|| log::last_change_of_rows(file)))
+            }
+            FileMembership::Member | FileMembership::Left => None,
+        };
+        *self.held_until.lock() = held_until;
+        let service = &self.context.service;
+        self.port.set_held(held_until.is_some(), service);
+        Ok(())
+    }
+
+    /// Releases the port when the member's rows are those of its file. Then waits until the member has what its cluster
+    /// had committed, and examines those rows.
+    ///
+    /// # Errors
+    /// If they ask for TLS only, and the keys cannot be used.
+    pub async fn follow_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
+        let mut leadership = member.leadership();
+        let has_data = || member.database().is_some();
+        let held_until = *self.held_until.lock();
+        if let Some(index) = held_until {
+            let is_applied = || member.node().is_some_and(|node| node.applied() >= index);
+            while !(has_data() && (is_applied() || leadership.borrow().connected)) {
+                tokio::time::sleep(HOLD_CHECK_INTERVAL).await;
+            }
+            // A joining server sees the rows of its cluster for the first time.
+            self.examine_member(member).await?;
+            self.port.set_held(false, &self.context.service);
+        }
+        // The member has the sender, so waiting cannot fail.
+        drop(leadership.wait_for(|it| it.connected && has_data()).await);
+        self.examine_member(member).await
+    }
+
+    /// Examines the member's current rows, and applies them to the port.
+    async fn examine_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
+        if let Some(database) = member.database() {
+            let version = database.committed().version.clone();
+            self.examine(version).await?;
+        }
+        let span = logging::of_database(self.database);
+        let reconciling = self.context.remote_reconciler.reconcile();
+        // Errors are in the log.
+        let _ = reconciling.instrument(span).await;
+        Ok(())
+    }
+
+    /// Keeps the [list of keys](key_list) up to date, until it is cancelled.
+    pub async fn keep_key_list(self: Arc<Self>) {
+        // The first round also removes the list of an earlier process.
+        let mut listed = None;
+        let mut decision = self.is_decided.subscribe();
+        loop {
+            let is_decided = *decision.borrow_and_update();
+            let rules = self.port.row_admission();
+            let rules = rules.filter(|rules| rules.plaintext == Plaintext::Refuse);
+            let keys = rules.and_then(|rules| rules.keys.current());
+            let files = keys.map(|keys| keys.files().clone());
+            if listed.replace(files.clone()).as_ref() != Some(&files) {
+                let path = self.key_list.clone();
+                let write = move || key_list::write(&path, files.as_ref());
+                if let Ok(Err(error)) = spawn_blocking_work(write).await {
+                    let (db, path) = (self.database.short(), self.key_list.display());
+                    tracing::warn!(db, "{path}: cannot be written: {error}");
+                }
+            }
+            match is_decided {
+                true => tokio::time::sleep(KEY_LIST_INTERVAL).await,
+                false => drop(decision.changed().await),
+            }
+        }
+    }
+
+    async fn examine(self: &Arc<Self>, version: Version) -> anyhow::Result<()> {
+        if *self.is_decided.borrow() {
+            return Ok(());
+        }
+        let (rows, span) = (Arc::clone(self), logging::of_database(self.database));
+        spawn_blocking_work(move || span.in_scope(|| rows.examine_blocking(version))).await?
+    }
+
+    fn examine_blocking(&self, version: Version) -> anyhow::Result<()> {
+        let (name, port) = (self.database.database(), self.port.port());
+        let ssl = version.schema().find("SSL");
+        let has_ssl_row = ssl.is_some_and(|table| !version.table(table).is_empty());
+        let source = DatabaseLookup::Available(version);
+        let targets = ColumnPath::parse(&connections_column(self.database))
+            .and_then(|column| column.remotes(&source, DefaultOptions::OVSDB_SERVER))
+            .unwrap_or_default();
+        let Some(plain_clients) = demand::of(targets.keys().map(String::as_str), port) else {
+            return Ok(());
+        };
+        let asks_for_tls_only = plain_clients != PlainClients::Everywhere;
+        let plaintext = match self.authority {
+            RowAuthority::Full if has_ssl_row && asks_for_tls_only => Plaintext::Refuse,
+            RowAuthority::Full | RowAuthority::Keys if has_ssl_row => Plaintext::Allow,
+            RowAuthority::Full
+            | RowAuthority::Nothing {
+                is_plaintext_set: false,
+            } if asks_for_tls_only => {
+                self.warning.call_once(|| tracing::warn!(
+                    "{name}: the rows of Connection ask for TLS only, but port {port} accepts clients without TLS; \
+                     to refuse them, set ENABLE_SSL=true with the keys, and OVN_IC_DB_PLAINTEXT=refuse"
+                ));
+                return Ok(());
+            }
+            _ => return Ok(()),
+        };
+        let shared = self.context.remote_reconciler.remotes().keys();
+        match self.load_keys(&source) {
+            Ok(tls) => {
+                tracing::info!("TLS is on by the row SSL: {}", tls.current());
+                shared.set(Some(tls));
+            }
+            Err(error)
+                if plaintext == Plaintext::Refuse && plain_clients == PlainClients::Nowhere =>
+            {
+                bail!(
+                    "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
+                 To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
+                 to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
+                )
+            }
+            // Clients without TLS can be served. The reconciler logs the error, and tries the keys again.
+            Err(_) => {}
+        }
+        if plaintext == Plaintext::Refuse {
+            tracing::info!(
+                "{name}: port {port} refuses clients without TLS that no ptcp: row admits, as the rows SSL and \
+                 Connection ask; OVN_IC_DB_PLAINTEXT=allow admits them"
+            );
+        }
+        keys::share_for_port(port, shared.clone());
+        let rules = RowAdmission {
+            keys: shared.clone(),
+            plaintext,
+            member_address: self.member_address,
+        };
+        self.port.follow_rows(rules, &self.context.service);
+        self.is_decided.send_replace(true);
+        Ok(())
+    }
+
+    /// Loads the keys that the row `SSL` names. Blocks.
+    fn load_keys(&self, source: &DatabaseLookup) -> anyhow::Result<Arc<Tls>> {
+        let sources = TlsSources::of_database(self.database);
+        // The reconciler logs the columns that cannot be read.
+        let named = sources.resolve(&|_| source.clone(), &mut Vec::new());
+        let loaded = sources.load(&named).map_err(|error| anyhow!(error))?;
+        loaded.context("private_key, certificate or ca_cert is empty in the row SSL")
+    }
+}

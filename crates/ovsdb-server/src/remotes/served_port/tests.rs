@@ -1,0 +1,161 @@
+use std::time::Duration;
+
+use super::*;
+
+fn port(addresses: &[&str], tls: bool) -> ServedPort {
+    ServedPort {
+        port: 6645,
+        addresses: addresses.iter().map(|a| a.parse().expect("IP")).collect(),
+        tls,
+        defaults: SessionOptions::default(),
+        state: Mutex::default(),
+    }
+}
+
+#[test]
+fn every_form_of_the_served_port_is_the_same_remote() {
+    let everywhere = port(&["::"], false);
+    for name in [
+        "ptcp:6645",
+        "ptcp:6645:0.0.0.0",
+        "ptcp:6645:[::]",
+        "ptcp:6645:::",
+        "ptcp:6645:192.168.65.3",
+        "ptcp:6645:[fd00::3]",
+    ] {
+        assert_eq!(everywhere.claim(name), Claim::Same, "{name}");
+    }
+    for name in [
+        "ptcp:6646",
+        "punix:6645",
+        "tcp:127.0.0.1:6645",
+        "ptcp:x",
+        "pssl:",
+    ] {
+        assert_eq!(everywhere.claim(name), Claim::Other, "{name}");
+    }
+    assert_eq!(everywhere.claim("pssl:6645"), Claim::NeedsTls);
+    assert_eq!(port(&["::"], true).claim("pssl:6645:[::]"), Claim::Same);
+}
+
+#[test]
+fn other_addresses_of_the_port_are_other_remotes() {
+    let one = port(&["10.0.0.1"], false);
+    assert_eq!(one.claim("ptcp:6645:[::]"), Claim::Same);
+    assert_eq!(one.claim("ptcp:6645:10.0.0.1"), Claim::Same);
+    assert_eq!(one.claim("ptcp:6645:10.0.0.2"), Claim::Other);
+    assert_eq!(
+        port(&["0.0.0.0"], false).claim("ptcp:6645:[::1]"),
+        Claim::Other
+    );
+}
+
+#[test]
+fn clients_have_the_options_of_the_closest_remote() {
+    let names = [
+        "pssl:6645",
+        "ptcp:6645:0.0.0.0",
+        "ptcp:6645:10.0.0.1",
+        "ptcp:6645:[::]",
+    ];
+    let remotes: Vec<MatchingRemote> = names
+        .iter()
+        .zip(1..)
+        .map(|(name, seconds)| {
+            let (address, tls) = match name.parse().expect("a remote") {
+                Remote::Tls(address) => (address, true),
+                Remote::Tcp(address) => (address, false),
+                Remote::Unix(_) => panic!("{name}"),
+            };
+            MatchingRemote {
+                name: (*name).to_owned(),
+                address: address.ip(),
+                tls,
+                options: SessionOptions {
+                    probe_interval: Some(Duration::from_secs(seconds)),
+                    ..SessionOptions::default()
+                },
+            }
+        })
+        .collect();
+    let best = |remotes: &[MatchingRemote], address: &str, tls| {
+        let address = address.parse().expect("IP");
+        best_match(remotes, ClientEndpoint { address, tls }).map(|remote| remote.name.clone())
+    };
+    for (address, tls, name) in [
+        ("10.0.0.1", false, "ptcp:6645:10.0.0.1"),
+        ("10.0.0.2", false, "ptcp:6645:0.0.0.0"),
+        ("fd00::1", false, "ptcp:6645:[::]"),
+        ("10.0.0.2", true, "pssl:6645"),
+        ("10.0.0.1", true, "ptcp:6645:10.0.0.1"),
+    ] {
+        assert_eq!(
+            best(&remotes, address, tls).as_deref(),
+            Some(name),
+            "{address}"
+        );
+    }
+    assert_eq!(best(&remotes[..1], "10.0.0.1", false), None);
+    // `ptcp:6645` matches all clients of the port.
+    assert_eq!(
+        best(&remotes[1..2], "fd00::1", true).as_deref(),
+        Some(names[1])
+    );
+}
+
+/// Returns a port that follows these rows, in a member at 10.0.0.9. A row with the suffix ` ro` is read-only.
+fn following(rows: &[&str], plaintext: Plaintext) -> ServedPort {
+    let (port, service) = (port(&["::"], false), Service::new().expect("a service"));
+    let rules = RowAdmission {
+        keys: SharedTls::none(),
+        plaintext,
+        member_address: "10.0.0.9".parse().ok(),
+    };
+    port.follow_rows(rules, &service);
+    let rows = rows.iter().map(|row| {
+        let options = SessionOptions {
+            read_only: row.ends_with(" ro"),
+            ..SessionOptions::default()
+        };
+        (row.trim_end_matches(" ro").to_owned(), options)
+    });
+    port.set(&rows.collect(), &service);
+    port
+}
+
+#[tokio::test]
+async fn port_that_follows_the_rows_admits_what_they_name() {
+    let (tls, plain, refuse) = (true, false, Plaintext::Refuse);
+    let both = ["pssl:6645:[::]", "ptcp:6645:127.0.0.1"];
+    let one_address = ["pssl:6645:10.0.0.1 ro"];
+    let other_port = ["pssl:7645:10.0.0.1 ro", "pssl:8645:10.0.0.1"];
+    for (rows, plaintext, address, tls, expected) in [
+        (&both[..], refuse, "fd00::1", tls, "writes"),
+        (&both, refuse, "fd00::1", plain, "rejected"),
+        (&both, refuse, "127.0.0.1", plain, "writes"),
+        (&both, Plaintext::Allow, "fd00::1", plain, "writes"),
+        (&one_address, refuse, "10.0.0.1", tls, "reads"),
+        (&one_address, refuse, "10.0.0.2", tls, "rejected"),
+        (&one_address, refuse, "10.0.0.9", tls, "reads"),
+        (&one_address, refuse, "10.0.0.9", plain, "rejected"),
+        (&other_port, refuse, "10.0.0.1", tls, "reads"),
+        (&other_port, refuse, "10.0.0.2", tls, "rejected"),
+        (&other_port, refuse, "10.0.0.1", plain, "rejected"),
+        (&["ptcp:7645"], refuse, "10.0.0.1", plain, "rejected"),
+        (&[], refuse, "10.0.0.1", plain, "rejected"),
+        (&[], refuse, "10.0.0.1", tls, "writes"),
+    ] {
+        let port = following(rows, plaintext);
+        let endpoint = ClientEndpoint {
+            address: address.parse().expect("IP"),
+            tls,
+        };
+        let state = port.state.lock();
+        let found = match (state.admits(endpoint), port.options(&state, endpoint)) {
+            (false, _) => "rejected",
+            (true, options) if options.read_only => "reads",
+            (true, _) => "writes",
+        };
+        assert_eq!(found, expected, "{rows:?} {endpoint:?}");
+    }
+}
