@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use ovsdb::Uuid;
 use ovsdb_file::testing::Faults;
+use ovsdb_server::clustered::testing::set_execution_time;
 use tokio::time::Instant;
 
 use crate::clients::TransactionKind;
 use crate::cluster::Cluster;
 use crate::member::Member;
-use crate::sessions::SessionClient;
+use crate::sessions::{SessionClient, Tool, ToolOptions};
 use crate::story::Action;
 use crate::system;
 
@@ -32,6 +33,22 @@ impl Cluster {
         };
         let client = self.session_clients.entry(client).or_insert_with(new);
         client.connect(&self.members[member]);
+    }
+
+    /// Starts a tool that tries the members in their order, from `member` on.
+    fn start_tool(&mut self, member: usize, number: i64, options: ToolOptions) {
+        // Its account would be taken for the others.
+        if !self.has_accounts {
+            return self.trace.note("skipped");
+        }
+        let mut ports: Vec<_> = self.members.iter().map(|it| it.port.clone()).collect();
+        ports.rotate_left(member);
+        let tool = Tool {
+            clients: self.clients.clone(),
+            ports,
+            options,
+        };
+        self.writers.push(tokio::spawn(tool.add_and_delete(number)));
     }
 
     /// Runs an action on a member that runs `ovsdb-server`. Returns false if the action is for another member.
@@ -72,6 +89,25 @@ impl Cluster {
                 }
                 _ => self.write(member, work, number, count),
             },
+            Action::Pipeline {
+                member,
+                number,
+                count,
+                execution,
+            } => {
+                set_execution_time(Duration::from_millis(execution));
+                if let Some(connection) = self.members[member].port.connect() {
+                    let client =
+                        (self.clients.clone()).pipeline(connection, number..number + count);
+                    self.writers.push(tokio::spawn(client));
+                }
+            }
+            Action::AddAndDelete {
+                member,
+                number,
+                options,
+            } => self.start_tool(member, number, options),
+            Action::Rest => self.rest().await,
             Action::Read { member } => {
                 if let Some(database) = self.members[member].database() {
                     self.clients.read(member, database);
@@ -118,10 +154,37 @@ impl Cluster {
                 }
             }
             Action::Reset { member } => self.network.reset(member),
+            Action::Cut {
+                from,
+                to,
+                at_opener,
+                time,
+            } => {
+                let time = self.begin_fault(time);
+                self.network.cut(from, to, at_opener, time);
+            }
+            Action::HangingDisk { member, time } => {
+                let time = self.begin_fault(time);
+                self.members[member].disk_delay.stall(time);
+            }
+            Action::HangingLeader { number } => {
+                self.rest().await;
+                self.check_hanging_leader(number).await;
+            }
+            Action::FailOnce { member, sync } => {
+                let mut faults = Faults::default();
+                match sync {
+                    true => faults.sync = 100,
+                    false => faults.write = 100,
+                }
+                let member = &self.members[member];
+                member.disk_delay.fail_once(member.disk.clone(), faults);
+            }
             Action::Stall { member, time } => {
                 let time = self.begin_fault(time);
                 if let Some(member) = self.members.get(member) {
                     member.disk_delay.stall(time);
+                    member.port.pause(time);
                 }
                 for other in (0..count).filter(|other| *other != member) {
                     self.network.block(member, other, time);

@@ -155,6 +155,7 @@ impl JobCallbacks for Client {
         let known = &self.clients.known;
         known.lock().acknowledged.insert(self.number);
         let promises = &self.clients.promises;
+        promises.history().acknowledged(self.number);
         promises.acknowledged(self.member, self.number);
     }
 
@@ -211,6 +212,7 @@ impl Clients {
             }
             let lifetime = process.lifetime.clone();
             self.known.lock().pending.insert(number, lifetime);
+            self.promises.history().sent(number, member);
             let text = transaction(work, number);
             let document = Document::parse(text.clone()).expect("JSON");
             let schema = database.committed().version.schema().clone();

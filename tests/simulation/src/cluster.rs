@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ovsdb::Uuid;
 use ovsdb_file::testing::Faults;
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::bootstrap::{LeaderIp, NodeSettings, address, new_cluster};
@@ -48,6 +49,8 @@ pub struct Cluster {
     pub(crate) legacy: Vec<LegacyMember>,
     /// Clients with sessions, by their numbers in stories.
     pub(crate) session_clients: BTreeMap<usize, Arc<SessionClient>>,
+    /// The tasks of tools and pipelines.
+    pub(crate) writers: Vec<JoinHandle<()>>,
     pub(crate) locks: Locks,
     pub(crate) conversions: Conversions,
     pub(crate) zones: GuardedZones,
@@ -77,11 +80,13 @@ pub async fn play(story: &Story, trace: Trace) {
     if !cluster.trace.has_fault() {
         cluster.run_steps(story).await;
     }
+    let timeout = RECOVERY_TIMEOUT + transfer_time(story);
     if !cluster.trace.has_fault() {
         cluster.end_faults().await;
-        cluster
-            .check_end(RECOVERY_TIMEOUT + transfer_time(story))
-            .await;
+        cluster.check_rest(timeout).await;
+    }
+    if !cluster.trace.has_fault() {
+        cluster.check_end(timeout).await;
     }
 }
 
@@ -116,6 +121,7 @@ impl Cluster {
             members: Vec::new(),
             legacy: Vec::new(),
             session_clients: BTreeMap::new(),
+            writers: Vec::new(),
             locks: Locks::default(),
             conversions: Conversions::default(),
             zones: GuardedZones::default(),
@@ -236,7 +242,7 @@ impl Cluster {
     }
 
     async fn run_steps(&mut self, story: &Story) {
-        let begun = Instant::now();
+        let mut begun = Instant::now();
         for step in &story.steps {
             let at = begun + Duration::from_millis(step.at);
             self.maintain_until(at).await;
@@ -246,10 +252,13 @@ impl Cluster {
             self.trace.note(format_args!("STEP: {}", step.action));
             self.expect_elections_for(&step.action);
             self.run_action(&step.action).await;
+            if matches!(step.action, Action::Rest | Action::HangingLeader { .. }) {
+                begun += at.elapsed();
+            }
         }
     }
 
-    async fn maintain_until(&mut self, at: Instant) {
+    pub(crate) async fn maintain_until(&mut self, at: Instant) {
         while Instant::now() < at {
             self.maintain().await;
             sleep_until(at.min(Instant::now() + TICK_INTERVAL)).await;
@@ -331,8 +340,14 @@ impl Cluster {
         }
     }
 
-    /// Waits until all faults have ended, and resets the delays.
-    async fn end_faults(&mut self) {
+    /// Checks in the middle of a story that the cluster recovers. A later fault could repair what an earlier one has
+    /// left stuck, by an election or a new connection.
+    pub(crate) async fn rest(&mut self) {
+        self.wait_for_end_of_faults().await;
+        self.check_rest(RECOVERY_TIMEOUT).await;
+    }
+
+    async fn wait_for_end_of_faults(&mut self) {
         self.maintain_until(self.faults_end).await;
         while self.members.iter().any(Member::has_scheduled_crash)
             || self.legacy.iter().any(|member| member.start.is_some())
@@ -340,9 +355,15 @@ impl Cluster {
             self.maintain_until(Instant::now() + TICK_INTERVAL).await;
         }
         self.trace.note("ALL FAULTS HAVE ENDED");
+    }
+
+    /// Waits until all faults have ended, and resets the delays.
+    async fn end_faults(&mut self) {
+        self.wait_for_end_of_faults().await;
         self.network.set_max_delay(LOW_DELAY);
         for member in &mut self.members {
             member.disk_delay.set_max_delay(LOW_DELAY);
+            member.disk_delay.cancel_failure();
         }
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use ovsdb_file::testing::{Faults, SimulatedDisk};
 use ovsdb_file::{LogScheduler, ScheduledLog, WakeCallback};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -28,6 +29,8 @@ pub struct DiskDelay {
     max_delay: AtomicU64,
     /// The end of the last stall. The disk writes nothing before.
     stalled_until: Mutex<Instant>,
+    /// The disk and its faults for the next round of writes only, or `None` if no such failure is planned.
+    failure: Mutex<Option<(SimulatedDisk, Faults)>>,
 }
 
 impl DiskDelay {
@@ -36,6 +39,7 @@ impl DiskDelay {
         Arc::new(DiskDelay {
             max_delay: AtomicU64::new(max_delay),
             stalled_until: Mutex::new(Instant::now()),
+            failure: Mutex::default(),
         })
     }
 
@@ -48,6 +52,27 @@ impl DiskDelay {
     pub fn stall(&self, time: Duration) {
         let mut until = self.stalled_until.lock();
         *until = until.max(Instant::now() + time);
+    }
+
+    /// Gives the disk faults for the next round of writes only.
+    pub fn fail_once(&self, disk: SimulatedDisk, faults: Faults) {
+        *self.failure.lock() = Some((disk, faults));
+    }
+
+    /// Cancels a failure that has not happened yet.
+    pub fn cancel_failure(&self) {
+        *self.failure.lock() = None;
+    }
+
+    /// Runs a round of writes. Returns whether the log is still open.
+    fn run_round(&self, log: &dyn ScheduledLog) -> bool {
+        let Some((disk, faults)) = self.failure.lock().take() else {
+            return log.step();
+        };
+        disk.set_faults(faults);
+        let is_open = log.step();
+        disk.set_faults(Faults::default());
+        is_open
     }
 
     async fn wait(&self, seed: u64, purpose: &[u64]) {
@@ -91,7 +116,7 @@ impl LogScheduler for DelayedLogScheduler {
                     None => work.notified().await,
                 }
                 disk_delay.wait(seed, &[member, log, round]).await;
-                if !steps.step() {
+                if !disk_delay.run_round(&*steps) {
                     return;
                 }
             }

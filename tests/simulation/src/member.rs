@@ -27,6 +27,7 @@ use crate::database::DATABASE;
 use crate::draws::draws;
 use crate::logs::{DelayedLogScheduler, DiskDelay};
 use crate::network::{ProcessLifetime, SimulatedNetwork};
+use crate::sessions::ClientPort;
 
 /// Time after which a planned crash happens even without enough disk writes.
 const CRASH_TIMEOUT: Duration = Duration::from_millis(300);
@@ -41,6 +42,8 @@ pub struct Member {
     pub disk: SimulatedDisk,
     /// The write delay of the disk.
     pub disk_delay: Arc<DiskDelay>,
+    /// Its port for clients that write in a session.
+    pub port: ClientPort,
     /// The database's file.
     pub path: PathBuf,
     /// The settings of its node, if its process has to find or create its cluster.
@@ -102,6 +105,7 @@ impl Member {
             address: address(number),
             disk,
             disk_delay,
+            port: ClientPort::new(number),
             path: PathBuf::from(format!("/simulated/{number}.db")),
             node: None,
             process: None,
@@ -164,7 +168,7 @@ impl Member {
             let task = tokio::spawn(process);
             self.starting = Some(StartingProcess { lifetime, task });
         } else {
-            self.process = Some(process.await?);
+            self.port.listen(self.process.insert(process.await?));
         }
         Ok(())
     }
@@ -178,7 +182,7 @@ impl Member {
             .starting
             .take_if(|starting| starting.task.is_finished())
         {
-            self.process = Some(starting.task.await??);
+            self.port.listen(self.process.insert(starting.task.await??));
         }
         Ok(())
     }

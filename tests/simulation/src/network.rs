@@ -11,7 +11,7 @@ use ovsdb_net::address::Address;
 use ovsdb_raft::wire::transport::{Connecting, Incoming, ListenAddress, Network};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -59,6 +59,8 @@ struct State {
     connections: BTreeMap<(usize, usize), u64>,
     /// Tokens that close the present connections of a member.
     resets: BTreeMap<usize, CancellationToken>,
+    /// The newest connection that one member has opened to another, until it is cut.
+    cuts: BTreeMap<(usize, usize), oneshot::Sender<Cut>>,
     /// The number of directions of all connections so far.
     directions: u64,
     /// The usual maximum delay in microseconds, see [`delay`].
@@ -67,6 +69,15 @@ struct State {
     bandwidth: Option<u64>,
     /// When the links with a bandwidth have carried the packets so far.
     busy_until: BTreeMap<(usize, usize), Instant>,
+}
+
+/// The end of a connection that only one side sees at first.
+#[derive(Debug)]
+struct Cut {
+    /// Whether that is the side that has opened the connection.
+    at_opener: bool,
+    /// The time until the other side sees it. What that side sends meanwhile is lost.
+    time: Duration,
 }
 
 /// The network of all members.
@@ -159,6 +170,14 @@ impl SimulatedNetwork {
         }
     }
 
+    /// Ends the newest connection that one member has opened to another. One side sees that at once, the other after
+    /// `time`.
+    pub fn cut(&self, from: usize, to: usize, at_opener: bool, time: Duration) {
+        if let Some(cut) = self.state.lock().cuts.remove(&(from, to)) {
+            let _ = cut.send(Cut { at_opener, time });
+        }
+    }
+
     /// Returns whether a member's host is down. Such a host does not refuse connections; they time out.
     fn is_host_down(&self, address: &str) -> bool {
         let state = self.state.lock();
@@ -221,8 +240,8 @@ impl SimulatedNetwork {
     async fn transfer(
         self,
         direction: Direction,
-        mut read: ReadHalf<DuplexStream>,
-        mut write: WriteHalf<DuplexStream>,
+        read: &mut ReadHalf<DuplexStream>,
+        write: &mut WriteHalf<DuplexStream>,
     ) {
         let (sender, mut receiver) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
         let (from, to) = (direction.from, direction.to);
@@ -250,7 +269,7 @@ impl SimulatedNetwork {
         let writing = async {
             while let Some((at, bytes)) = receiver.recv().await {
                 sleep_until(at).await;
-                if self.deliver((from, to), &bytes, &mut write).await.is_err() {
+                if self.deliver((from, to), &bytes, write).await.is_err() {
                     return;
                 }
             }
@@ -364,18 +383,28 @@ impl MemberNetwork {
         state.directions += 2;
         let resets =
             [self.member, to].map(|member| state.resets.entry(member).or_default().clone());
+        let (cut, on_cut) = oneshot::channel();
+        state.cuts.insert((self.member, to), cut);
         drop(state);
-        let ((near_read, near_write), (far_read, far_write)) =
-            (tokio::io::split(near), tokio::io::split(far));
-        let there = self.network.clone().transfer(there, near_read, far_write);
-        let back = self.network.clone().transfer(back, far_read, near_write);
+        let network = self.network.clone();
         tokio::spawn(async move {
-            tokio::select! {
+            let (mut near, mut far) = (tokio::io::split(near), tokio::io::split(far));
+            let there = network.clone().transfer(there, &mut near.0, &mut far.1);
+            let back = network.transfer(back, &mut far.0, &mut near.1);
+            let cut = tokio::select! {
                 biased;
-                () = resets[0].cancelled() => {}
-                () = resets[1].cancelled() => {}
-                _ = async { tokio::join!(there, back) } => {}
-            }
+                () = resets[0].cancelled() => return,
+                () = resets[1].cancelled() => return,
+                Ok(cut) = on_cut => cut,
+                _ = async { tokio::join!(there, back) } => return,
+            };
+            let (closed, mut open) = match cut.at_opener {
+                true => (near, far),
+                false => (far, near),
+            };
+            drop(closed);
+            let mut lost = tokio::io::sink();
+            let _ = timeout(cut.time, tokio::io::copy(&mut open.0, &mut lost)).await;
         });
         Ok(own_end)
     }

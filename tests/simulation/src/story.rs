@@ -8,6 +8,7 @@ use crate::bootstrap::LeaderIp;
 use crate::clients::TransactionKind;
 use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
+use crate::sessions::ToolOptions;
 
 /// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/stories`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +50,7 @@ impl Story {
 /// An action and its time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The time in milliseconds, after all initial servers became members.
+    /// The time in milliseconds, after all initial servers became members. Rests and hanging leaders do not count.
     pub at: u64,
     /// The action.
     pub action: Action,
@@ -66,6 +67,22 @@ pub enum Action {
         number: i64,
         count: i64,
     },
+    /// A client with a session sends transactions to a member, one in each millisecond, and waits for all replies.
+    Pipeline {
+        member: usize,
+        number: i64,
+        count: i64,
+        /// The time that leaders take for each request of a follower from now on.
+        execution: u64,
+    },
+    /// A tool adds an account and then deletes it. It tries this member first.
+    AddAndDelete {
+        member: usize,
+        number: i64,
+        options: ToolOptions,
+    },
+    /// Nothing happens until all faults have ended, all members are equal and all clients have their replies.
+    Rest,
     /// A client reads all rows from a member.
     #[serde(rename = "look")]
     Read { member: usize },
@@ -96,8 +113,22 @@ pub enum Action {
     Isolate { member: usize, time: u64 },
     /// All connections of a member are closed.
     Reset { member: usize },
-    /// A member's disk and connections stall.
+    /// The connection that one member has opened to another ends. One of them sees that only after `time`.
+    Cut {
+        from: usize,
+        to: usize,
+        /// Whether `from` sees the end first.
+        at_opener: bool,
+        time: u64,
+    },
+    /// A member's disk and connections stall, also those of tools and pipelines.
     Stall { member: usize, time: u64 },
+    /// A member's disk finishes no write, while its connections work.
+    HangingDisk { member: usize, time: u64 },
+    /// After a rest, the leader's disk hangs in the write of this row until another member has to lead.
+    HangingLeader { number: i64 },
+    /// A member's next write fails, or its next sync.
+    FailOnce { member: usize, sync: bool },
     /// A percentage of the writes and syncs fails.
     FailingDisk {
         member: usize,
@@ -150,6 +181,27 @@ impl fmt::Display for Action {
                 let last = number + count - 1;
                 write!(f, "transactions {number} to {last} ({work:?}) at {member}")
             }
+            Action::Pipeline {
+                member,
+                number,
+                count,
+                execution,
+            } => {
+                let last = number + count - 1;
+                write!(
+                    f,
+                    "a session sends transactions {number} to {last} to {member}, leaders take {execution} ms"
+                )
+            }
+            Action::AddAndDelete {
+                member,
+                number,
+                options,
+            } => write!(
+                f,
+                "tool {number} adds and deletes, from {member} on, {options:?}"
+            ),
+            Action::Rest => write!(f, "the cluster comes to rest"),
             Action::Read { member } => write!(f, "a client reads from {member}"),
             Action::Connect { client, member } => write!(f, "client {client} connects to {member}"),
             Action::Monitor { client, below } => {
@@ -185,6 +237,28 @@ impl fmt::Display for Action {
             Action::Isolate { member, time } => write!(f, "{member} is isolated for {time} ms"),
             Action::Reset { member } => write!(f, "the connections of {member} are closed"),
             Action::Stall { member, time } => write!(f, "{member} stalls for {time} ms"),
+            Action::Cut {
+                from,
+                to,
+                at_opener,
+                time,
+            } => {
+                let last = if *at_opener { to } else { from };
+                write!(
+                    f,
+                    "the connection from {from} to {to} ends, which {last} sees after {time} ms"
+                )
+            }
+            Action::HangingDisk { member, time } => {
+                write!(f, "the disk of {member} hangs for {time} ms")
+            }
+            Action::HangingLeader { number } => {
+                write!(f, "the leader's disk hangs in transaction {number}")
+            }
+            Action::FailOnce { member, sync } => {
+                let what = if *sync { "sync" } else { "write" };
+                write!(f, "the next {what} of {member} fails")
+            }
             Action::FailingDisk {
                 member,
                 percent,

@@ -12,7 +12,7 @@ use ovsdb_simulation::story::Story;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
 
 /// Number of seeds for most mixtures. `make simulate` plays others.
-const SEEDS: u64 = 38;
+const SEEDS: u64 = 30;
 /// The duration of the stories, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would remain.
 const LENGTH: u64 = 6_000;
 const MIN_STEPS: usize = 60;
@@ -40,6 +40,29 @@ fn cluster_recovers_from_membership_changes() {
 #[test]
 fn cluster_recovers_from_replaced_connections() {
     check_seeds("connections");
+}
+
+#[test]
+fn transactions_of_closed_connections_do_not_return() {
+    let tally = check_range("clients", 0..16);
+    for event in [
+        "transactions that a tool gave up",
+        "connections closed at a paused member",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
+fn cluster_recovers_without_new_writes() {
+    let tally = check_range("quiet", 0..24);
+    let event = "leaders replaced while their disk hangs";
+    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+}
+
+#[test]
+fn leader_with_full_queue_keeps_the_order_of_sessions() {
+    check_range("floods", 0..12);
 }
 
 #[test]

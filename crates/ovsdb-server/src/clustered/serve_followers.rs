@@ -370,6 +370,8 @@ pub(super) async fn execute_all(
         let Some((from, data, _held)) = next else {
             return;
         };
+        #[cfg(feature = "testing")]
+        super::testing::pass_execution_time().await;
         block_if_large(data.len(), || clustered.execute(from, &data));
     }
 }

@@ -7,6 +7,7 @@ use ovsdb_engine::Version;
 use ovsdb_raft::status::MemberState;
 use tokio::time::{Instant, sleep};
 
+use super::history::LateEffect;
 use crate::clients::{TransactionKind, rows, total};
 use crate::cluster::Cluster;
 
@@ -35,6 +36,24 @@ impl Cluster {
                 && status.servers.len() == members.len()
         });
         (settled && members.len() == count).then_some(members.len())
+    }
+
+    /// Waits until all members are equal and all clients have their replies. Writes nothing, because a new entry could
+    /// restart a replication that has stopped.
+    pub(crate) async fn check_rest(&mut self, timeout: Duration) {
+        let deadline = Instant::now() + timeout;
+        loop {
+            self.maintain().await;
+            let Some(missing) = self.missing_at_rest() else {
+                return;
+            };
+            if Instant::now() > deadline {
+                let seconds = timeout.as_secs();
+                let text = format!("{seconds} s without faults and writes: {missing}");
+                return self.trace.fault(text);
+            }
+            sleep(CHECK_INTERVAL).await;
+        }
     }
 
     /// Waits until every member serves clients again, and checks the members' data.
@@ -68,6 +87,7 @@ impl Cluster {
         self.promises.compare_logs();
         self.check_rows();
         self.check_order();
+        self.check_history();
         self.check_schema();
     }
 
@@ -93,6 +113,20 @@ impl Cluster {
 
     /// Returns the condition that the cluster does not meet yet, or `None` if it has recovered.
     fn missing(&self, written: &BTreeMap<i64, usize>) -> Option<String> {
+        let known = self.clients.known.lock();
+        let unanswered = written
+            .iter()
+            .find(|(row, _)| !known.acknowledged.contains(row));
+        if let Some((_, member)) = unanswered {
+            return Some(format!("member {member} does not serve clients"));
+        }
+        drop(known);
+        let unwritten = || written.is_empty().then(|| "nothing was written".to_owned());
+        self.missing_at_rest().or_else(unwritten)
+    }
+
+    /// Returns what members or clients still wait for, or `None` if the cluster is at rest.
+    fn missing_at_rest(&self) -> Option<String> {
         if self.settled().is_none() {
             let states = self.members.iter().map(|member| {
                 let status = member.status()?;
@@ -102,15 +136,6 @@ impl Cluster {
             return Some(format!("not all servers are connected members: {states:?}"));
         }
         let known = self.clients.known.lock();
-        let unanswered = written
-            .iter()
-            .find(|(row, _)| !known.acknowledged.contains(row));
-        if let Some((_, member)) = unanswered {
-            return Some(format!("member {member} does not serve clients"));
-        }
-        if written.is_empty() {
-            return Some("nothing was written".to_owned());
-        }
         let mut pending = known.pending.iter();
         if let Some((row, _)) = pending.find(|(_, process)| !process.has_ended()) {
             return Some(format!("the client of row {row} has no reply"));
@@ -125,6 +150,19 @@ impl Cluster {
             return Some(format!("the members have different rows: {counts:?}"));
         }
         drop(known);
+        if let Some(version) = self.conversions.pending() {
+            return Some(format!("the conversion to {version} has no reply"));
+        }
+        if self.writers.iter().any(|writer| !writer.is_finished()) {
+            return Some("a client still writes".to_owned());
+        }
+        let versions = self.versions();
+        let ids: Vec<_> = versions.iter().map(|(_, version)| version.id()).collect();
+        if ids.iter().any(|other| *other != ids[0]) {
+            return Some(format!(
+                "the members have different last transactions: {ids:?}"
+            ));
+        }
         let schemas = self.schema_versions();
         if schemas.iter().any(|other| *other != schemas[0]) {
             return Some(format!("the members have different schemas: {schemas:?}"));
@@ -179,6 +217,21 @@ impl Cluster {
             if i64::try_from(expected) != Ok(total) {
                 let text = format!("the accounts of member {member} have {total}, not {expected}");
                 return self.trace.fault(text);
+            }
+        }
+    }
+
+    /// Checks that transactions took effect in the order in which clients saw them.
+    fn check_history(&self) {
+        let versions = self.versions();
+        let present = versions.iter().take(1).flat_map(|(_, it)| rows(it));
+        let log = present.filter_map(|row| Some((self.promises.index_of(row)?, row)));
+        let log = log.collect();
+        let late = self.promises.history().late_effects(&log);
+        for effect in late {
+            match effect {
+                LateEffect::Permitted => self.trace.count("late writes that no member could drop"),
+                LateEffect::Fault(text) => return self.trace.fault(text),
             }
         }
     }

@@ -9,10 +9,11 @@ use ovsdb_file::testing::SimulatedDisk;
 use ovsdb_raft::entry::{Index, ServerId, Term};
 use ovsdb_raft::wire::message::{AppendReply, AppendResult, VoteReply};
 use ovsdb_raft::wire::{Body, Message};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
+use super::history::History;
 use super::repeats::SentData;
-use super::synced_log::{RowLocations, SyncedLog, add_row_location};
+use super::synced_log::{RowLocations, SyncedLog, add_row_location, row_of, rows_in};
 use crate::legacy::LegacyRaft;
 use crate::network::Observer;
 use crate::trace::Trace;
@@ -24,6 +25,7 @@ const MAX_TRACED_CHARS: usize = 4096;
 pub struct Promises {
     trace: Trace,
     state: Mutex<State>,
+    history: Mutex<History>,
 }
 
 #[derive(Default)]
@@ -49,7 +51,13 @@ impl Promises {
         Promises {
             trace,
             state: Mutex::default(),
+            history: Mutex::default(),
         }
+    }
+
+    /// Returns the history of the clients' transactions.
+    pub fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock()
     }
 
     /// Makes it a fault from now on if a leader sends data twice.
@@ -172,6 +180,23 @@ impl Promises {
         }
     }
 
+    /// Adds the transactions that a member forwards or proposes with a message to the history.
+    fn record_transactions(&self, member: usize, message: &Message, text: &str) {
+        let mut history = self.history();
+        match &message.body {
+            Body::AppendRequest(request) => {
+                let own = request.log.iter().filter(|it| it.term == request.term);
+                for row in own.filter_map(row_of) {
+                    history.proposed(row, member, request.term);
+                }
+            }
+            Body::Extension(_) | Body::ExecuteCommandRequest(_) => {
+                rows_in(text).for_each(|row| history.forwarded(row, member));
+            }
+            _ => {}
+        }
+    }
+
     fn check_repeats(&self, state: &mut State, connection: u64, to: usize, message: &Message) {
         let Some(sent) = &mut state.sent else {
             return;
@@ -253,6 +278,7 @@ impl Observer for Promises {
             match Message::parse(message) {
                 Ok(message) => {
                     self.check_message(&mut state, from, &message);
+                    self.record_transactions(from, &message, &readable);
                     self.check_repeats(&mut state, connection, to, &message);
                 }
                 // Inactivity probes are plain JSON-RPC messages, not Raft messages.

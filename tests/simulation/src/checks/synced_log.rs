@@ -114,16 +114,28 @@ impl SyncedLog {
 
 /// Adds the row of an entry, whose number is in the text of the transaction, to `numbers`.
 pub fn add_row_location(entry: &Entry, numbers: &mut RowLocations) {
-    let Payload::Data { data, .. } = &entry.payload else {
-        return;
-    };
-    let text = String::from_utf8_lossy(data);
-    let Some((_, rest)) = text.split_once("\"number\":") else {
-        return;
-    };
-    let digits = rest.split(|c: char| !c.is_ascii_digit()).next();
-    if let Some(number) = digits.and_then(|digits| digits.parse().ok()) {
+    if let Some(number) = row_of(entry) {
         let positions = numbers.entry(number).or_default();
         positions.insert((entry.term, entry.index));
     }
+}
+
+/// Returns the number of an entry's row, or `None` if it has none.
+pub fn row_of(entry: &Entry) -> Option<i64> {
+    let Payload::Data { data, .. } = &entry.payload else {
+        return None;
+    };
+    rows_in(&String::from_utf8_lossy(data)).next()
+}
+
+/// Returns the numbers of the rows in a text with transactions or their changes. A conversion has none, as its schema
+/// comes first.
+pub fn rows_in(text: &str) -> impl Iterator<Item = i64> {
+    let values = text.split("\"number\":").skip(1);
+    values.map_while(|rest| {
+        rest.split(|c: char| !c.is_ascii_digit())
+            .next()?
+            .parse()
+            .ok()
+    })
 }

@@ -11,12 +11,19 @@ use crate::clients::TransactionKind;
 use crate::draws::draws;
 use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
+use crate::sessions::ToolOptions;
 use crate::story::{Action, Step, Story};
 
 /// Number of clients with monitors and locks in a story.
 const SESSION_CLIENTS: usize = 3;
 /// Maximum size of a large transaction, in bytes.
 const MAX_LARGE_BYTES: usize = 160_000;
+/// The lowest row of tools and pipelines.
+const FIRST_SESSION_ROW: u64 = 1_000_000;
+/// Number of rows that each step has for a tool or a pipeline.
+const ROWS_PER_STEP: u64 = 1_000;
+/// Minimum number of transactions of a flood. They have to fill a leader's queue more than once.
+const MIN_FLOOD: u64 = 120;
 
 /// The ranges from which a seed selects a story.
 #[derive(Debug)]
@@ -52,6 +59,11 @@ pub struct Mixture {
 enum Kind {
     Write,
     WriteLarge,
+    Pipeline,
+    /// A pipeline that is faster than the leader.
+    Flood,
+    AddAndDelete,
+    Rest,
     Read,
     Connect,
     Monitor,
@@ -63,7 +75,11 @@ enum Kind {
     Block,
     Isolate,
     Reset,
+    Cut,
     Stall,
+    HangingDisk,
+    HangingLeader,
+    FailOnce,
     FailingDisk,
     FullDisk,
     Compact,
@@ -132,7 +148,14 @@ impl Mixture {
         // Clients only use ovn-ic-db members.
         let is_for_client = matches!(
             kind,
-            Kind::Write | Kind::WriteLarge | Kind::Read | Kind::Connect | Kind::Convert
+            Kind::Write
+                | Kind::WriteLarge
+                | Kind::Pipeline
+                | Kind::Flood
+                | Kind::AddAndDelete
+                | Kind::Read
+                | Kind::Connect
+                | Kind::Convert
         );
         let members = if is_for_client {
             members
@@ -143,6 +166,8 @@ impl Mixture {
         // The first member is never removed, so that a cluster remains to join.
         let removable = 1 + random.index(members.max(2) - 1);
         let time = 20 + random.below(self.max_fault);
+        let session_row = i64::try_from(FIRST_SESSION_ROW + number * ROWS_PER_STEP).unwrap_or(0);
+        let other = |random: &mut Random| (member + 1 + random.index(members.max(2) - 1)) % members;
         match kind {
             Kind::Write => Action::Write {
                 member,
@@ -161,6 +186,29 @@ impl Mixture {
                 number: i64::try_from(10 + number * 10).unwrap_or(0),
                 count: 1,
             },
+            Kind::Pipeline => Action::Pipeline {
+                member,
+                number: session_row,
+                count: 1 + i64::try_from(random.below(4)).unwrap_or(0),
+                execution: 0,
+            },
+            Kind::Flood => Action::Pipeline {
+                member,
+                number: session_row,
+                count: i64::try_from(MIN_FLOOD + random.below(MIN_FLOOD)).unwrap_or(0),
+                execution: 2 + random.below(4),
+            },
+            Kind::AddAndDelete => Action::AddAndDelete {
+                member,
+                number: session_row,
+                options: ToolOptions {
+                    leader_only: random.below(3) > 0,
+                    reads_ahead: random.below(3) == 0,
+                    delay: random.below(300),
+                    timeout: 200 + random.below(1_000),
+                },
+            },
+            Kind::Rest => Action::Rest,
             Kind::Read => Action::Read { member },
             Kind::Connect => Action::Connect { client, member },
             Kind::Monitor => Action::Monitor {
@@ -186,17 +234,28 @@ impl Mixture {
                 down: time,
             },
             Kind::Restart => Action::Restart { member, down: time },
-            Kind::Block => {
-                let to = (member + 1 + random.index(members.max(2) - 1)) % members;
-                Action::Block {
-                    from: member,
-                    to,
-                    time: time * 2,
-                }
-            }
+            Kind::Block => Action::Block {
+                from: member,
+                to: other(random),
+                time: time * 2,
+            },
+            Kind::Cut => Action::Cut {
+                from: member,
+                to: other(random),
+                at_opener: random.coin(),
+                time,
+            },
             Kind::Isolate => Action::Isolate { member, time },
             Kind::Reset => Action::Reset { member },
             Kind::Stall => Action::Stall { member, time },
+            Kind::HangingDisk => Action::HangingDisk { member, time },
+            Kind::HangingLeader => Action::HangingLeader {
+                number: session_row,
+            },
+            Kind::FailOnce => Action::FailOnce {
+                member,
+                sync: random.coin(),
+            },
             Kind::FailingDisk => Action::FailingDisk {
                 member,
                 percent: [5, 20, 100][random.index(3)],

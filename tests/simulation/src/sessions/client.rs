@@ -226,7 +226,8 @@ impl SessionClient {
         connection.transactions.insert(number, owner);
     }
 
-    /// Returns how the client's data differs from the database of its member, or `None` if it is the same.
+    /// Returns a missing reply, or how the client's data differs from the database of its member. Returns `None` if
+    /// nothing is missing.
     pub fn missing(&self, members: &[Member]) -> Option<String> {
         let state = self.state.lock();
         let number = self.number;
@@ -235,6 +236,9 @@ impl SessionClient {
         let Some((connected, database)) = connected.zip(database) else {
             return Some(format!("client {number} has no monitor"));
         };
+        if let Some(row) = connected.transactions.keys().next() {
+            return Some(format!("the client of row {row} has no reply"));
+        }
         let expected = state.conditions.select(&database.committed().version);
         let rows = state.data.rows();
         (state.requested.is_some() || rows != expected).then(|| {
@@ -296,7 +300,11 @@ impl SessionClient {
                 },
             },
             Incoming::Reply(id, Err(error)) if id == "monitor" => return Err(error.to_string()),
-            Incoming::Reply(..) | Incoming::Other => {}
+            Incoming::Reply(id, Err(_)) => {
+                let transactions = &mut connection.transactions;
+                transactions.retain(|number, _| number.to_string() != id);
+            }
+            Incoming::Rows(_) | Incoming::Other => {}
         }
         Ok(())
     }

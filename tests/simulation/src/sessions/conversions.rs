@@ -24,6 +24,8 @@ struct Conversion {
     begun: Instant,
     /// When it was acknowledged, or `None` if its outcome is unknown.
     acknowledged: Option<Instant>,
+    /// Whether the client is still connected and has no reply.
+    is_pending: bool,
 }
 
 /// All conversions of a story.
@@ -54,6 +56,7 @@ impl Conversions {
             trace.note(format_args!(
                 "conversion to {schema_version} at member {member}: {reply:?}"
             ));
+            conversions.all.lock()[number].is_pending = false;
             if matches!(reply, Some(Ok(_))) {
                 conversions.acknowledged(number);
             }
@@ -67,6 +70,7 @@ impl Conversions {
             schema_version: schema_version.to_owned(),
             begun: Instant::now(),
             acknowledged: None,
+            is_pending: true,
         });
         all.len() - 1
     }
@@ -74,6 +78,13 @@ impl Conversions {
     /// Records that a conversion was acknowledged.
     fn acknowledged(&self, number: usize) {
         self.all.lock()[number].acknowledged = Some(Instant::now());
+    }
+
+    /// Returns a conversion whose client still waits for the reply, or `None` if there is none.
+    pub fn pending(&self) -> Option<String> {
+        let all = self.all.lock();
+        let pending = all.iter().find(|it| it.is_pending);
+        pending.map(|it| it.schema_version.clone())
     }
 
     /// Returns an acknowledged conversion that should have replaced a schema, because it was requested after the

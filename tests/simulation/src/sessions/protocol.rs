@@ -17,6 +17,8 @@ pub enum Incoming {
     Reply(String, Result<Value, Value>),
     /// Changes up to a transaction.
     Update(String, Value),
+    /// Changed rows of a plain `monitor`.
+    Rows(Value),
     /// The monitor has ended, because the schema was changed.
     MonitorCanceled,
     /// The client now owns the lock.
@@ -93,6 +95,7 @@ fn parse(mut message: Value) -> Incoming {
             let transaction = param(1).as_str().unwrap_or_default().to_owned();
             Incoming::Update(transaction, param(2))
         }
+        Some("update") => Incoming::Rows(param(1)),
         Some("monitor_canceled") => Incoming::MonitorCanceled,
         Some("locked") => Incoming::Locked,
         Some(_) => Incoming::Other,
