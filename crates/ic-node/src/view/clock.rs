@@ -58,7 +58,7 @@ pub fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Registers [`SKIP_TIME`].
+/// Registers the control command that sets this clock ahead.
 pub fn register_skip_time(commands: &mut Commands) {
     commands.register(SKIP_TIME, None, 1, 1, |arguments| {
         let time = arguments.concat().parse::<u32>();
