@@ -163,14 +163,21 @@ endif
 
 EARLIER ?= d4f0eae
 
-# A cluster of the version EARLIER is upgraded node by node while clients write, and goes back.
-upgrade-test: packages build
-	@set -e; tree=$$(mktemp -d); trap 'git worktree remove --force $$tree' EXIT; \
-	git worktree add --quiet --detach $$tree $(EARLIER); \
+# The last release without the guard, which the guard's tests of mixed clusters need.
+WITHOUT_GUARD = 06d7285
+
+# Runs the ignored cluster tests that match $(2) with the program of the commit $(1).
+TEST_WITH_EARLIER = set -e; tree=$$(mktemp -d); trap 'git worktree remove --force $$tree' EXIT; \
+	git worktree add --quiet --detach $$tree $(1); \
 	target=$$(realpath -m $${CARGO_TARGET_DIR:-target})/earlier; \
 	CARGO_TARGET_DIR=$$target $(CARGO) build --locked --manifest-path $$tree/Cargo.toml -p ovn-ic-db; \
 	EARLIER_OVN_IC_DB=$$target/debug/ovn-ic-db \
-		$(CARGO) test -p ovn-ic-db-tests --test cluster earlier_version -- --ignored --nocapture
+		$(CARGO) test -p ovn-ic-db-tests --test cluster -- --ignored --nocapture $(2)
+
+# A cluster of the version EARLIER is upgraded node by node while clients write, and goes back.
+upgrade-test: packages build
+	@$(call TEST_WITH_EARLIER,$(EARLIER),takeover::)
+	@$(call TEST_WITH_EARLIER,$(WITHOUT_GUARD),enforcement:: guard_upgrade::)
 
 # Three zones with real packets, until Ctrl-C. The program says which package is missing.
 demo:
