@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::{Cluster, Kind, Options, Wiring, run};
+use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 use serde_json::{Value, json};
 
@@ -24,6 +25,22 @@ fn select(client: &mut Client, column: &str) -> Result<Value> {
     Ok(client.transact(SIDE.database(), &[select])?[0]["rows"].take())
 }
 
+/// Waits until each thread has stopped. On a busy machine they still serve clients for a moment after the signal.
+fn wait_until_stopped(pids: &[u32]) -> Result<()> {
+    wait_for("stopped threads", Duration::from_secs(30), || {
+        for pid in pids {
+            for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
+                // A thread that has exited has no status.
+                let status = std::fs::read_to_string(thread?.path().join("status"));
+                if status.is_ok_and(|status| !status.contains("State:\tT")) {
+                    return Ok(None);
+                }
+            }
+        }
+        Ok(Some(()))
+    })
+}
+
 #[test]
 fn closed_clients_write_is_executed_only_without_an_interruption() -> Result<()> {
     run(
@@ -34,6 +51,7 @@ fn closed_clients_write_is_executed_only_without_an_interruption() -> Result<()>
             let mut early = connect(cluster, leader)?;
             early.call("echo", json!([]))?;
             cluster.node_mut(leader).freeze()?;
+            wait_until_stopped(&cluster.node(leader).pids())?;
             let late = connect(cluster, leader)?;
             for (mut client, name) in [(early, "early"), (late, "late")] {
                 client.request("transact", json!([database, insert(name)]))?;
