@@ -59,7 +59,8 @@ pub struct Guard {
     databases: Weak<Databases>,
     /// The addresses in `NODE_IPS`.
     nodes: BTreeSet<IpAddr>,
-    /// The addresses of the present members. It is a copy, as the writer asks for them and must not wait for Raft.
+    /// The addresses of the present members and of the nodes that `cluster add` has added. It is a copy, as the writer
+    /// asks for them and must not wait for Raft.
     members: Mutex<BTreeSet<IpAddr>>,
     /// Whether this member has known no leader for long, so that its rules and members may be out of date.
     is_left_behind: AtomicBool,
@@ -159,7 +160,7 @@ impl Guard {
         }
     }
 
-    /// Returns whether an address is in `NODE_IPS` or that of a present member.
+    /// Returns whether an address is in `NODE_IPS`, or that of a present member or of an added node.
     fn is_node(&self, address: IpAddr) -> bool {
         self.nodes.contains(&address) || self.members.lock().contains(&address)
     }

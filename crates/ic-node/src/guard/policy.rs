@@ -44,7 +44,7 @@ impl Guard {
         let details = match (&violation, kind) {
             (Some(violation), _) => violation.details(host, &zones),
             (None, RefusalKind::Raft) => format!(
-                "guard: host {host} may not connect to the Raft port; add it to NODE_IPS, or with `ovn-ic-db guard operator`"
+                "guard: host {host} may not connect to the Raft port; if it is to join, run `ovn-ic-db cluster add {host}`"
             ),
             (None, _) => format!(
                 "guard: host {host} (in no rule) may not connect; add it with `ovn-ic-db guard zone` or `ovn-ic-db guard operator`"

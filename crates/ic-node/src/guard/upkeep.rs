@@ -1,5 +1,7 @@
 //! What the guard does between requests: it follows the rules and the members.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,7 +14,8 @@ use ovsdb_server::service::Service;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Guard, ip_of};
+use super::{Guard, RefusalKind, ip_of};
+use crate::member::added_nodes::AddedNodes;
 
 /// Time between two looks at the rules and the members. A session whose access has changed is closed that late at most.
 /// Its requests go by the new rules at once.
@@ -83,14 +86,22 @@ impl Guard {
         leadership.leading.is_none() && leadership.leader.is_none()
     }
 
-    /// Copies the addresses of the members. Returns whether they have changed.
+    /// Copies the addresses of the members and of the added nodes. Returns whether they have changed.
     fn update_members(&self) -> bool {
         let members = self.node().map(|node| node.members()).unwrap_or_default();
         // A member whose file cannot be used knows none for the moment.
         if members.is_empty() {
             return false;
         }
-        let addresses = members.values().filter_map(|it| ip_of(it)).collect();
+        let service = self.service.upgrade();
+        let database = service.and_then(|it| it.database(self.database));
+        let added = database.map(|it| AddedNodes::of(&it.committed().version));
+        let addresses = members.values().filter_map(|it| ip_of(it));
+        let addresses = addresses.chain(added.iter().flat_map(AddedNodes::addresses));
+        let addresses: BTreeSet<IpAddr> = addresses.collect();
+        // A node that was refused before it was added is no finding any more.
+        (self.refusals.lock())
+            .retain(|it| it.kind == RefusalKind::Write || !addresses.contains(&it.address));
         let mut known = self.members.lock();
         let has_changed = *known != addresses;
         *known = addresses;

@@ -3,6 +3,7 @@
 //! While the member runs, [`other_clusters`] watches for a second cluster on the nodes. `give_way` renames the file to
 //! `FILE.gave-way-DATE` if that cluster wins.
 
+pub mod added_nodes;
 pub mod file;
 mod give_way;
 mod host;

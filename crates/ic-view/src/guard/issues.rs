@@ -100,9 +100,9 @@ pub fn refused(refusal: &Refusal) -> Issue {
         what = what.plain(" to rows of ").name(owner);
     }
     let remedy = match (refusal.kind, &refusal.owner) {
-        (RefusalKind::Raft, _) => Text::from("If the node is to join, add it to ")
-            .code("NODE_IPS")
-            .plain(" of the members. If it runs no zone, you can instead make it an operator until it has joined."),
+        (RefusalKind::Raft, _) => Text::from("If the node is to join, run ")
+            .code(format!("ovn-ic-db cluster add {}", refusal.host))
+            .plain(" on a member."),
         (RefusalKind::Connection, _) => {
             Text::from("If it is a host of a zone or of an operator, add it to that rule.")
         }

@@ -169,6 +169,8 @@ pub enum FindingKind {
     MemberGone,
     /// A node of `NODE_IPS` is not a member.
     MemberMissing,
+    /// The `NODE_IPS` of a member are not the members.
+    NodeListOutdated,
     /// This node was removed from its cluster.
     MemberRemoved,
     /// A member is behind the leader.
@@ -204,7 +206,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 44] = [
+    pub const ALL: [FindingKind; 45] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -239,6 +241,7 @@ impl FindingKind {
         FindingKind::NoQuorum,
         FindingKind::MemberGone,
         FindingKind::MemberMissing,
+        FindingKind::NodeListOutdated,
         FindingKind::MemberRemoved,
         FindingKind::MemberBehind,
         FindingKind::DiskFull,

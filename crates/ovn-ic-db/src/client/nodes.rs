@@ -1,20 +1,39 @@
-//! The servers of all nodes of a cluster, as the environment of a container names them.
+//! The servers of all nodes of a cluster, as the environment of a container and this machine's member name them.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use ic_node::settings;
 use ic_node::settings::Environment;
+use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Given, Sources, addresses};
 use ovsdb_net::address::{Address, Host, Transport};
-use ovsdb_net::client::source;
+use ovsdb_net::client::{Client, quoted, source};
+use ovsdb_raft::status::MemberStatus;
+use ovsdb_server::report::{self, DatabaseStatus};
+use ovsdb_server::service::client_host;
 
 use super::ServerAddresses;
 use super::remotes::RemotesError;
 use ic_schemas::IcDatabase;
 
+/// Time to wait for the members of this machine's server. Without a reply, `NODE_IPS` alone counts.
+const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
+
 impl ServerAddresses {
-    /// Adds the servers of the other nodes in `NODE_IPS` to those of this machine. Returns them unchanged if the
-    /// variable is not set.
+    /// Returns the status of the first southbound server's member, or `None` if it has none or does not reply.
+    fn local_member(&self) -> Option<MemberStatus> {
+        let params = format!("[{}]", quoted(IcDatabase::Southbound.database()));
+        let call = async {
+            let mut client = Client::connect(self.southbound.first()?).await.ok()?;
+            client.call(report::METHOD, &params).await.ok()
+        };
+        let reply = program::block_on(async { tokio::time::timeout(MEMBERS_TIMEOUT, call).await });
+        let status: DatabaseStatus = serde_json::from_slice(&reply.ok()?.ok()??).ok()?;
+        status.member
+    }
+
+    /// Adds the servers of the other nodes to those of this machine. Returns them unchanged if `NODE_IPS` is not set.
     ///
     /// # Errors
     /// If a variable is invalid.
@@ -47,7 +66,18 @@ impl ServerAddresses {
             port("OVN_IC_DB_NB_PORT", IcDatabase::Northbound)?,
             port("OVN_IC_DB_SB_PORT", IcDatabase::Southbound)?,
         ];
-        for node in list("NODE_IPS")? {
+        let mut nodes = list("NODE_IPS")?;
+        // The variable is outdated after `cluster add` and `cluster remove`. So are the members, without a leader.
+        if !nodes.is_empty()
+            && let Some(member) = self.local_member()
+        {
+            let hosts = member.servers.iter().map(|it| client_host(&it.address));
+            let members: Vec<IpAddr> = hosts.filter_map(|it| it.parse().ok()).collect();
+            let is_current = member.leader.is_some() && !members.is_empty();
+            nodes.retain(|node| !is_current || members.contains(node));
+            nodes.extend(members);
+        }
+        for node in nodes {
             // This machine's server is queried at its Unix sockets, which do not depend on ports and keys. The ports of
             // other nodes are unknown if each selects free ones.
             if own.contains(&node) || ports.contains(&0) {

@@ -1,9 +1,11 @@
 //! The flags of `cluster`.
 
 use std::ffi::OsString;
+use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use ic_guard::rules::unquoted;
 
 use super::{DatabaseFilter, OutputFormat, QueryFlags};
 
@@ -12,9 +14,14 @@ use super::{DatabaseFilter, OutputFormat, QueryFlags};
 pub enum ClusterCommand {
     /// Show the members of both databases' clusters
     Members(QueryFlags),
+    /// Let a new node join the clusters of both databases, and print its settings
+    ///
+    /// Run this on any member, while there is a quorum. No other node needs a restart, also while the guard is enforcing.
+    Add(AddNodeFlags),
     /// Remove a member from the clusters of both databases
     ///
-    /// Run this on any member, while there is a quorum. It is refused if too few of the remaining members answer.
+    /// Run this on any member, while there is a quorum. It is refused if too few of the remaining members answer. It
+    /// also takes back `cluster add`, whether or not the node has joined.
     Remove(RemoveMemberFlags),
     /// Transfer the leadership of both databases to another member
     ///
@@ -50,6 +57,35 @@ pub struct LocalMemberFlags {
     /// Output format
     #[arg(long, value_name = "FORMAT", default_value = "text")]
     pub format: OutputFormat,
+}
+
+/// The flags of `cluster add`.
+#[derive(Debug, Clone, Args)]
+pub struct AddNodeFlags {
+    /// IP address or host name of the new node: its LOCAL_IP
+    #[arg(value_name = "ADDRESS", value_parser = parse_node)]
+    pub host: String,
+    /// The member that is asked.
+    #[command(flatten)]
+    pub local: LocalMemberFlags,
+}
+
+/// Parses the host of a node. Returns an address in its usual spelling, and a name in lower case.
+fn parse_node(text: &str) -> Result<String, &'static str> {
+    let text = unquoted(text);
+    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    if let Ok(address) = bare.unwrap_or(text).parse::<IpAddr>() {
+        return Ok(address.to_canonical().to_string());
+    }
+    let is_label = |label: &str| {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
+        (1..64).contains(&label.len()) && label.chars().all(is_allowed)
+    };
+    let last = text.rsplit('.').next().unwrap_or_default();
+    match text.split('.').all(is_label) && !last.starts_with(|c: char| c.is_ascii_digit()) {
+        true => Ok(text.to_ascii_lowercase()),
+        false => Err("must be one IP address or host name, without a port or a prefix length"),
+    }
 }
 
 /// The flags of `cluster remove`.

@@ -13,7 +13,7 @@ mod guard;
 mod view;
 
 pub use cluster::{
-    ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
+    AddNodeFlags, ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
     TransferLeaderFlags,
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};

@@ -158,7 +158,11 @@ fn standalone_server_has_no_members_to_change() -> Result<()> {
         let said = [output.stdout, output.stderr].concat();
         Ok((output.status.code(), String::from_utf8(said)?))
     };
-    for line in ["cluster remove 10.0.0.1", "cluster transfer-leader"] {
+    for line in [
+        "cluster add 10.0.0.1",
+        "cluster remove 10.0.0.1",
+        "cluster transfer-leader",
+    ] {
         let (status, shown) = run(line)?;
         ensure!(
             status == Some(1) && shown.contains("standalone"),

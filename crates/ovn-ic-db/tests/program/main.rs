@@ -2,6 +2,7 @@
 
 mod check;
 mod client_hosts;
+mod cluster_add;
 mod cluster_commands;
 mod clustered;
 mod connections;

@@ -25,6 +25,7 @@ pub use self::queries::MembershipReply;
 use self::reports::ReportedState;
 use crate::inspection::inspect_on;
 use crate::member::Host;
+use crate::member::added_nodes::AddedNodes;
 use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
 use crate::member::membership_query::Membership;
@@ -130,7 +131,11 @@ impl ConflictContext {
             let now = Instant::now();
             self.announce_cluster(node, member, &own, &mut reported);
             if let Some(cluster) = &self.cluster {
-                member_list.check(self.database, node, &cluster.nodes.all, &own.members, now);
+                // A member that an operator has added is not a stale one.
+                let added = AddedNodes::of(version);
+                let added = added.addresses().filter(|it| own.members.contains(it));
+                let nodes = Vec::from_iter(cluster.nodes.all.iter().copied().chain(added));
+                member_list.check(self.database, node, &nodes, &own.members, now);
             }
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
                 continue;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::Members;
 use super::differences::MAX_CLOCK_DIFFERENCE;
-use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
+use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE, is_address_of};
 use crate::format;
 use crate::input::MemberReport;
 use crate::text::Text;
@@ -44,7 +44,10 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
 }
 
 fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
-    let all_answer = reports.iter().all(|report| report.unreachable.is_empty());
+    // An outdated `NODE_IPS` has nodes that are gone.
+    let hosts = members.raft_hosts();
+    let mut unreachable = reports.iter().flat_map(|report| &report.unreachable);
+    let all_answer = !unreachable.any(|it| hosts.iter().any(|host| is_address_of(it, host)));
     all_answer.then(|| format!("Ports {} answer between all members", members.ports()))
 }
 

@@ -38,7 +38,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     if let Some(database) = unserved {
         issues.push(no_quorum(members, now, database, &list));
     } else {
-        issues.extend(membership::missing(members, now, &databases));
+        issues.extend(membership::differences(members, now, &databases));
     }
     for member in &list {
         let is_gone = members.is_gone(now, member);
@@ -92,7 +92,7 @@ pub(super) fn issue(
     issue
 }
 
-fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
+pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
     let hosts = hosts.iter().map(|host| Text::new().address(*host));
     wording::list(text, hosts, conjunction)
 }
@@ -402,7 +402,7 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
 }
 
 /// Returns whether `192.168.65.4:6645 (connection refused)` or `[fd00::4]:6645` is a port of a host.
-fn is_address_of(address: &str, host: &str) -> bool {
+pub(super) fn is_address_of(address: &str, host: &str) -> bool {
     let address = address.trim_start_matches('[');
     let rest = address.strip_prefix(host.trim_matches(['[', ']']));
     rest.is_some_and(|rest| rest.starts_with(':') || rest.starts_with("]:"))

@@ -1,11 +1,14 @@
-//! Nodes that are not members of their cluster.
+//! Nodes that are not members of their cluster, and lists of nodes that are outdated.
 
-use super::issues::{issue, what_is_left};
+use std::collections::BTreeSet;
+
+use super::issues::{addresses, issue, what_is_left};
 use super::{Members, RESTART_TIME};
+use crate::contents::compare_names;
 use crate::finding::Issue;
-use crate::input::RaftReport;
+use crate::input::{MemberReport, RaftReport};
 use crate::text::Text;
-use crate::view::{Database, FindingKind, Severity, Timestamp};
+use crate::view::{Database, FindingKind, Severity, Subject, Timestamp};
 
 /// Returns an issue if this node was removed from its cluster.
 pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
@@ -25,9 +28,73 @@ pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
     Some(issue)
 }
 
-/// Returns an issue for each node of `NODE_IPS` that is not a member, while there are fewer members than nodes. A list
-/// that is merely outdated, after one node has replaced another, costs no margin.
-pub fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
+/// Number of members from which a cluster survives a failure.
+const MIN_TOLERANT: usize = 3;
+
+/// Returns the issues about members that are not the nodes of `NODE_IPS`.
+pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
+    let reports = members.fresh_reports(now);
+    let reports: Vec<&MemberReport> = reports.filter(|it| !it.nodes.is_empty()).collect();
+    let lists: BTreeSet<_> = (reports.iter().map(|it| BTreeSet::from_iter(&it.nodes))).collect();
+    let hosts = common_hosts(members);
+    // Different lists show that hosts have changed. A node that only a list still has was then removed on purpose.
+    let have_changed = lists.len() > 1 && hosts.len() >= MIN_TOLERANT;
+    let missing = missing(members, now, databases);
+    match have_changed || missing.is_empty() {
+        true => outdated(&reports, &hosts).into_iter().collect(),
+        false => missing,
+    }
+}
+
+/// Returns the hosts of the members, or none while the two clusters differ: a node that has joined only one of them must
+/// keep the list that it was started with.
+fn common_hosts(members: &Members) -> BTreeSet<&String> {
+    let databases = members
+        .own_report()
+        .into_iter()
+        .flat_map(|it| &it.databases);
+    let mut clusters = databases.map(|database| {
+        let members = database.raft.iter().flat_map(|raft| &raft.members);
+        BTreeSet::from_iter(members.map(|member| &member.host))
+    });
+    let first = clusters.next().unwrap_or_default();
+    match clusters.all(|other| other == first) {
+        true => first,
+        false => BTreeSet::new(),
+    }
+}
+
+/// Returns an issue with the new `NODE_IPS`, if that of a member differs from `hosts`.
+fn outdated(reports: &[&MemberReport], hosts: &BTreeSet<&String>) -> Option<Issue> {
+    let outdated = reports
+        .iter()
+        .filter(|it| hosts.contains(&it.host) && BTreeSet::from_iter(&it.nodes) != *hosts);
+    let outdated: Vec<&str> = outdated.map(|it| it.host.as_str()).collect();
+    if outdated.is_empty() {
+        return None;
+    }
+    let mut hosts = Vec::from_iter(hosts.iter().map(|host| host.as_str()));
+    hosts.sort_by(|a, b| compare_names(a, b));
+    let what = Text::from("The list of nodes is outdated on ");
+    let what = addresses(what, &outdated, "and");
+    let remedy = Text::from("Set ")
+        .code(format!("NODE_IPS={}", hosts.join(",")))
+        .plain(" there. It takes effect with the next restart, which can wait.");
+    let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from(
+        "The cluster works. But a node that loses its disk looks for its cluster at the nodes of its list.",
+    );
+    issue.evidence = Text::from("If one of these nodes is not meant to be a member, use ")
+        .code("ovn-ic-db cluster remove")
+        .plain(" instead.");
+    let subjects = outdated.iter().map(|host| (*host).to_owned());
+    issue.subjects = subjects.map(Subject::Member).collect();
+    Some(issue)
+}
+
+/// Returns an issue for each node of `NODE_IPS` that is not a member, while there are fewer members than nodes.
+fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
     let lists = members.fresh_reports(now).map(|report| &report.nodes);
     let (Some(nodes), Some(own)) = (lists.max_by_key(|nodes| nodes.len()), members.own_report())
     else {

@@ -132,6 +132,11 @@ fn observer_that_starts_again_keeps_the_events() {
 
 /// Returns the view of `own` after a minute in which `a` leads these members.
 fn view_of_cluster(own: &str, members: &[&str], nodes: &[&str]) -> View {
+    view_with_lists(own, members, |_| nodes)
+}
+
+/// The same, where `nodes` returns the `NODE_IPS` of a host.
+fn view_with_lists<'a>(own: &str, members: &[&str], nodes: impl Fn(&str) -> &'a [&'a str]) -> View {
     let report = |host: &str| {
         let member = |host: &&str| RaftMember {
             host: (*host).to_owned(),
@@ -154,7 +159,7 @@ fn view_of_cluster(own: &str, members: &[&str], nodes: &[&str]) -> View {
             host: host.to_owned(),
             databases: databases.into(),
             ports: vec![6645],
-            nodes: nodes.iter().map(|node| (*node).to_owned()).collect(),
+            nodes: nodes(host).iter().map(|node| (*node).to_owned()).collect(),
             ..MemberReport::default()
         }
     };
@@ -181,7 +186,23 @@ fn node_that_is_not_a_member_is_a_finding() {
     assert_eq!(view.checks, []);
     assert!(!view.is_served() && view.verdict.text.to_string().contains("removed"));
 
-    // Another node has replaced it, or the list is as short as the cluster.
-    assert_eq!(view_of_cluster("b", &["a", "b", "d"], &HOSTS).findings, []);
     assert_eq!(view_of_cluster("b", &["a", "b"], &["a", "b"]).findings, []);
+}
+
+#[test]
+fn outdated_list_of_nodes_is_one_finding_with_the_new_list() {
+    // The list of `d` is from before or after the removal of `c`.
+    for (of_d, outdated) in [
+        (&["a", "b", "d"][..], "a and b"),
+        (&["a", "b", "c", "d"][..], "a, b and d"),
+    ] {
+        let nodes = |host: &str| if host == "d" { of_d } else { &HOSTS[..] };
+        let view = view_with_lists("b", &["a", "b", "d"], nodes);
+        let [finding] = &view.findings[..] else {
+            panic!("{:?}", view.findings);
+        };
+        let what = format!("The list of nodes is outdated on {outdated}");
+        assert_eq!(finding.what.to_string(), what);
+        assert!(finding.remedy.to_string().contains("NODE_IPS=a,b,d"));
+    }
 }

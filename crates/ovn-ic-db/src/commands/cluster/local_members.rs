@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use ic_guard::rules::unquoted;
 use ic_node::directories::Directories;
 use ic_node::settings::{Environment, SettingError, Settings};
 use ic_schemas::IcDatabase;
@@ -24,6 +25,11 @@ use ovsdb_daemon::program;
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The error for a database that is not clustered.
+#[derive(Debug, thiserror::Error)]
+#[error("standalone, not in a cluster")]
+pub struct Standalone;
 
 /// The members of this machine's server.
 #[derive(Debug)]
@@ -101,7 +107,17 @@ impl LocalMembers {
             reply => reply?,
         };
         let report: DatabaseStatus = serde_json::from_slice(&reply)?;
-        report.member.context("standalone, not in a cluster")
+        Ok(report.member.ok_or(Standalone)?)
+    }
+
+    /// Returns the time that each step may take.
+    pub fn limit(&self) -> Duration {
+        self.limit
+    }
+
+    /// Returns a database's Unix socket, where a client is an operator.
+    pub fn socket(&self, database: IcDatabase) -> Address {
+        self.remote(Directories::socket_name(database))
     }
 
     /// Executes a command on a database's control socket.
@@ -144,14 +160,17 @@ impl LocalMembers {
         }
     }
 
+    fn remote(&self, socket: String) -> Address {
+        Address::Unix(self.directory.join(socket).to_string_lossy().into_owned())
+    }
+
     async fn call(
         &self,
         socket: String,
         method: &str,
         arguments: &[&str],
     ) -> Result<Vec<u8>, CallError> {
-        let path = self.directory.join(socket);
-        let remote = Address::Unix(path.to_string_lossy().into_owned());
+        let remote = self.remote(socket);
         let arguments: Vec<String> = arguments.iter().map(|text| quoted(text)).collect();
         let params = format!("[{}]", arguments.join(","));
         let call = async { Client::connect(&remote).await?.call(method, &params).await };
@@ -186,9 +205,10 @@ pub fn find_member<'a>(status: &'a MemberStatus, host: &str) -> anyhow::Result<&
 
 /// Returns an IP address in its usual spelling without brackets, and a name in lower case.
 pub fn canonical(host: &str) -> String {
+    let host = unquoted(host);
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     match bare.parse::<IpAddr>() {
-        Ok(ip) => ip.to_string(),
+        Ok(ip) => ip.to_canonical().to_string(),
         Err(_) => host.to_lowercase(),
     }
 }

@@ -1,8 +1,10 @@
 //! `ovn-ic-db cluster`: one module for each subcommand, and what those share that change a running cluster.
 
+mod add;
 mod keep_this_or_join_other;
 mod local_members;
 mod members;
+mod permissions;
 mod quorum;
 mod recover;
 mod remove;
@@ -21,6 +23,7 @@ use local_members::LocalMembers;
 pub fn main(command: &ClusterCommand) -> ExitCode {
     match command {
         ClusterCommand::Members(flags) => members::main(flags),
+        ClusterCommand::Add(flags) => add::main(flags),
         ClusterCommand::Remove(flags) => remove::main(flags),
         ClusterCommand::TransferLeader(flags) => transfer_leader::main(flags),
         ClusterCommand::Recover(flags) => recover::main(flags),

@@ -1,4 +1,4 @@
-//! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases.
+//! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases, and takes back `cluster add`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
+use super::permissions::Permissions;
 use super::{print_step, quorum, run_change};
 use crate::command_line::RemoveMemberFlags;
 
@@ -20,6 +21,8 @@ struct Removal {
     database: IcDatabase,
     /// The member's Raft address.
     address: String,
+    /// Whether it is this machine's member.
+    is_local: bool,
     /// The time after which it is certain that the other members answer. `None` if the quorum does not depend on it.
     detection_time: Option<Duration>,
 }
@@ -38,16 +41,19 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
         tokio::time::sleep(time).await;
         found = plan(local, flags).await?;
     }
+    if found.is_empty() {
+        return remove_unjoined(local, flags).await;
+    }
+    let mut was_added = false;
     let names: Vec<_> = found
         .iter()
         .map(|removal| removal.database.database())
         .collect();
-    for Removal {
-        database, address, ..
-    } in found
-    {
-        let name = database.database();
-        remove_from(local, database, &address).await.context(name)?;
+    for removal in found {
+        let name = removal.database.database();
+        was_added |= remove_and_revoke(local, &removal, host)
+            .await
+            .context(name)?;
         print_step(
             &flags.local,
             &format!("{name}: {host} is not a member any more\n"),
@@ -59,6 +65,12 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
             "If ovn-ic-db is started on {host} with NODE_IPS and LOCAL_IP, it joins again while there is a quorum.\n"
         ),
     );
+    if was_added {
+        let text = format!(
+            "While the guard is enforcing, first run ovn-ic-db cluster add {host} again.\n"
+        );
+        print_step(&flags.local, &text);
+    }
     let event = format!("removed member {host}");
     let host = canonical(host);
     local
@@ -69,20 +81,79 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
     Ok(json!({"removed": host, "databases": names}))
 }
 
+/// Removes a member, and takes back `cluster add`. Returns whether the node had been added.
+async fn remove_and_revoke(
+    local: &LocalMembers,
+    removal: &Removal,
+    host: &str,
+) -> anyhow::Result<bool> {
+    let (database, host) = (removal.database, canonical(host));
+    let was_added = Permissions::has_local_copy(local, database, &host).await?;
+    let revoke = async || {
+        Permissions::read(local, database)
+            .await?
+            .revoke(&host)
+            .await
+    };
+    // A member that has removed itself cannot write. Otherwise the removal goes first, as writes may wait for it.
+    if was_added && removal.is_local {
+        revoke().await?;
+    }
+    remove_from(local, database, &removal.address).await?;
+    if was_added && !removal.is_local {
+        let failure = "the member was removed, but may still join again; repeat the command";
+        revoke().await.context(failure)?;
+    }
+    Ok(was_added)
+}
+
+/// Takes back `cluster add` for a node that is not a member.
+///
+/// # Errors
+/// If the node was not added either.
+async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
+    let (host, mut revoked) = (canonical(&flags.host), Vec::new());
+    let all = local.all(flags.local.only).await?;
+    for (database, status) in &all {
+        let may_be_added = status.leader.is_some()
+            || Permissions::has_local_copy(local, *database, &host)
+                .await
+                .unwrap_or(false);
+        if may_be_added
+            && Permissions::read(local, *database)
+                .await?
+                .revoke(&host)
+                .await?
+        {
+            revoked.push(database.database());
+        }
+    }
+    if revoked.is_empty() {
+        for (_, status) in &all {
+            find_member(status, &flags.host)?;
+        }
+        bail!("{host} has joined just now; repeat the command");
+    }
+    for name in revoked {
+        let text =
+            format!("{name}: {host} was not a member; its permission to join is taken back\n");
+        print_step(&flags.local, &text);
+    }
+    let event = format!("took back the permission of node {host} to join");
+    local.announce(&event, |_| true).await;
+    Ok(json!({"removed": host, "databases": []}))
+}
+
 /// Returns the removal from each cluster that has the member: it may have been removed from one of them before.
 ///
 /// # Errors
-/// If it cannot be removed from one of the clusters, or is in none.
+/// If it cannot be removed from one of the clusters.
 async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Vec<Removal>> {
     let reports = local.reports().await;
-    let (mut found, mut missing) = (Vec::new(), None);
+    let mut found = Vec::new();
     for (database, status) in local.all(flags.local.only).await? {
-        let member = match find_member(&status, &flags.host) {
-            Ok(member) => member,
-            Err(error) => {
-                missing = Some(error);
-                continue;
-            }
+        let Ok(member) = find_member(&status, &flags.host) else {
+            continue;
         };
         check(&status).context(database.database())?;
         if !flags.force {
@@ -94,13 +165,11 @@ async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result
         found.push(Removal {
             database,
             address: member.address.clone(),
+            is_local: member.id == status.server_id,
             detection_time: may_be_needed.then(|| quorum::detection_time(&status)),
         });
     }
-    match missing {
-        Some(error) if found.is_empty() => Err(error),
-        _ => Ok(found),
-    }
+    Ok(found)
 }
 
 /// Checks that the cluster can be changed.

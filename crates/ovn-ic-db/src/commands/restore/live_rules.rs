@@ -1,11 +1,13 @@
-//! Keeps the guard's rules of a running database, and the marks on its routes.
+//! Keeps the guard's rules of a running database, the marks on its routes, and the nodes that `cluster add` has added.
 //!
 //! Old rules would cut off the zones that have come since, and a backup without rules would publish all withheld routes.
+//! The added nodes belong to the cluster, like its members: an old list would let a removed node join again.
 
 use std::collections::BTreeMap;
 
 use ic_guard::mark::MARK_KEY;
 use ic_guard::rules::{KEY_PREFIX, Mode, Rules};
+use ic_node::member::added_nodes;
 use ic_view::guard::rule_changes;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
@@ -63,6 +65,10 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
         true => of_backup,
         false => of_live,
     };
+    let is_node = |key: &String| key.starts_with(added_nodes::KEY_PREFIX);
+    let mut kept = (global(live).map(|row| row.pairs(EXTERNAL_IDS))).unwrap_or_default();
+    kept.retain(|key, _| is_node(key));
+    kept.extend(rules.stored().clone());
     let mut record = json!({});
     let mut set = |row: NamedRow<'_>, pairs: &Pairs| {
         let pairs = json!(["map", Vec::from_iter(pairs)]);
@@ -71,11 +77,11 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
     match (global(&backup), global(live)) {
         (Some(row), _) => {
             let mut pairs = row.pairs(EXTERNAL_IDS);
-            pairs.retain(|key, _| !key.starts_with(KEY_PREFIX));
-            pairs.extend(rules.stored().clone());
+            pairs.retain(|key, _| !key.starts_with(KEY_PREFIX) && !is_node(key));
+            pairs.extend(kept);
             set(row, &pairs);
         }
-        (None, Some(row)) if !rules.stored().is_empty() => set(row, rules.stored()),
+        (None, Some(row)) if !kept.is_empty() => set(row, &kept),
         (None, _) => {}
     }
     let live_routes = rows(live, ROUTES).map(|route| (route.uuid(), route));

@@ -1,0 +1,182 @@
+//! `ovn-ic-db cluster add`: lets a node join the clusters of both databases, and prints its settings.
+
+use std::net::IpAddr;
+use std::process::ExitCode;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use ic_node::member::added_nodes::AddedNodes;
+use ovsdb_server::service::client_host;
+use serde_json::{Value, json};
+use tokio::net::lookup_host;
+use tokio::time::timeout;
+
+use super::local_members::{LocalMembers, Standalone};
+use super::permissions::Permissions;
+use super::{print_step, run_change};
+use crate::command_line::AddNodeFlags;
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &AddNodeFlags) -> ExitCode {
+    run_change(&flags.local, async |local| add(local, flags).await)
+}
+
+async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value> {
+    let host = &flags.host;
+    let all = local.all(flags.local.only).await;
+    let all = all.map_err(|error| match error.is::<Standalone>() {
+        true => anyhow!(
+            "this node is standalone, not in a cluster. Restart it with NODE_IPS (its own address first, then \
+             {host} and the other new nodes) and LOCAL_IP: it keeps its data, and those nodes join without this \
+             command. See docs/user/one-node-to-three.md"
+        ),
+        false => error,
+    })?;
+    let (mut members, mut is_member) = (Vec::new(), true);
+    for (database, status) in &all {
+        ensure!(
+            status.leader.is_some(),
+            "{}: no quorum, so no node can be added; start the other members, or if they are lost permanently, run \
+             ovn-ic-db cluster recover",
+            database.database()
+        );
+        let hosts = status.servers.iter().map(|it| client_host(&it.address));
+        let hosts: Vec<String> = hosts.collect();
+        is_member &= hosts.contains(host);
+        members.extend(hosts);
+    }
+    let addresses = resolve(local, host).await?;
+    check_addresses(host, &addresses, &members)?;
+    let (mut added, mut has_changed) = (AddedNodes::default(), false);
+    for (database, _) in &all {
+        let mut permissions = Permissions::read(local, *database).await?;
+        has_changed |= permissions.grant(host, &addresses).await?;
+        added.0.extend(permissions.nodes.0);
+    }
+    let settings = NewSettings::of(host, members, &added);
+    print_step(&flags.local, &settings.text(host, is_member));
+    if has_changed {
+        let event = format!("allowed node {host} to join");
+        local.announce(&event, |_| true).await;
+    }
+    Ok(json!({
+        "added": host,
+        "is_member": is_member,
+        "databases": Vec::from_iter(all.iter().map(|(database, _)| database.database())),
+        "node_ips": settings.nodes,
+        "not_joined": settings.not_joined,
+    }))
+}
+
+/// Returns the addresses of a host, sorted.
+async fn resolve(local: &LocalMembers, host: &str) -> anyhow::Result<Vec<IpAddr>> {
+    let found = timeout(local.limit(), lookup_host((host, 0))).await;
+    let found = found.map_err(std::io::Error::from).flatten();
+    let found =
+        found.with_context(|| format!("{host} was not added: the name does not resolve"))?;
+    let mut addresses: Vec<IpAddr> = found.map(|it| it.ip().to_canonical()).collect();
+    addresses.sort();
+    addresses.dedup();
+    Ok(addresses)
+}
+
+/// Checks that the members can connect to a node with these addresses.
+fn check_addresses(host: &str, addresses: &[IpAddr], members: &[String]) -> anyhow::Result<()> {
+    let is_elsewhere = |member: &String| member.parse::<IpAddr>().is_ok_and(|it| !it.is_loopback());
+    for address in addresses {
+        let kind = match address {
+            _ if address.is_unspecified() => "the address of no host",
+            _ if address.is_multicast() => "a multicast address",
+            _ if address.is_loopback() && members.iter().any(is_elsewhere) => "a loopback address",
+            IpAddr::V4(ip) if ip.is_broadcast() => "the broadcast address",
+            IpAddr::V6(ip) if ip.is_unicast_link_local() => "a link-local address",
+            _ => continue,
+        };
+        bail!(
+            "{host} was not added: {address} is {kind}; give the address at which the members reach the new node"
+        );
+    }
+    Ok(())
+}
+
+/// What a new node is started with.
+#[derive(Debug)]
+struct NewSettings {
+    /// Its `NODE_IPS`.
+    nodes: Vec<String>,
+    /// The other nodes that were added and are not members.
+    not_joined: Vec<String>,
+}
+
+impl NewSettings {
+    /// The members come first and the new node last: only the first node of `NODE_IPS` creates a cluster when it reaches
+    /// no other. Nodes that have not joined are listed, as one of them may be the leader by the time this one starts.
+    fn of(host: &str, mut members: Vec<String>, added: &AddedNodes) -> NewSettings {
+        members.retain(|member| member != host);
+        members.sort_by_key(|member| (member.parse::<IpAddr>().ok(), member.clone()));
+        members.dedup();
+        let others = added.0.iter().filter(|(name, addresses)| {
+            let mut names = (addresses.iter().map(IpAddr::to_string)).chain([(*name).clone()]);
+            !names.any(|name| name == host || members.contains(&name))
+        });
+        let not_joined: Vec<String> = others.map(|(name, _)| name.clone()).collect();
+        NewSettings {
+            nodes: [members, not_joined.clone(), vec![host.to_owned()]].concat(),
+            not_joined,
+        }
+    }
+
+    fn text(&self, host: &str, is_member: bool) -> String {
+        let state = match is_member {
+            true => "is a member already. After a lost disk, start it with",
+            false => "may join. Start it with",
+        };
+        let nodes = self.nodes.join(",");
+        let mut text = format!("{host} {state}:\n    NODE_IPS={nodes} LOCAL_IP={host}\n");
+        for other in &self.not_joined {
+            let other = other.escape_debug();
+            text += &format!(
+                "{other} was added too, and has not joined. To take that back: ovn-ic-db cluster remove {other}\n"
+            );
+        }
+        text
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hosts(list: &str) -> Vec<String> {
+        list.split(',').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn new_node_is_never_the_first_of_its_list() {
+        let members = hosts("10.0.0.10,10.0.0.9,10.0.0.10,10.0.0.9");
+        let added = AddedNodes::parse([
+            ("cluster.node.10.0.0.1", "10.0.0.1"),
+            ("cluster.node.10.0.0.2", "10.0.0.2"),
+            ("cluster.node.nine", "10.0.0.9"),
+        ]);
+        let settings = NewSettings::of("10.0.0.1", members.clone(), &added);
+        assert_eq!(
+            settings.nodes,
+            hosts("10.0.0.9,10.0.0.10,10.0.0.2,10.0.0.1")
+        );
+        assert_eq!(settings.not_joined, ["10.0.0.2"]);
+        let again = NewSettings::of("10.0.0.9", members, &AddedNodes::default());
+        assert_eq!(again.nodes, hosts("10.0.0.10,10.0.0.9"));
+    }
+
+    #[test]
+    fn addresses_that_no_node_can_have_are_refused() {
+        let check = |address: &str, members| {
+            let addresses = [address.parse().expect("an address")];
+            check_addresses(address, &addresses, &hosts(members))
+        };
+        for address in hosts("0.0.0.0,::,224.0.0.1,ff02::1,255.255.255.255,fe80::1,127.0.0.1,::1") {
+            assert!(check(&address, "10.0.0.1").is_err(), "{address}");
+        }
+        assert!(check("fd00::4", "fd00::1").is_ok() && check("127.0.0.2", "127.0.0.1").is_ok());
+    }
+}
