@@ -1,15 +1,20 @@
 //! Opens or creates the file of a standalone database, and converts its schema.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ovsdb_engine::Version;
-use ovsdb_server::standalone::DatabaseFile;
+use ovsdb_file::Disk;
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::backup::before_conversion;
 use crate::schemas::Schemas;
 use crate::schemas::conversion::{Conversion, selected_schema};
 use ic_schemas::IcDatabase;
+
+/// Without IDs, each zone would fetch all rows after each lost connection.
+const IDS: TransactionIds = TransactionIds::Derived;
 
 /// The result of [`open_existing`], which does not change the file.
 pub enum ExistingFile {
@@ -30,7 +35,7 @@ pub fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<Existi
     if !exists {
         return Ok(ExistingFile::Missing);
     }
-    let file = DatabaseFile::open(path)?;
+    let file = DatabaseFile::open_with(Arc::new(Disk), path, BadRecordPolicy::None, IDS)?;
     let name = &file.version().schema().name;
     if **name != *database.database() {
         bail!(
@@ -56,7 +61,7 @@ pub fn prepare(
     let schema = selected_schema(policy, database)?;
     let mut file = match found {
         ExistingFile::Missing => {
-            let file = DatabaseFile::create(path, schema)?;
+            let file = DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?;
             tracing::info!(db, "{}: new database", file.path().display());
             return Ok(file);
         }

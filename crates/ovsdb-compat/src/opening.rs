@@ -11,7 +11,7 @@ use ovsdb_file::{Disk, SyncPolicy, TornRecord};
 use ovsdb_net::tls::SharedTls;
 use ovsdb_raft::wire::transport;
 use ovsdb_server::database_handles::DatabaseHandle;
-use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile};
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 use ovsdb_util::text::os_error_text;
 use parking_lot::Mutex;
 
@@ -169,8 +169,12 @@ impl Opener {
         let open = {
             let (path, given) = (path.to_owned(), given.to_owned());
             move || -> Result<DatabaseFile, String> {
-                let file =
-                    DatabaseFile::open_with(Arc::new(Disk), &path, BadRecordPolicy::DropRest);
+                let file = DatabaseFile::open_with(
+                    Arc::new(Disk),
+                    &path,
+                    BadRecordPolicy::DropRest,
+                    TransactionIds::Zero,
+                );
                 let file = file.map_err(|error| ovsdb_error(&error))?;
                 if let (Some(torn), Some(dropped)) = (file.torn(), file.save_torn()) {
                     tracing::error!("{}", torn_message(&given, torn, &path));

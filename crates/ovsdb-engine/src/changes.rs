@@ -81,6 +81,15 @@ impl Changes {
             .map(|index| &self.tables[index])
     }
 
+    /// Returns the changes that undo these.
+    pub fn inverted(&self) -> Changes {
+        let mut inverted = self.clone();
+        for change in inverted.tables.iter_mut().flat_map(|table| &mut table.rows) {
+            std::mem::swap(&mut change.old, &mut change.new);
+        }
+        inverted
+    }
+
     /// Merges successive changes into one: each row has its first `old` and its last `new`. Rows that are the same
     /// before and after are omitted.
     pub fn merge<'a>(schema: Arc<Schema>, all: impl IntoIterator<Item = &'a Changes>) -> Changes {

@@ -1,13 +1,13 @@
 //! The checks at the end of a transaction, in the same order as in `ovsdb-server`.
 
-use ovsdb::{Error, Uuid};
+use ovsdb::{ColumnId, Error, Uuid};
 
 use crate::changes::Changes;
 use crate::draft::Draft;
 use crate::version::Version;
 use crate::{references, unique};
 
-/// Checks a draft and returns it as a version, with new `_version`s in modified rows.
+/// Checks a draft and returns it as a version, with new `_version`s in modified rows, unless a record has set them.
 pub(crate) fn commit(
     draft: Draft,
     new_uuid: &mut dyn FnMut() -> Uuid,
@@ -52,8 +52,11 @@ fn finish(
     } = draft;
     let rows = touched.into_iter().map(|((table, uuid), mut change)| {
         // Without this reference to it, the row is modified in place.
-        if let (Some(_), Some(new_uuid)) = (&change.old, &mut new_uuid)
-            && change.new.take().is_some()
+        if let (Some(old), Some(new_uuid)) = (&change.old, &mut new_uuid)
+            && (change
+                .new
+                .take_if(|new| new.is_equal_in(&[ColumnId::VERSION], old)))
+            .is_some()
         {
             change.new = version.table_mut(table).set_version(uuid, new_uuid());
         }

@@ -32,9 +32,9 @@ pub struct PastCommit {
 ///
 /// As in `ovsdb-server`, there are at most 100 commits, and they contain no more values than the database. A client
 /// that missed the deletion of most rows gets the remaining data instead of the changes.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct History {
-    /// Id of the commit before the oldest one in `commits`; `None` while no commit has been dropped.
+    /// Id of the commit before the oldest one in `commits`; `None` if it is unknown.
     last_dropped: Option<Uuid>,
     commits: VecDeque<PastCommit>,
     /// Total weight of `commits`.
@@ -44,7 +44,7 @@ pub struct History {
 }
 
 /// Maximum number of commits. When full, the oldest one is dropped.
-const MAX_COMMITS: usize = 100;
+pub const MAX_COMMITS: usize = 100;
 /// Minimum of the limit on values, which is otherwise the number of values in the database.
 const MIN_WEIGHT_LIMIT: usize = 10_000;
 /// Minimum of the limit on replaced rows and values in bytes, which is otherwise the size of the database. A single
@@ -52,6 +52,14 @@ const MIN_WEIGHT_LIMIT: usize = 10_000;
 const MIN_REPLACED_LIMIT: usize = 16 << 20;
 
 impl History {
+    /// Creates the history of a database that has no commits yet after the one with this id.
+    pub fn beginning_after(id: Uuid) -> History {
+        History {
+            last_dropped: Some(id),
+            ..History::default()
+        }
+    }
+
     /// Adds the newest commit. `session` is as in [`PastCommit`]. Drops the oldest ones if a limit is exceeded.
     pub fn push(&mut self, commit: &Commit, session: Option<u64>) {
         self.weight += commit.changes.weight();
@@ -99,6 +107,21 @@ impl History {
         }
         let skip = usize::try_from(sequence + 1 - first).ok()?;
         Some(self.commits.iter().skip(skip))
+    }
+
+    /// Returns the commits, newest first, each with the id of the one before it.
+    pub fn backwards(&self) -> impl Iterator<Item = (&PastCommit, Uuid)> {
+        let earlier = self.commits.iter().rev().skip(1).map(|commit| commit.id);
+        let commits = self.commits.iter().rev();
+        commits.zip(earlier.chain(self.last_dropped))
+    }
+
+    /// Drops the commits after the version with this sequence number, as they were rolled back.
+    pub fn roll_back_to(&mut self, sequence: u64) {
+        while let Some(newest) = self.commits.pop_back_if(|it| it.sequence > sequence) {
+            self.weight -= newest.changes.weight();
+            self.replaced -= newest.changes.replaced_size();
+        }
     }
 
     /// Drops all commits. After a conversion, they do not match the schema.

@@ -9,7 +9,7 @@
 //! - the changed columns for a modified row: as differences if the record contains `"_is_diff": true` (since Open
 //!   vSwitch 2.17), otherwise as new values.
 //!
-//! Ephemeral columns are omitted.
+//! Ephemeral columns are omitted, unless the writer asks for [`Columns::All`]. Readers accept them.
 
 use std::sync::Arc;
 
@@ -24,6 +24,8 @@ use crate::draft::Draft;
 use crate::row::Row;
 use crate::version::Version;
 
+const IS_DIFF: &[u8] = b",\"_is_diff\":true";
+
 /// The treatment of tables and columns that the schema does not contain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strictness {
@@ -31,6 +33,23 @@ pub enum Strictness {
     Exact,
     /// They are skipped, as the record can be from another version of the schema.
     Converting,
+}
+
+/// The columns that a record contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Columns {
+    Persistent,
+    /// Also the ephemeral columns and `_version`, so that the record restores all that a client can see.
+    All,
+}
+
+impl Columns {
+    fn of(self, table: &TableSchema) -> impl Iterator<Item = (ColumnId, &Column)> {
+        table.all_columns().filter(move |(id, column)| match self {
+            Columns::Persistent => id.index() >= ColumnId::STANDARD_COUNT && column.persistent,
+            Columns::All => *id != ColumnId::UUID,
+        })
+    }
 }
 
 /// Appends the record of a transaction. `date` is in milliseconds since the epoch.
@@ -55,24 +74,37 @@ pub fn write_changes_as(
     differences: bool,
 ) -> bool {
     let start = out.len();
-    let encoding = if differences && is_readable_as_difference(changes) {
+    write_header(out, date, comment);
+    let has_rows = write_change_members(out, changes, Columns::Persistent, differences);
+    out.push(b'}');
+    if !has_rows {
+        out.truncate(start);
+    }
+    has_rows
+}
+
+/// Appends what follows [`write_header`] in the record of a transaction, without the closing brace. Returns whether
+/// there are any rows.
+pub fn write_change_members(
+    out: &mut Vec<u8>,
+    changes: &Changes,
+    columns: Columns,
+    differences: bool,
+) -> bool {
+    let encoding = if differences && is_readable_as_difference(changes, columns) {
+        out.extend_from_slice(IS_DIFF);
         ColumnEncoding::Differences
     } else {
         ColumnEncoding::Values
     };
-    write_header(out, date, comment, encoding);
     let mut has_rows = false;
     for table in &changes.tables {
         let schema = changes.schema.table(table.table);
-        let mut rows = TableWriter::new(out, &schema.name, encoding);
+        let mut rows = TableWriter::new(out, &schema.name, encoding, columns);
         for row in &table.rows {
             rows.change(row, schema);
         }
         has_rows |= rows.close();
-    }
-    out.push(b'}');
-    if !has_rows {
-        out.truncate(start);
     }
     has_rows
 }
@@ -119,12 +151,12 @@ enum ColumnEncoding {
 
 /// Returns whether no difference has more elements than its column allows. `ovsdb-server` 3.1 writes such differences,
 /// but cannot read them.
-fn is_readable_as_difference(changes: &Changes) -> bool {
+fn is_readable_as_difference(changes: &Changes, columns: Columns) -> bool {
     changes.tables.iter().all(|table| {
         let schema = changes.schema.table(table.table);
-        let bounded = schema.own_columns().filter(|(_, column)| {
+        let bounded = columns.of(schema).filter(|(_, column)| {
             let max = column.column_type.max;
-            column.persistent && max != u32::MAX && (max > 1 || column.column_type.is_map())
+            max != u32::MAX && (max > 1 || column.column_type.is_map())
         });
         let bounded: Vec<_> = bounded.collect();
         bounded.is_empty()
@@ -142,19 +174,26 @@ fn is_readable_as_difference(changes: &Changes) -> bool {
 
 /// Appends a record that contains all rows. Applied to an empty database, it restores the version.
 pub fn write_contents(out: &mut Vec<u8>, version: &Version, date: u64, comment: Option<&str>) {
-    write_header(out, date, comment, ColumnEncoding::Differences);
+    write_header(out, date, comment);
+    write_content_members(out, version, Columns::Persistent);
+    out.push(b'}');
+}
+
+/// Appends what follows [`write_header`] in a record of all rows, without the closing brace.
+pub fn write_content_members(out: &mut Vec<u8>, version: &Version, columns: Columns) {
+    out.extend_from_slice(IS_DIFF);
     for (id, table) in version.tables() {
         let schema = version.schema().table(id);
-        let mut rows = TableWriter::new(out, &schema.name, ColumnEncoding::Differences);
+        let mut rows = TableWriter::new(out, &schema.name, ColumnEncoding::Differences, columns);
         for row in table.rows() {
             rows.insert(row, schema);
         }
         rows.close();
     }
-    out.push(b'}');
 }
 
-fn write_header(out: &mut Vec<u8>, date: u64, comment: Option<&str>, encoding: ColumnEncoding) {
+/// Appends the beginning of a record: the opening brace, the comment and the date.
+pub fn write_header(out: &mut Vec<u8>, date: u64, comment: Option<&str>) {
     out.push(b'{');
     if let Some(comment) = comment {
         out.extend_from_slice(b"\"_comment\":");
@@ -163,9 +202,6 @@ fn write_header(out: &mut Vec<u8>, date: u64, comment: Option<&str>, encoding: C
     }
     out.extend_from_slice(b"\"_date\":");
     write::integer(out, i64::try_from(date).unwrap_or(i64::MAX));
-    if encoding == ColumnEncoding::Differences {
-        out.extend_from_slice(b",\"_is_diff\":true");
-    }
 }
 
 /// A writer for the rows of one table. The table's member begins with the first row.
@@ -174,15 +210,22 @@ struct TableWriter<'a> {
     table: &'a str,
     rows: usize,
     encoding: ColumnEncoding,
+    columns: Columns,
 }
 
 impl<'a> TableWriter<'a> {
-    fn new(out: &'a mut Vec<u8>, table: &'a str, encoding: ColumnEncoding) -> Self {
+    fn new(
+        out: &'a mut Vec<u8>,
+        table: &'a str,
+        encoding: ColumnEncoding,
+        columns: Columns,
+    ) -> Self {
         TableWriter {
             out,
             table,
             rows: 0,
             encoding,
+            columns,
         }
     }
 
@@ -202,9 +245,9 @@ impl<'a> TableWriter<'a> {
     fn insert(&mut self, row: &Row, schema: &TableSchema) {
         self.begin_row(&row.uuid());
         let mut object = ObjectWriter::open(self.out);
-        for (id, column) in schema.own_columns() {
+        for (id, column) in self.columns.of(schema) {
             let value = row.get(id);
-            if column.persistent && *value != column.column_type.default_datum() {
+            if *value != column.column_type.default_datum() {
                 let out = object.member(&column.name);
                 value.write_json(out, &column.column_type, RealFormat::Exact);
             }
@@ -224,9 +267,8 @@ impl<'a> TableWriter<'a> {
     }
 
     fn modify(&mut self, old: &Row, new: &Row, schema: &TableSchema) {
-        let is_changed =
-            |(id, column): &(_, &Column)| column.persistent && old.get(*id) != new.get(*id);
-        let mut changed = schema.own_columns().filter(is_changed).peekable();
+        let is_changed = |(id, _): &(_, &Column)| old.get(*id) != new.get(*id);
+        let mut changed = self.columns.of(schema).filter(is_changed).peekable();
         if changed.peek().is_none() {
             return;
         }

@@ -45,8 +45,8 @@ impl Version {
         self.sequence
     }
 
-    /// Returns the id of the transaction that created this version (`eid` in a clustered log). It is nil before the
-    /// first transaction and in standalone databases.
+    /// Returns the id of the transaction that created this version (`eid` in a clustered log). It is nil in a database
+    /// without transaction ids.
     pub fn id(&self) -> Uuid {
         self.id
     }

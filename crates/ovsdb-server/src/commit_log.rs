@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ovsdb::{Error, Schema, Tag};
-use ovsdb_engine::{Commit, Transaction, Version};
+use ovsdb_engine::{Commit, History, Transaction, Version};
 
 use crate::abandonment::{AbandonmentCheck, SharedInterruptions};
 use crate::job::{Job, JobKey};
@@ -68,7 +68,12 @@ pub trait CommitLog: Send + Sync {
     /// once. On an error, the log is unchanged.
     fn replace(&self, term: u64, version: Version, done: CommitCallback);
 
-    /// Returns whether the log is shared with other servers. Transactions then have IDs, can be lost, and may
+    /// Returns the last commits that have led to the version that the database starts with.
+    fn history(&self) -> History {
+        History::default()
+    }
+
+    /// Returns whether the log is shared with other servers. Transactions then can be lost, and may
     /// have to be forwarded.
     fn is_replicated(&self) -> bool {
         false

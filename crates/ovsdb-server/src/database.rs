@@ -73,6 +73,7 @@ pub struct Database {
     /// `None` if the database has no clients.
     old_versions: Mutex<Option<OldVersions>>,
     history: Mutex<History>,
+    first_sequence: u64,
     commit_log: Box<dyn CommitLog>,
     watcher: Watcher,
     policy: OnceLock<Arc<dyn Policy>>,
@@ -152,9 +153,10 @@ impl Database {
         Arc::new_cyclic(|weak_self| Database {
             queue: Mutex::default(),
             writer: Mutex::new(writer),
+            first_sequence: version.sequence(),
             committed: ArcSwap::new(Committed::new(version)),
             old_versions: Mutex::default(),
-            history: Mutex::default(),
+            history: Mutex::new(commit_log.history()),
             commit_log,
             watcher,
             policy: OnceLock::new(),
@@ -195,6 +197,12 @@ impl Database {
     /// Calls `read` with the history of recent commits.
     pub fn with_history<T>(&self, read: impl FnOnce(&History) -> T) -> T {
         read(&self.history.lock())
+    }
+
+    /// Returns the sequence number of the version that the database has started with. Commits of the history up to it
+    /// were read from the file.
+    pub fn first_sequence(&self) -> u64 {
+        self.first_sequence
     }
 
     /// Queues a job. A caller that finds the writer's lock free executes the queued jobs. Without contention,

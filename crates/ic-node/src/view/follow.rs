@@ -111,7 +111,8 @@ impl DatabaseFollower {
         let seen = Seen::new(version);
         let recent: Vec<PastCommit> = database.with_history(|history| {
             let commits = history.iter().filter(|past| {
-                past.sequence <= version.sequence()
+                past.sequence > database.first_sequence()
+                    && past.sequence <= version.sequence()
                     && Arc::ptr_eq(&past.changes.schema, version.schema())
             });
             commits.cloned().collect()

@@ -98,7 +98,7 @@ pub fn visible_routes(program: &Program) -> Result<usize> {
 }
 
 /// Returns an enforcing server at which 127.0.0.1 is az1, and a route of az2 is withheld.
-fn with_withheld_route() -> Result<Program> {
+pub fn with_withheld_route() -> Result<Program> {
     let program = started()?;
     add_zone(&program, "az1", &["10.1.0.1/16"])?;
     add_zone(&program, "az2", &["10.2.0.1/16", "10.1.0.1/24"])?;

@@ -31,6 +31,7 @@ mod refusals;
 mod removed_files;
 mod repair;
 mod restore_keys;
+mod resume;
 mod roll_call;
 mod schemas;
 mod secrets;

@@ -14,6 +14,7 @@ use super::{Database, ExecutionSite, Writer};
 use crate::commit_log::{DeferredIo, Proposal};
 use crate::job::Job;
 use crate::locks::SessionId;
+use crate::standalone::transaction_id;
 
 /// The writer's lock. Threads that find it taken leave their jobs in the queue, so releasing it executes these.
 pub(super) struct WriterGuard<'a> {
@@ -201,6 +202,9 @@ impl Database {
                 );
                 if self.is_replicated() && !changes.is_empty() {
                     version = version.with_id(job.id.unwrap_or_else(Uuid::new_v4));
+                } else if transaction_id::has_ids(&writer.head) && !changes.is_empty() {
+                    version =
+                        version.with_id(transaction_id::after_changes(writer.head.id(), &changes));
                 }
                 let commit = (!changes.is_empty()).then(|| writer.advance(version, changes));
                 let answer = job.answer.clone();

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::{Version, convert};
+use ovsdb_engine::{History, Version, convert};
 
 use super::execution::WriterGuard;
 use super::{Database, ExecutionSite};
 use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
+use crate::standalone::transaction_id::has_ids;
 
 impl Database {
     pub fn compact(&self, done: CommitCallback) {
@@ -55,7 +56,7 @@ impl Database {
         match converted {
             Ok(version) => {
                 let version = version.with_sequence(writer.head.sequence() + 1);
-                let version = match self.commit_log.is_replicated() {
+                let version = match self.is_replicated() || has_ids(&writer.head) {
                     true => version.with_id(Uuid::new_v4()),
                     false => version,
                 };
@@ -107,7 +108,7 @@ impl Database {
         writer.converting = false;
         if result.is_ok() {
             writer.head = version.clone();
-            self.history.lock().clear();
+            *self.history.lock() = History::beginning_after(version.id());
             self.set_committed(version, None);
             (self.watcher)();
             // This is the order of `ovsdb-server`: monitors are canceled, the conversion is answered, blocked

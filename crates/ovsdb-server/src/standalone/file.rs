@@ -3,15 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ovsdb::{Error, Schema};
-use ovsdb_engine::Version;
+use ovsdb::{Error, Schema, Uuid};
+use ovsdb_engine::{History, Version};
 use ovsdb_file::{
     Appender, Disk, FileSystem, Lock, Log, LogEnd, LogError, Magic, Options, SyncPolicy, TornRecord,
 };
 
-use super::record::write_whole;
-use super::replay::replay;
+use super::replay::{Replayed, replay};
+use super::snapshot::Snapshot;
 use super::standalone_log::StandaloneLog;
+use super::transaction_id;
 
 /// The reason why a database file cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -38,6 +39,25 @@ pub enum BadRecordPolicy {
     DropRest,
 }
 
+/// Whether the transactions of a database have IDs, by which clients of `monitor_cond_since` resume.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransactionIds {
+    /// All IDs are zero, as at a standalone `ovsdb-server`.
+    Zero,
+    /// IDs are derived from the records, and so outlast a restart.
+    Derived,
+}
+
+impl TransactionIds {
+    /// Returns the ID of a database without rows, whose first record has this text.
+    pub(super) fn of_schema(self, text: &[u8]) -> Uuid {
+        match self {
+            TransactionIds::Zero => Uuid::nil(),
+            TransactionIds::Derived => transaction_id::of_schema(text),
+        }
+    }
+}
+
 /// A locked database file and its data, before the first write.
 #[derive(Debug)]
 pub struct DatabaseFile {
@@ -45,6 +65,7 @@ pub struct DatabaseFile {
     lock: Lock,
     end: LogEnd,
     version: Version,
+    history: History,
 }
 
 impl DatabaseFile {
@@ -55,21 +76,27 @@ impl DatabaseFile {
 
     /// Opens a file like [`open`](Self::open), on any file system.
     pub fn open_on(fs: Arc<dyn FileSystem>, path: &Path) -> Result<DatabaseFile, OpenError> {
-        DatabaseFile::open_with(fs, path, BadRecordPolicy::None)
+        DatabaseFile::open_with(fs, path, BadRecordPolicy::None, TransactionIds::Zero)
     }
 
-    /// Opens a file like [`open_on`](Self::open_on), with a policy for records that cannot be applied.
+    /// Opens a file like [`open_on`](Self::open_on), with a policy for records that cannot be applied, and with or
+    /// without transaction IDs.
     pub fn open_with(
         fs: Arc<dyn FileSystem>,
         path: &Path,
         policy: BadRecordPolicy,
+        ids: TransactionIds,
     ) -> Result<DatabaseFile, OpenError> {
         let lock = Lock::acquire(path)?;
-        let (version, end) = match (replay(&*fs, &lock, None), policy) {
+        let Replayed {
+            version,
+            history,
+            end,
+        } = match (replay(&*fs, &lock, ids, None), policy) {
             (Err(OpenError::Record { offset, error, .. }), BadRecordPolicy::DropRest)
                 if offset > 0 =>
             {
-                replay(&*fs, &lock, Some((offset, &error)))?
+                replay(&*fs, &lock, ids, Some((offset, &error)))?
             }
             (outcome, _) => outcome?,
         };
@@ -78,6 +105,7 @@ impl DatabaseFile {
             lock,
             end,
             version,
+            history,
         })
     }
 
@@ -92,16 +120,30 @@ impl DatabaseFile {
         path: &Path,
         schema: Arc<Schema>,
     ) -> Result<DatabaseFile, OpenError> {
+        DatabaseFile::create_with(fs, path, schema, TransactionIds::Zero)
+    }
+
+    /// Creates a file like [`create_on`](Self::create_on), with or without transaction IDs.
+    pub fn create_with(
+        fs: Arc<dyn FileSystem>,
+        path: &Path,
+        schema: Arc<Schema>,
+        ids: TransactionIds,
+    ) -> Result<DatabaseFile, OpenError> {
         let lock = Lock::acquire(path)?;
+        let mut text = Vec::new();
+        schema.write_json(&mut text);
+        let id = ids.of_schema(&text);
         let made = Appender::create(fs.clone(), lock, Magic::Json, |writer| {
-            writer.record(|out| schema.write_json(out))
+            writer.record(|out| out.extend_from_slice(&text))
         })?;
         let (lock, end) = made.into_parts();
         Ok(DatabaseFile {
             fs,
             lock,
             end,
-            version: Version::empty(schema),
+            version: Version::empty(schema).with_id(id),
+            history: History::beginning_after(id),
         })
     }
 
@@ -133,10 +175,16 @@ impl DatabaseFile {
     /// Replaces all data by `version`, with its schema, before the file is served. On an error, the file and
     /// the data in memory are unchanged. Blocks.
     pub fn rewrite(&mut self, version: Version) -> Result<(), OpenError> {
+        let id = match transaction_id::has_ids(&self.version) {
+            true => Uuid::new_v4(),
+            false => Uuid::nil(),
+        };
+        let mut history = History::default();
+        let snapshot = Snapshot::new(version.with_id(id), &mut history);
         self.end = ovsdb_file::replace(&*self.fs, &self.lock, Magic::Json, |writer| {
-            write_whole(writer, &version, "converted to another schema")
+            snapshot.write(writer, "converted to another schema")
         })?;
-        self.version = version;
+        (self.version, self.history) = (snapshot.version, history);
         Ok(())
     }
 
@@ -152,7 +200,12 @@ impl DatabaseFile {
     pub fn start_with(self, options: Options) -> Result<(Version, Arc<StandaloneLog>), OpenError> {
         let appender = Appender::open(self.fs, self.lock, &self.end)?;
         let writer = Log::start(appender, options)?;
-        let log = StandaloneLog::new(writer, options.sync, self.version.schema().clone());
+        let log = StandaloneLog::new(
+            writer,
+            options.sync,
+            self.version.schema().clone(),
+            self.history,
+        );
         Ok((self.version, log))
     }
 }

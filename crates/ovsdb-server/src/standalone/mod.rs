@@ -8,10 +8,12 @@ mod disk_health;
 mod file;
 mod record;
 mod replay;
+mod snapshot;
 mod standalone_log;
 mod state;
 mod submit;
+pub(crate) mod transaction_id;
 
-pub use file::{BadRecordPolicy, DatabaseFile, OpenError};
+pub use file::{BadRecordPolicy, DatabaseFile, OpenError, TransactionIds};
 pub use record::write_whole;
 pub use standalone_log::StandaloneLog;

@@ -5,11 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use ovsdb::datum::Datum;
 use ovsdb::{Atom, Error, Tag};
-use ovsdb_engine::record::write_contents;
-use ovsdb_engine::{Changes, Version};
+use ovsdb_engine::record::{Columns, write_change_members, write_contents, write_header};
+use ovsdb_engine::{Changes, Commit, Version};
 use ovsdb_file::{LogError, RecordBuffer, RecordWriter};
 use ovsdb_util::text::os_error_text;
 
+use super::transaction_id::has_ids;
 use crate::file_form::write_changes;
 
 /// A transaction to be written by the log's thread. It is kept until the write has succeeded, as an
@@ -17,24 +18,33 @@ use crate::file_form::write_changes;
 #[derive(Debug)]
 pub(super) struct Record {
     changes: Arc<Changes>,
+    has_id: bool,
     comment: Option<String>,
     /// Time of the execution, in milliseconds since the epoch.
     date: u64,
 }
 
 impl Record {
-    pub(super) fn new(changes: Arc<Changes>, comment: Option<String>) -> Record {
+    pub(super) fn new(commit: &Commit, comment: Option<String>) -> Record {
         Record {
-            changes,
+            changes: commit.changes.clone(),
+            has_id: has_ids(&commit.version),
             comment,
             date: now(),
         }
     }
 
-    /// Appends the record to the buffer, unless only ephemeral columns have changed.
+    /// Appends the record to the buffer. A transaction without an ID needs none if only ephemeral columns have changed.
     pub(super) fn encode(&self, buffer: &mut RecordBuffer) {
-        buffer
-            .record_if(|out| write_changes(out, &self.changes, self.date, self.comment.as_deref()));
+        let (changes, comment) = (&self.changes, self.comment.as_deref());
+        if !self.has_id {
+            return buffer.record_if(|out| write_changes(out, changes, self.date, comment));
+        }
+        buffer.record(|out| {
+            write_header(out, self.date, comment);
+            write_change_members(out, changes, Columns::All, true);
+            out.push(b'}');
+        });
     }
 
     /// Returns the approximate size of the record in bytes. The writer waits for this, so that it only checks
@@ -42,6 +52,7 @@ impl Record {
     pub(super) fn size_hint(&self) -> usize {
         const HEAD: usize = 150;
         const ROW: usize = 50;
+        const VERSION: usize = 60;
         let changes = &self.changes;
         let mut size = HEAD + self.comment.as_ref().map_or(0, String::len);
         for table in &changes.tables {
@@ -49,6 +60,7 @@ impl Record {
             for row in &table.rows {
                 size += ROW;
                 let Some(new) = &row.new else { continue };
+                size += usize::from(self.has_id) * VERSION;
                 for (id, column) in schema.own_columns() {
                     let value = new.get(id);
                     match &row.old {
@@ -85,7 +97,7 @@ pub fn write_whole(
     writer.record(|out| write_contents(out, version, now(), Some(comment)))
 }
 
-fn now() -> u64 {
+pub(super) fn now() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     since.map_or(0, |time| {
         u64::try_from(time.as_millis()).unwrap_or(u64::MAX)

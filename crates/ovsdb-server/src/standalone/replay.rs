@@ -2,20 +2,30 @@
 
 use std::sync::Arc;
 
-use ovsdb::json::Document;
+use ovsdb::json::{Document, Json};
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
+use ovsdb_engine::{Commit, History, Version};
 use ovsdb_file::{FileSystem, Lock, LogEnd, LogError, Magic, Reader};
 
-use super::file::OpenError;
+use super::file::{OpenError, TransactionIds};
+use super::{snapshot, transaction_id};
+
+/// The contents of a file.
+pub(super) struct Replayed {
+    pub(super) version: Version,
+    /// The last commits. It is empty without transaction IDs.
+    pub(super) history: History,
+    pub(super) end: LogEnd,
+}
 
 /// Reads a file to its end, or to the record at an offset that has this error.
 pub(super) fn replay(
     fs: &dyn FileSystem,
     lock: &Lock,
+    ids: TransactionIds,
     until: Option<(u64, &Error)>,
-) -> Result<(Version, LogEnd), OpenError> {
+) -> Result<Replayed, OpenError> {
     let file = || lock.file().to_path_buf();
     let invalid = |offset, error| OpenError::Record {
         path: file(),
@@ -24,11 +34,12 @@ pub(super) fn replay(
     };
     let mut reader = Reader::open_durable(fs, lock, Some(Magic::Json))?;
     // The reader already reports a file with an incomplete first record as damaged.
-    let schema = match reader.next_record()? {
-        Some(first) => Schema::from_text(&first.json).map_err(|error| invalid(0, error))?,
-        None => return Err(LogError::Empty { file: file() }.into()),
-    };
-    let mut version = Version::empty(Arc::new(schema));
+    let first = reader.next_record()?;
+    let first = first.ok_or_else(|| LogError::Empty { file: file() })?.json;
+    let schema = Schema::from_text(&first).map_err(|error| invalid(0, error))?;
+    let mut version = Version::empty(Arc::new(schema)).with_id(ids.of_schema(&first));
+    drop(first);
+    let mut history = History::beginning_after(version.id());
     while let Some(record) = reader.next_record()? {
         let offset = record.offset;
         if let Some((_, error)) = until.filter(|(last, _)| *last == offset) {
@@ -37,13 +48,35 @@ pub(super) fn replay(
         }
         let document = Document::parse(record.json)
             .map_err(|error| invalid(offset, Error::new(Tag::SyntaxError, error.to_string())))?;
-        (version, _) = record::replay(
-            version,
-            document.root(),
-            Strictness::Exact,
-            &mut Uuid::new_v4,
-        )
-        .map_err(|error| invalid(offset, error))?;
+        version = apply(version, document.root(), &mut history)
+            .map_err(|error| invalid(offset, error))?;
     }
-    Ok((version, reader.finish()?))
+    let end = reader.finish()?;
+    Ok(Replayed {
+        version,
+        history,
+        end,
+    })
+}
+
+fn apply(version: Version, json: Json<'_>, history: &mut History) -> Result<Version, Error> {
+    if !transaction_id::has_ids(&version) {
+        return Ok(record::replay(version, json, Strictness::Exact, &mut Uuid::new_v4)?.0);
+    }
+    let id = transaction_id::after_record(version.id(), json);
+    let new_uuid = &mut transaction_id::row_versions(id);
+    let (version, changes) = record::replay(version, json, Strictness::Exact, new_uuid)?;
+    if let Some(restored) = snapshot::restore(json, id, &version) {
+        *history = restored.history;
+        return Ok(restored.version);
+    }
+    if changes.is_empty() {
+        return Ok(version);
+    }
+    let commit = Commit {
+        version: version.with_id(id),
+        changes: changes.into(),
+    };
+    history.push(&commit, None);
+    Ok(commit.version)
 }

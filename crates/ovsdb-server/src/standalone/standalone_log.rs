@@ -10,13 +10,15 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use ovsdb::{Error, Schema, Tag, Uuid};
-use ovsdb_engine::Version;
+use ovsdb_engine::{History, Version};
 use ovsdb_file::{CommitPermit, CompactionSchedule, Log, LogError, Model, Status, SyncPolicy};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::completion_queue::CompletionKind;
 use super::record::Record;
+use super::snapshot::Snapshot;
 use super::state::{CallerKind, LogTask, State, Write};
+use super::transaction_id::has_ids;
 use crate::commit_log::{CommitCallback, CommitLog, DeferredIo, Proposal};
 
 /// The log of a database in a file.
@@ -47,14 +49,19 @@ impl std::fmt::Debug for StandaloneLog {
 }
 
 impl StandaloneLog {
-    pub(super) fn new(log: Log, sync: SyncPolicy, schema: Arc<Schema>) -> Arc<StandaloneLog> {
+    pub(super) fn new(
+        log: Log,
+        sync: SyncPolicy,
+        schema: Arc<Schema>,
+        history: History,
+    ) -> Arc<StandaloneLog> {
         let opened = Instant::now();
         let rules = CompactionSchedule::new(Model::Standalone, opened.elapsed(), random());
         let file = log.path().to_path_buf();
         Arc::new_cyclic(|weak_self| StandaloneLog {
             log,
             sync,
-            state: Mutex::new(State::new(schema, file)),
+            state: Mutex::new(State::new(schema, history, file)),
             idle: Condvar::new(),
             schedule: Mutex::new(Schedule {
                 rules,
@@ -238,7 +245,7 @@ impl StandaloneLog {
             });
         };
         let schema = commit.changes.schema.clone();
-        let record = Arc::new(Record::new(commit.changes.clone(), comment));
+        let record = Arc::new(Record::new(&commit, comment));
         let size = record.size_hint();
         self.change_on(caller, |state| {
             let outcome = state.failed.clone().map(Err);
@@ -248,6 +255,10 @@ impl StandaloneLog {
                 return;
             }
             if same_schema(&schema, &state.schema) {
+                if has_ids(&commit.version) {
+                    state.history.roll_back_to(commit.version.sequence() - 1);
+                    state.history.push(&commit, None);
+                }
                 state.overflow.push_back(LogTask::Write(Write {
                     number,
                     record,
@@ -283,15 +294,22 @@ impl CommitLog for Arc<StandaloneLog> {
     fn replace(&self, _: u64, version: Version, done: CommitCallback) {
         self.change(|state| {
             if let Some(error) = state.failed.clone() {
-                state.unordered.push((done, Err(error)));
-            } else if same_schema(version.schema(), &state.schema) {
-                state.overflow.push_back(LogTask::Compact(version, done));
+                return state.unordered.push((done, Err(error)));
+            }
+            let schema = version.schema().clone();
+            let snapshot = Snapshot::new(version, &mut state.history);
+            if same_schema(&schema, &state.schema) {
+                state.overflow.push_back(LogTask::Compact(snapshot, done));
             } else {
-                state.schema = version.schema().clone();
+                state.schema = schema;
                 let number = state.completions.push(CompletionKind::Write, None, done);
-                state.overflow.push_back(LogTask::Convert(version, number));
+                state.overflow.push_back(LogTask::Convert(snapshot, number));
             }
         });
+    }
+
+    fn history(&self) -> History {
+        self.state.lock().history.clone()
     }
 }
 

@@ -5,13 +5,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ovsdb::{Error, Schema};
-use ovsdb_engine::Version;
+use ovsdb_engine::History;
 use ovsdb_file::LogError;
 use tracing::Span;
 
 use super::completion_queue::CompletionQueue;
 use super::disk_health::DiskHealth;
 use super::record::{Record, io_error};
+use super::snapshot::Snapshot;
 use crate::commit_log::CommitCallback;
 
 /// The kind of the calling thread.
@@ -26,9 +27,9 @@ pub(super) enum CallerKind {
 pub(super) enum LogTask {
     Write(Write),
     /// Rewrites the file with the same schema. It is not in the completion queue, as no proposal depends on it.
-    Compact(Version, CommitCallback),
+    Compact(Snapshot, CommitCallback),
     /// Rewrites the file with another schema. The number is that in the completion queue.
-    Convert(Version, u64),
+    Convert(Snapshot, u64),
 }
 
 pub(super) struct Write {
@@ -79,12 +80,14 @@ pub(super) struct State {
     /// Schema for new proposals: that of the file, or that of a conversion in progress.
     pub(super) schema: Arc<Schema>,
     pub(super) schema_in_file: Arc<Schema>,
+    /// The last proposals with IDs, for a compaction. Unlike the database's history it has those in flight.
+    pub(super) history: History,
     pub(super) last_failure: Option<Arc<LogError>>,
     pub(super) disk: DiskHealth,
 }
 
 impl State {
-    pub(super) fn new(schema: Arc<Schema>, file: PathBuf) -> State {
+    pub(super) fn new(schema: Arc<Schema>, history: History, file: PathBuf) -> State {
         State {
             completions: CompletionQueue::default(),
             span: Span::current(),
@@ -103,6 +106,7 @@ impl State {
             replacing: None,
             schema: schema.clone(),
             schema_in_file: schema,
+            history,
             last_failure: None,
             disk: DiskHealth::new(file),
         }

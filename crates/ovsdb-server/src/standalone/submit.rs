@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ovsdb_file::{Batch, CommitPermit, LogError, SubmitError, SyncPolicy};
 
-use super::record::{io_error, write_whole};
+use super::record::io_error;
 use super::standalone_log::StandaloneLog;
 use super::state::{CallerKind, LogTask, Replacing, State, Write};
 
@@ -141,14 +141,16 @@ impl StandaloneLog {
 
     /// Starts a compaction or a conversion. Returns it if the log does not accept it yet.
     fn begin_replacing(self: &Arc<Self>, state: &mut State, item: LogTask) -> Option<LogTask> {
-        let (version, comment, replacing) = match item {
+        let (snapshot, comment, replacing) = match item {
             LogTask::Convert(..) if state.replacing.is_some() => return Some(item),
-            LogTask::Convert(version, number) => {
-                let schema = version.schema().clone();
+            LogTask::Convert(snapshot, number) => {
+                let schema = snapshot.version.schema().clone();
                 let replacing = Replacing::Conversion(number, schema);
-                (version, "converted to another schema", replacing)
+                (snapshot, "converted to another schema", replacing)
             }
-            LogTask::Compact(version, done) => (version, "compacted", Replacing::Compaction(done)),
+            LogTask::Compact(snapshot, done) => {
+                (snapshot, "compacted", Replacing::Compaction(done))
+            }
             LogTask::Write(_) => return Some(item),
         };
         if state.replacing.is_some() {
@@ -159,9 +161,9 @@ impl StandaloneLog {
             }
             return None;
         }
-        let (itself, snapshot) = (self.clone(), version.clone());
+        let (itself, to_write) = (self.clone(), snapshot.clone());
         let begun = self.log.begin_compaction(
-            move |writer| write_whole(writer, &snapshot, comment),
+            move |writer| to_write.write(writer, comment),
             move |result| {
                 let result = result.map(|_| ()).map_err(|error| io_error(&error));
                 itself.change(|state| state.replaced(result));
@@ -179,8 +181,8 @@ impl StandaloneLog {
         // The log has failed. It reports the reason with the pending batches.
         state.log_failed = true;
         Some(match state.replacing.take()? {
-            Replacing::Compaction(done) => LogTask::Compact(version, done),
-            Replacing::Conversion(number, _) => LogTask::Convert(version, number),
+            Replacing::Compaction(done) => LogTask::Compact(snapshot, done),
+            Replacing::Conversion(number, _) => LogTask::Convert(snapshot, number),
         })
     }
 

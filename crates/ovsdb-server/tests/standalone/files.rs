@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ovsdb::Schema;
 use ovsdb_engine::convert::convert;
 use ovsdb_file::{Disk, LogError, Magic, RecordBuffer};
-use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, OpenError};
+use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, OpenError, TransactionIds};
 
 use crate::failing_disk::{FailingDisk, Switches};
 use crate::writer::{POLICIES, SCHEMA, Writer, data_in_file, options, persistent_data, schema};
@@ -157,7 +157,12 @@ fn first_fault_of_long_file_decides() {
                 OpenError::Record { offset, .. } => assert_eq!(offset, valid.len() as u64),
                 error => panic!("{count}: {error}"),
             }
-            let opened = DatabaseFile::open_with(Arc::new(Disk), &path, BadRecordPolicy::DropRest);
+            let opened = DatabaseFile::open_with(
+                Arc::new(Disk),
+                &path,
+                BadRecordPolicy::DropRest,
+                TransactionIds::Zero,
+            );
             let opened = opened.unwrap();
             assert_eq!(opened.version().row_count(), count);
             assert_eq!(opened.torn().unwrap().offset, valid.len() as u64);

@@ -7,4 +7,6 @@ mod failing_disk;
 mod files;
 mod ovsdb_compatibility;
 mod power_cut;
+mod resume;
+mod resuming_client;
 mod writer;
