@@ -128,9 +128,13 @@ impl Fleet {
         self.clients.iter().filter(is_current).count()
     }
 
-    /// Returns the server of the first zone. While the zones are current, it is the leader.
-    pub fn leader(&self) -> usize {
-        self.clients[0].redial.remote()
+    /// Returns the number of zones at each server.
+    pub fn spread(&self) -> Vec<usize> {
+        let mut counts = vec![0; self.endpoints.len()];
+        for client in &self.clients {
+            counts[client.redial.remote()] += 1;
+        }
+        counts
     }
 
     /// Runs until all zones are current, and returns whether they were before the deadline.

@@ -1,12 +1,12 @@
 //! The work that zones cause: each monitors all of `OVN_IC_Southbound` and writes its routes, as `ovn-ic` does.
 //!
 //! Simulated, as Open vSwitch's client library does it: the requests after connecting, the monitor of `_Server`, leaving
-//! a server that does not lead, a shuffled list of remotes with waits between tries, the time limit for connecting,
+//! a server whose row has no leadership or a stale index, a shuffled list of remotes with waits between tries, the time limit for connecting,
 //! probes in both directions, resuming from the last transaction, and one transaction in flight that is repeated if its
 //! connection is lost.
 //!
 //! Not simulated: the northbound database; the second connection to the southbound, with a lock, that new versions of
-//! `ovn-ic` have; leaving a server whose index is stale; the time that a zone needs to parse and apply rows; a network's
+//! `ovn-ic` have; the time that a zone needs to parse and apply rows; a network's
 //! delay and bandwidth.
 
 mod fleet;
@@ -214,7 +214,7 @@ impl Trial {
         if !self.is_guarded {
             return self.new_routes(count);
         }
-        let twin = guard::Twin::start(&self.cluster.endpoint(self.fleet.leader()))?;
+        let twin = guard::Twin::start(&self.cluster.endpoint(self.cluster.leader()?))?;
         let measured = self.new_routes(count)?;
         let refused = twin.stop()?;
         Ok(match measured.is_finished() {
@@ -228,7 +228,8 @@ impl Trial {
     fn death(&mut self) -> Result<(Measurement, Measurement)> {
         self.fleet.run_for(REST)?;
         self.note_peaks()?;
-        let (leader, before) = (self.fleet.leader(), self.fleet.received);
+        let (leader, before) = (self.cluster.leader()?, self.fleet.received);
+        let spread = self.fleet.spread();
         self.cluster.kill(leader)?;
         if self.cluster.is_standalone() {
             self.cluster.restart(leader)?;
@@ -238,7 +239,13 @@ impl Trial {
         for zone in 0..self.zones.min(ROUTES_IN_OUTAGE) {
             self.fleet.advertise(zone)?;
         }
-        let time = self.until_current()?;
+        let mut time = self.until_current()?;
+        if time.is_finished() && !self.cluster.is_standalone() {
+            let (at_leader, zones) = (spread[leader], self.zones);
+            time = time.remark(format!(
+                "{at_leader} of {zones} zones were connected to the leader's own port"
+            ));
+        }
         let bytes = match time.is_finished() {
             true => Measurement::new((self.fleet.received - before) as f64 / MIB),
             false => Measurement::unfinished(),

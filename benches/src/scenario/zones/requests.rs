@@ -44,7 +44,7 @@ pub fn probe() -> String {
 
 pub fn monitor_server() -> String {
     format!(
-        r#"{{"method":"monitor_cond","params":["_Server",["monid","_Server"],{{"Database":[{{"columns":["name","model","connected","leader","schema","cid","sid","index"]}}]}}],"id":{SERVER_ID}}}"#
+        r#"{{"method":"monitor_cond","params":["_Server",["monid","_Server"],{{"Database":[{{"columns":["name","model","connected","leader","schema","cid","index"]}}]}}],"id":{SERVER_ID}}}"#
     )
 }
 

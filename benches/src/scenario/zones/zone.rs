@@ -27,6 +27,8 @@ const DONE_BEFORE: [&str; 2] = ["duplicate uuid", "constraint violation"];
 pub struct Zone {
     /// UUID of the database's row in `_Server`.
     server_row: String,
+    /// The highest log index that a leader has shown. A server that is behind it has stale data.
+    min_index: usize,
     monitoring: bool,
     last_transaction: [u8; 36],
     /// One bit for each route that the zone has.
@@ -43,6 +45,7 @@ impl Zone {
     pub fn new() -> Self {
         Self {
             server_row: String::new(),
+            min_index: 0,
             monitoring: false,
             last_transaction: *b"00000000-0000-0000-0000-000000000000",
             routes: Vec::new(),
@@ -143,13 +146,23 @@ impl Zone {
             return Ok(false);
         };
         self.server_row.clone_from(uuid);
-        Ok(row["initial"]["leader"] == true && row["initial"]["connected"] == true)
+        let row = &row["initial"];
+        let is_leader = row["leader"] == true && row["connected"] == true;
+        let index = row["index"].as_u64().unwrap_or(0) as usize;
+        Ok(is_leader && self.accept_index(index))
     }
 
-    fn is_deposed(&self, update: &[u8]) -> Result<bool> {
+    /// Returns whether a server's index is not stale.
+    fn accept_index(&mut self, index: usize) -> bool {
+        self.min_index = self.min_index.max(index);
+        index == self.min_index
+    }
+
+    fn is_deposed(&mut self, update: &[u8]) -> Result<bool> {
         // Each commit of a cluster changes the column `index`. Those updates are too many to parse.
         if !contains(update, "false") {
-            return Ok(false);
+            let index = reply::number_after(update, b"\"index\":");
+            return Ok(index.is_some_and(|index| !self.accept_index(index)));
         }
         let update: Value = serde_json::from_slice(update)?;
         let row = &update["params"][1]["Database"][&self.server_row]["modify"];
@@ -248,6 +261,19 @@ mod tests {
         let deposed = r#"{"method":"update2","params":["m",{"Database":{"row":{"modify":{"leader":false}}}}]}"#;
         assert_eq!(end(&deposed.replace("row", "other")), None);
         assert_eq!(end(deposed), Some(End::Deposed));
+    }
+
+    #[test]
+    fn zone_leaves_a_leader_with_a_stale_index() {
+        let mut zone = Zone::new();
+        let mut end = |text: &str| receive(&mut zone, text).unwrap().1;
+        let at = |index| server_reply(true).replace("true}", &format!(r#"true,"index":{index}}}"#));
+        assert_eq!(end(&at(5)), None);
+        let commit =
+            r#"{"method":"update2","params":["m",{"Database":{"row":{"modify":{"index":6}}}}]}"#;
+        assert_eq!(end(commit), None);
+        assert_eq!(end(&at(5)), Some(End::Unsuitable));
+        assert_eq!(end(&at(6)), None);
     }
 
     #[test]
