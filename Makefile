@@ -176,7 +176,7 @@ TEST_WITH_EARLIER = set -e; tree=$$(mktemp -d); trap 'git worktree remove --forc
 
 # A cluster of the version EARLIER is upgraded node by node while clients write, and goes back.
 upgrade-test: packages build
-	@$(call TEST_WITH_EARLIER,$(EARLIER),takeover::)
+	@$(call TEST_WITH_EARLIER,$(EARLIER),takeover:: hand_over:: world::)
 	@$(call TEST_WITH_EARLIER,$(WITHOUT_GUARD),enforcement:: guard_upgrade::)
 
 # Three zones with real packets, until Ctrl-C. The program says which package is missing.

@@ -39,6 +39,14 @@ impl Authority {
         Ok(authority)
     }
 
+    /// Returns the authority that was created in a directory.
+    #[must_use]
+    pub fn at(dir: &Path) -> Self {
+        Self {
+            dir: dir.to_owned(),
+        }
+    }
+
     /// Creates a key and a certificate. `ovs-pki` adds a number to the common name.
     ///
     /// # Errors
@@ -79,7 +87,9 @@ impl Authority {
         Ok(self.keys(name))
     }
 
-    fn keys(&self, name: &str) -> Keys {
+    /// Returns the files of a certificate that was issued.
+    #[must_use]
+    pub fn keys(&self, name: &str) -> Keys {
         Keys {
             key: self.dir.join(format!("{name}-privkey.pem")),
             certificate: self.dir.join(format!("{name}-cert.pem")),

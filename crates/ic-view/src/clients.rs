@@ -39,6 +39,8 @@ pub struct Session {
     pub side: Side,
     /// See [`crate::input::Origin::host`].
     pub host: String,
+    /// The host of the follower that has handed it over. `None` if the client has connected to this server.
+    pub via: Option<String>,
     pub since: Timestamp,
     /// The zones whose rules of the guard name its address or certificate. Empty if no rule does.
     pub zones: Vec<String>,
@@ -114,6 +116,8 @@ pub struct RejectedSession {
 pub struct HostVisits {
     pub side: Side,
     pub host: String,
+    /// The member's host. Empty if it is of version 0.1.0.
+    pub member: String,
     /// Whether the member is the database's leader.
     pub is_at_leader: bool,
     /// Number of sessions in the latest series that left without reading rows.

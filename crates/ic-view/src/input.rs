@@ -306,6 +306,9 @@ pub struct Sighting {
     /// The zone's name. Empty for an open session of an `ovn-ic` that has not written for any zone.
     pub zone: String,
     pub host: String,
+    /// The host of the follower that has handed its open session over, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub via: Option<String>,
     /// For a session without a zone: the zones whose rules of the guard name it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rule_zones: Vec<String>,

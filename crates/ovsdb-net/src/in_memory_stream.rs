@@ -1,4 +1,4 @@
-//! An in-memory connection for simulated clients.
+//! An in-memory connection for simulations.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read};
@@ -8,10 +8,10 @@ use std::task::{Context, Poll, Waker, ready};
 use parking_lot::Mutex;
 use tokio::io::{Interest, Ready};
 
-/// Capacity of each direction in bytes. When it is full, writes return `WouldBlock`.
+/// Default capacity of each direction in bytes.
 const CAPACITY: usize = 64 << 10;
 
-/// One end of a connection. Dropping it closes the connection. One task may wait for each end.
+/// One end of a connection. Dropping it closes the connection. One task may read from each end, and one may write.
 #[derive(Debug)]
 pub struct InMemoryStream {
     incoming: Arc<Mutex<Buffer>>,
@@ -22,7 +22,9 @@ pub struct InMemoryStream {
 #[derive(Debug, Default)]
 struct Buffer {
     bytes: VecDeque<u8>,
-    /// Whether one of the ends was dropped. What was written before can still be read.
+    /// Capacity in bytes. When it is reached, writes return `WouldBlock`.
+    capacity: usize,
+    /// Whether one of the ends was dropped, or the writer has shut down. What was written before can still be read.
     closed: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
@@ -31,7 +33,17 @@ struct Buffer {
 impl InMemoryStream {
     /// Returns both ends of a new connection.
     pub fn pair() -> (InMemoryStream, InMemoryStream) {
-        let (there, back) = (Arc::default(), Arc::default());
+        InMemoryStream::pair_with_capacity(CAPACITY)
+    }
+
+    /// Returns both ends of a new connection that holds this number of bytes in each direction.
+    pub fn pair_with_capacity(capacity: usize) -> (InMemoryStream, InMemoryStream) {
+        let [there, back] = [(); 2].map(|()| {
+            Arc::new(Mutex::new(Buffer {
+                capacity,
+                ..Buffer::default()
+            }))
+        });
         let near = InMemoryStream {
             incoming: Arc::clone(&back),
             outgoing: Arc::clone(&there),
@@ -43,7 +55,12 @@ impl InMemoryStream {
         (near, far)
     }
 
-    /// Returns whether the other end was dropped.
+    /// Closes the sending side.
+    pub fn shut_down(&self) {
+        close(&self.outgoing);
+    }
+
+    /// Returns whether the other end has closed at least its sending side.
     pub fn is_closed(&self) -> bool {
         self.incoming.lock().closed
     }
@@ -65,7 +82,7 @@ impl InMemoryStream {
         }
         if interest.is_writable() {
             let mut outgoing = self.outgoing.lock();
-            if outgoing.closed || outgoing.bytes.len() < CAPACITY {
+            if outgoing.closed || outgoing.bytes.len() < outgoing.capacity {
                 ready |= Ready::WRITABLE;
             } else {
                 outgoing.writer = Some(context.waker().clone());
@@ -96,7 +113,7 @@ impl InMemoryStream {
         if outgoing.closed {
             return Err(ErrorKind::BrokenPipe.into());
         }
-        let count = bytes.len().min(CAPACITY - outgoing.bytes.len());
+        let count = bytes.len().min(outgoing.capacity - outgoing.bytes.len());
         if count == 0 && !bytes.is_empty() {
             return Err(ErrorKind::WouldBlock.into());
         }
@@ -128,15 +145,18 @@ impl InMemoryStream {
     }
 }
 
+fn close(buffer: &Mutex<Buffer>) {
+    let mut buffer = buffer.lock();
+    buffer.closed = true;
+    let wakers = [buffer.reader.take(), buffer.writer.take()];
+    drop(buffer);
+    wakers.into_iter().flatten().for_each(Waker::wake);
+}
+
 impl Drop for InMemoryStream {
     fn drop(&mut self) {
-        for buffer in [&self.incoming, &self.outgoing] {
-            let mut buffer = buffer.lock();
-            buffer.closed = true;
-            let wakers = [buffer.reader.take(), buffer.writer.take()];
-            drop(buffer);
-            wakers.into_iter().flatten().for_each(Waker::wake);
-        }
+        close(&self.incoming);
+        close(&self.outgoing);
     }
 }
 

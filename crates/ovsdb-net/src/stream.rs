@@ -1,10 +1,11 @@
 //! A connection over TCP, TLS, a Unix socket or memory, as one type.
 
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
@@ -91,6 +92,27 @@ impl Stream {
         let mut polled = [PollFd::new(&socket, PollFlags::RDHUP)];
         let at_once = Timespec::default();
         retry_on_intr(|| poll(&mut polled, Some(&at_once))).is_ok_and(|ready| ready > 0)
+    }
+
+    /// Closes the sending side, after what was written. An error means that the connection has ended already.
+    pub fn shut_down(&self) {
+        let socket = match self {
+            Stream::Tcp(stream) => SockRef::from(stream),
+            Stream::Unix(stream) => SockRef::from(stream),
+            Stream::Tls(stream) => {
+                stream.send_close_notify();
+                SockRef::from(stream.tcp())
+            }
+            Stream::InMemory(stream) => return stream.shut_down(),
+        };
+        let _ = socket.shutdown(Shutdown::Write);
+    }
+
+    /// Resets the connection. The kernel would otherwise keep trying to deliver what the peer has not acknowledged.
+    pub fn abort(self) {
+        if let Some(stream) = self.tcp() {
+            let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+        }
     }
 
     /// Waits until the stream is ready for one of `interest`.
@@ -195,7 +217,10 @@ impl AsyncWrite for Stream {
             Stream::Tcp(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
-            Stream::InMemory(_) => Poll::Ready(Ok(())),
+            Stream::InMemory(stream) => {
+                stream.shut_down();
+                Poll::Ready(Ok(()))
+            }
         }
     }
 }

@@ -13,10 +13,9 @@ use crate::admission::MAX_PENDING_CONNECTIONS;
 use crate::listener::Listener;
 use crate::locks::SessionId;
 use crate::mailbox::Mailbox;
-use crate::policy::Peer;
 use crate::remote_context::{RemoteContext, RemoteLookup};
 use crate::service::Service;
-use crate::session;
+use crate::session::{self, Introduction};
 
 impl Service {
     /// Accepts clients until the listener fails. `remotes` returns the remote of each connection. Cancelling
@@ -77,11 +76,20 @@ impl Service {
         remote: &Arc<RemoteContext>,
         descriptor: Option<ClientDescriptor>,
     ) -> (SessionId, JoinHandle<()>) {
+        let introduction = Introduction::of(&connection);
+        self.begin_introduced(connection, introduction, remote, descriptor)
+    }
+
+    /// Does the same for a client that may be another one than the other end of the connection.
+    pub(crate) fn begin_introduced(
+        self: &Arc<Self>,
+        connection: Connection,
+        introduction: Introduction,
+        remote: &Arc<RemoteContext>,
+        descriptor: Option<ClientDescriptor>,
+    ) -> (SessionId, JoinHandle<()>) {
         let mailbox = Mailbox::new(&self.memory, &connection.peer, &self.span);
-        let peer = self
-            .policy()
-            .and_then(|_| Peer::of(&connection))
-            .map(Arc::new);
+        let peer = self.policy().and(introduction.peer.clone()).map(Arc::new);
         let (id, overflow_runtime) = self.enter(mailbox.clone(), remote.clone(), peer);
         let remote = Arc::clone(remote);
         let service = self.clone();
@@ -95,7 +103,9 @@ impl Service {
                 Ok(connection)
             };
             match connection {
-                Ok(connection) => session::run(service, connection, id, mailbox, remote).await,
+                Ok(connection) => {
+                    session::run(service, connection, introduction, id, mailbox, remote).await
+                }
                 Err(error) => {
                     tracing::warn!(parent: &service.span, "session failed to start on the overflow runtime: {error}");
                     service.leave(id);

@@ -14,6 +14,7 @@ pub mod database;
 pub mod database_handles;
 pub mod dial;
 pub mod file_form;
+pub mod hand_over;
 mod host_check;
 pub mod job;
 pub mod listener;

@@ -22,6 +22,7 @@ use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::{CommitLog, InMemoryLog};
 use crate::counters::ServiceCounters;
 use crate::database::Database;
+use crate::hand_over::HandOver;
 use crate::locks::{LockTable, SessionId};
 use crate::mailbox::{CONVERSION, Mailbox, SessionEvent};
 use crate::memory::{Account, ClientMemory, Reservation};
@@ -34,6 +35,7 @@ use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
 
 pub use clients::{ClientSession, LOCAL_SOCKET, client_host};
+pub(crate) use first_reply::LEADER_TIMEOUT;
 
 /// Updates a row of `_Server`.
 pub(crate) type Refresher = Arc<dyn Fn() + Send + Sync>;
@@ -80,6 +82,8 @@ pub struct Service {
     leaderless: watch::Sender<BTreeSet<String>>,
     /// Whether new clients wait for a member that starts.
     is_starting: watch::Sender<bool>,
+    /// The member that hands sessions over to its leader, if any.
+    pub(crate) hand_over: Mutex<Option<Arc<HandOver>>>,
     pub(crate) memory: Arc<ClientMemory>,
     /// Account for the memory that sessions share.
     shared_account: Arc<Account>,
@@ -133,6 +137,7 @@ impl Service {
             emptied: Notify::new(),
             leaderless: watch::Sender::default(),
             is_starting: watch::Sender::default(),
+            hand_over: Mutex::default(),
             memory,
             shared_account,
             drop_log_limit: LogRateLimiter::new(),

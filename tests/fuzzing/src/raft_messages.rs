@@ -1,8 +1,14 @@
 //! Parses the messages between members of a cluster.
 
+use std::time::Instant;
+
 use bytes::Bytes;
+use ovsdb_net::probe::Probe;
 use ovsdb_raft::database_snapshot::apply;
+use ovsdb_raft::wire::extension::HAND_OVER;
 use ovsdb_raft::wire::{Address, Announcement, Body, Message};
+use ovsdb_server::hand_over::VouchedClient;
+use ovsdb_server::service::{LOCAL_SOCKET, client_host};
 
 use crate::sample_database::version;
 
@@ -30,7 +36,27 @@ pub fn run(data: &[u8]) {
         Body::ExecuteCommandRequest(request) => {
             let _ = apply(Some(&version()), &request.data, request.result);
         }
+        Body::Extension(extension) if extension.kind == HAND_OVER => check_client(&extension.data),
         _ => {}
+    }
+}
+
+/// Checks that the leader gets the client that a follower describes, and that only one without an address is local.
+fn check_client(json: &[u8]) {
+    if let Ok(client) = VouchedClient::parse(json) {
+        assert_eq!(
+            VouchedClient::parse(&client.to_json()).ok().as_ref(),
+            Some(&client)
+        );
+        assert_eq!(
+            client.peer().is_none(),
+            client_host(&client.name()) == LOCAL_SOCKET
+        );
+        let _ = Probe::new(
+            client.options().probe_interval.unwrap_or_default(),
+            Instant::now(),
+        )
+        .next_deadline();
     }
 }
 

@@ -13,8 +13,8 @@ use ovsdb_raft::file::{ClusterFile, Identity, NewLogFile};
 use ovsdb_raft::node::NodeConfig;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::status::{MemberState, MemberStatus};
-use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, GUARD, PRE_VOTE};
-use ovsdb_raft::wire::{Announcement, transport};
+use ovsdb_raft::wire::extension::{GUARD, HAND_OVER};
+use ovsdb_raft::wire::transport;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
@@ -151,15 +151,17 @@ impl Member {
             network: Some(network),
             ..transport::TransportConfig::default()
         };
+        let mut announcement = match self.has_guard {
+            true => guard::announcement(),
+            false => ClusteredDatabase::announcement(),
+        };
+        announcement.features.insert(HAND_OVER.to_owned());
         let settings = NodeConfig {
             db: format!("{DATABASE}-{}", self.number),
             listen: vec![std::net::SocketAddr::from(([127, 0, 0, 1], 1)).into()],
             wire,
             log: Options::default(),
-            announcement: match self.has_guard {
-                true => guard::announcement(),
-                false => Announcement::new([EXTENSION_MESSAGES, PRE_VOTE]),
-            },
+            announcement,
         };
         self.starts += 1;
         let (fs, path) = (self.disk.mount(), self.path.clone());

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_net::address::Address;
+use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::Stream;
 use ovsdb_raft::wire::transport::{Connecting, Incoming, ListenAddress, Network};
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, ReadHalf, WriteHalf, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -46,7 +48,7 @@ pub struct ProcessLifetime {
 #[derive(Debug)]
 struct Port {
     member: usize,
-    incoming: mpsc::UnboundedSender<(DuplexStream, String)>,
+    incoming: mpsc::UnboundedSender<(Stream, String)>,
     lifetime: ProcessLifetime,
 }
 
@@ -202,7 +204,7 @@ impl SimulatedNetwork {
         &self,
         (from, to): (usize, usize),
         bytes: &[u8],
-        write: &mut WriteHalf<DuplexStream>,
+        write: &mut WriteHalf<Stream>,
     ) -> io::Result<()> {
         let bandwidth = self.state.lock().bandwidth;
         for packet in bytes.chunks(bandwidth.map_or(usize::MAX, |_| PACKET_SIZE)) {
@@ -240,8 +242,8 @@ impl SimulatedNetwork {
     async fn transfer(
         self,
         direction: Direction,
-        read: &mut ReadHalf<DuplexStream>,
-        write: &mut WriteHalf<DuplexStream>,
+        read: &mut ReadHalf<Stream>,
+        write: &mut WriteHalf<Stream>,
     ) {
         let (sender, mut receiver) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
         let (from, to) = (direction.from, direction.to);
@@ -324,7 +326,7 @@ impl ProcessLifetime {
 }
 
 impl MemberNetwork {
-    async fn connect_to(self, address: String) -> io::Result<DuplexStream> {
+    async fn connect_to(self, address: String) -> io::Result<Stream> {
         let network = &self.network;
         let (to, number, max) = self.attempt(&address)?;
         let purpose = [self.member as u64, to as u64, number, u64::MAX];
@@ -352,12 +354,12 @@ impl MemberNetwork {
         Ok((to, *number, state.max_delay))
     }
 
-    fn establish(&self, address: &str, number: u64) -> io::Result<DuplexStream> {
+    fn establish(&self, address: &str, number: u64) -> io::Result<Stream> {
         let mut state = self.network.state.lock();
         let port = state.ports.get(address);
         let port = port.ok_or(ErrorKind::ConnectionRefused)?;
         let (to, receiver, incoming) = (port.member, port.lifetime.clone(), port.incoming.clone());
-        let ((own_end, near), (peer_end, far)) = (duplex(BUFFER_SIZE), duplex(BUFFER_SIZE));
+        let ((own_end, near), (peer_end, far)) = (stream_pair(), stream_pair());
         if self.lifetime.has_ended()
             || receiver.has_ended()
             || incoming.send((peer_end, self.address.clone())).is_err()
@@ -408,6 +410,11 @@ impl MemberNetwork {
         });
         Ok(own_end)
     }
+}
+
+fn stream_pair() -> (Stream, Stream) {
+    let (near, far) = InMemoryStream::pair_with_capacity(BUFFER_SIZE);
+    (Stream::InMemory(near), Stream::InMemory(far))
 }
 
 impl Network for MemberNetwork {

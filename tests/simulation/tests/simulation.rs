@@ -48,6 +48,7 @@ fn transactions_of_closed_connections_do_not_return() {
     for event in [
         "transactions that a tool gave up",
         "connections closed at a paused member",
+        "sessions handed over",
     ] {
         assert!(tally.contains_key(event), "no {event}: {tally:?}");
     }

@@ -41,7 +41,7 @@ impl Target {
             .iter()
             .find(own)
             .context("no line for the member itself")?;
-        let address = address.strip_prefix("tcp:").context("a TCP address")?;
+        let address = address.split_once(':').context("an address")?.1;
         let id = cluster
             .node(number)
             .control(side, "cluster/cid", &[side.database()])?;

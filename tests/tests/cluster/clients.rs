@@ -26,7 +26,7 @@ fn select(client: &mut Client, column: &str) -> Result<Value> {
 }
 
 /// Waits until each thread has stopped. On a busy machine they still serve clients for a moment after the signal.
-fn wait_until_stopped(pids: &[u32]) -> Result<()> {
+pub fn wait_until_stopped(pids: &[u32]) -> Result<()> {
     wait_for("stopped threads", Duration::from_secs(30), || {
         for pid in pids {
             for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {

@@ -16,6 +16,7 @@ mod five;
 mod founding;
 mod greedy;
 mod guard_upgrade;
+mod hand_over;
 mod ipv6;
 mod lost_reply;
 mod membership;

@@ -114,3 +114,31 @@ fn zones_converge_after_cluster_faults() -> Result<()> {
         Ok(())
     })
 }
+
+/// Replaces the program of one node after the other, and goes back. Each replacement is a fault for the zones.
+fn zones_stay_current_in_an_upgrade_from(old: Kind) -> Result<()> {
+    run(&Options::three(old, Wiring::Loopback), |cluster| {
+        let cell = RefCell::new(cluster);
+        let mut shared = Shared(&cell);
+        let steps = [Kind::OvnIcDb, old]
+            .into_iter()
+            .flat_map(|kind| [0, 1, 2].map(|node| (node, kind)));
+        let replace = |(node, kind)| Fault {
+            name: "another program on a node",
+            inflict: Box::new(move |_| {
+                let cluster = &mut *shared.0.borrow_mut();
+                cluster.node_mut(node).stop()?;
+                cluster.start_as(node, kind)?;
+                wait_until_whole(cluster)
+            }),
+        };
+        let mut faults: Vec<_> = steps.map(replace).collect();
+        world::run_faults(&mut shared, &mut faults).map(drop)
+    })
+}
+
+#[test]
+#[ignore = "needs the program of an earlier version: make upgrade-test"]
+fn zones_stay_current_in_an_upgrade_and_back() -> Result<()> {
+    zones_stay_current_in_an_upgrade_from(Kind::EarlierOvnIcDb)
+}

@@ -30,7 +30,8 @@ use ovsdb_net::address::Transport;
 use ovsdb_net::tls::{SharedTls, Tls};
 use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
 use ovsdb_raft::node::{self, JoinConnections};
-use ovsdb_raft::wire::transport;
+use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
@@ -60,6 +61,8 @@ pub struct ClusterMember {
     path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     cluster: Option<ClusterSettings>,
+    /// What the member announces, without facts.
+    features: Announcement,
     schemas: Arc<Schemas>,
     switches: DesiredSwitches,
     switch_interval: Duration,
@@ -90,7 +93,10 @@ impl ClusterMember {
         context: Arc<ServerContext>,
         host: Arc<dyn Host>,
     ) -> Self {
+        let mut features = crate::guard::announcement();
+        (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         ClusterMember {
+            features,
             database,
             path: directories.database(database),
             cluster: settings.cluster.clone(),
@@ -212,7 +218,7 @@ impl ClusterMember {
             server: local_file.candidate_id(),
             file: local_file.state(),
             remotes: local_file.remotes(),
-            announcement: self.schemas.announce(crate::guard::announcement()),
+            announcement: self.schemas.announce(self.features.clone()),
             transport: self.transport_config(cluster.nodes.own),
         })?)
     }
@@ -237,6 +243,7 @@ impl ClusterMember {
             database: self.database,
             path: self.path.clone(),
             cluster: self.cluster.clone(),
+            features: self.features.clone(),
             switches: self.switches.clone(),
             schemas: Arc::clone(&self.schemas),
             client_port: self.client_port,
@@ -378,7 +385,7 @@ impl ClusterMember {
             listen: vec![SocketAddr::new(ip, port).into()],
             wire: self.transport_config(ip),
             log: ovsdb_file::Options::default(),
-            announcement: self.schemas.announce(crate::guard::announcement()),
+            announcement: self.schemas.announce(self.features.clone()),
         })
     }
 

@@ -23,6 +23,9 @@ pub struct RunFlags {
     /// Election timer of a cluster that this node creates [default: 1000]
     #[arg(long, value_name = "MILLISECONDS")]
     pub election_timer: Option<String>,
+    /// As a follower, hand the sessions of ovn-ic and OVN's tools over to the leader [default: true]
+    #[arg(long, value_name = "true|false")]
+    pub hand_over: Option<String>,
     /// Addresses to listen on for clients [default: all addresses of this host]
     #[arg(long, value_name = "ADDRESS,...")]
     pub listen: Option<String>,

@@ -55,6 +55,8 @@ pub struct Settings {
     listen_source: &'static str,
     /// The cluster settings, or `None` for a standalone server.
     pub cluster: Option<ClusterSettings>,
+    /// Whether a member hands sessions over to the leader, and takes those of followers.
+    pub hand_over: bool,
     /// The TLS settings, or `None` without `ENABLE_SSL=true`.
     pub tls: Option<TlsSettings>,
     /// What the rows of the databases decide about TLS.
@@ -147,6 +149,7 @@ impl Settings {
                 seconds => seconds,
             },
         };
+        let hand_over = sources.either("--hand-over", &flags.hand_over, "OVN_IC_DB_HAND_OVER")?;
         let pod = PodSettings::resolve(&sources, &mut warnings)?;
         Ok(Settings {
             nb_port,
@@ -154,6 +157,7 @@ impl Settings {
             listen,
             listen_source,
             cluster,
+            hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,
             tls,
             row_authority: RowAuthority::resolve(flags, &sources)?,
             durability: match durability {

@@ -129,6 +129,7 @@ fn describe(
             first: time_of(now, rejection.first),
             last: time_of(now, rejection.last),
         }),
+        via: behavior.via.clone(),
         host: session.host,
     }
 }

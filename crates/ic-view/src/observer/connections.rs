@@ -120,6 +120,9 @@ impl Observer {
         self.shortages.extend(worsened);
         let missed = identified_as_missing(zones, &census, &former);
         let pasts = pasts(sightings);
+        let mut databases = self.members.databases(now).into_iter();
+        let southbound = databases.find(|it| Side::Southbound.is_named(&it.name));
+        let leader = southbound.and_then(|database| database.leader);
         let counted = census.counted.iter();
         let counted: Vec<_> = counted.map(|it| (it.hosts(), it.since())).collect();
         let observations = zones.iter().zip(census.locations).enumerate();
@@ -127,21 +130,25 @@ impl Observer {
             let name = zone.name.as_str();
             let past = pasts.get(name);
             let first = past.and_then(|past| past.since).unwrap_or(Timestamp::MAX);
-            let connected = |evidence, hosts, since: Timestamp| Observation::Connected {
-                evidence,
-                hosts,
-                since: since.min(first),
-                lacks_northbound: unreached.zones.contains(&index),
-            };
+            let connected =
+                |evidence, hosts, via: Option<_>, since: Timestamp| Observation::Connected {
+                    evidence,
+                    hosts,
+                    via,
+                    member: via.or(leader.as_deref()),
+                    since: since.min(first),
+                    lacks_northbound: unreached.zones.contains(&index),
+                };
             let observation = match location {
                 Location::Open {
                     host,
+                    via,
                     since,
                     evidence,
-                } => connected(evidence, vec![host], since),
+                } => connected(evidence, vec![host], via, since),
                 Location::Counted(group) => {
                     let (hosts, since) = counted[group].clone();
-                    connected(Evidence::Count, hosts, since)
+                    connected(Evidence::Count, hosts, None, since)
                 }
                 Location::Ambiguous => Observation::Ambiguous,
                 Location::Ended { possible_hosts } => {

@@ -114,6 +114,7 @@ impl Contests {
                     let written = sighting.written.as_deref().cloned();
                     let writer = Writer {
                         host: sighting.host.clone(),
+                        via: sighting.via.clone(),
                         since: sighting.connected_since,
                         connected: sighting.connected_since.is_some(),
                         ..written.unwrap_or_default()

@@ -39,6 +39,8 @@ pub enum Location<'a> {
     /// A session is known to be its.
     Open {
         host: &'a str,
+        /// See [`Sighting::via`].
+        via: Option<&'a str>,
         since: Timestamp,
         evidence: Evidence,
     },
@@ -118,6 +120,7 @@ pub fn locate<'a>(now: Timestamp, zones: &[KnownZone], sightings: &'a [Sighting]
 fn open(session: &Sighting, evidence: Evidence) -> Location<'_> {
     Location::Open {
         host: &session.host,
+        via: session.via.as_deref(),
         since: session.connected_since.unwrap_or_default(),
         evidence,
     }

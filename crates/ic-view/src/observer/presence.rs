@@ -38,6 +38,10 @@ pub struct ZonePresence {
     pub evidence: Option<Evidence>,
     /// The hosts that its `ovn-ic` is known to have run on, the latest first.
     pub hosts: Vec<String>,
+    /// The follower that hands its session over, if any.
+    pub via: Option<String>,
+    /// The members that it has connected to since startup, as far as known.
+    pub members: Vec<String>,
     /// The hosts of the sessions that it was counted with, since a session was last known to be its.
     pub counted_hosts: Vec<String>,
     /// While it is not connected: the hosts of sessions that may be its.
@@ -67,6 +71,10 @@ pub enum Observation<'a> {
         evidence: Evidence,
         /// The host of its session, or those of all sessions that it is counted with.
         hosts: Vec<&'a str>,
+        /// The follower that hands its session over, if any.
+        via: Option<&'a str>,
+        /// The member that it has connected to: that follower, or else the leader.
+        member: Option<&'a str>,
         /// When its session began, or the zone was connected for the first time before short interruptions.
         since: Timestamp,
         lacks_northbound: bool,
@@ -216,7 +224,7 @@ impl ZonePresence {
     }
 
     fn clear_details(&mut self) {
-        self.evidence = None;
+        (self.evidence, self.via) = (None, None);
         self.possible_hosts.clear();
         (self.without_northbound, self.northbound_lost) = (None, None);
     }
@@ -235,6 +243,8 @@ impl ZonePresence {
             Observation::Connected {
                 evidence,
                 hosts,
+                via,
+                member,
                 since,
                 lacks_northbound,
             } => {
@@ -242,7 +252,13 @@ impl ZonePresence {
                 self.connect(now, host.copied(), since, visible_since, report);
                 if host.is_none() {
                     self.counted_hosts = owned(&hosts);
+                } else if let Some(member) =
+                    member.filter(|it| !self.members.iter().any(|known| known == it))
+                {
+                    self.members.truncate(MAX_HOSTS - 1);
+                    self.members.insert(0, member.to_owned());
                 }
+                self.via = via.map(str::to_owned);
                 self.without_northbound = without_northbound.or(Some(now));
                 self.without_northbound.take_if(|_| !lacks_northbound);
                 let is_long = |since: &Timestamp| now.saturating_sub(*since) >= MAX_INTERRUPTION;

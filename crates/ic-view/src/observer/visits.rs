@@ -1,6 +1,6 @@
 //! Clients that connect and leave at once, again and again.
 //!
-//! OVN's programs read a member's role and log index first. They leave a follower to look for the leader. They leave the
+//! OVN's programs read a member's role and log index first. They leave a follower that cannot hand them over. They leave the
 //! leader if they have seen a higher index before, which means that its data is older than theirs, or if they look for
 //! the other database at this port. The server cannot tell these two apart.
 
@@ -87,7 +87,7 @@ impl Visits {
                 .iter()
                 .filter(|it| it.side == side && it.time >= settled)
             {
-                self.count(visit, is_at_leader, memory);
+                self.count(visit, own, is_at_leader, memory);
             }
             self.hosts.retain(|(other, _), visits| {
                 let last = visits.last.max(visits.stayed.unwrap_or(0));
@@ -96,7 +96,7 @@ impl Visits {
         }
     }
 
-    fn count(&mut self, visit: &Visit, is_at_leader: bool, memory: u64) {
+    fn count(&mut self, visit: &Visit, own: &str, is_at_leader: bool, memory: u64) {
         let key = (visit.side, visit.host.clone());
         if self.hosts.len() >= MAX_HOSTS && !self.hosts.contains_key(&key) {
             return;
@@ -104,6 +104,7 @@ impl Visits {
         let visits = self.hosts.entry(key).or_insert_with(|| HostVisits {
             side: visit.side,
             host: visit.host.clone(),
+            member: own.to_owned(),
             is_at_leader,
             ..HostVisits::default()
         });
@@ -139,6 +140,8 @@ pub fn issues<'a>(
         hosts.entry(key).or_default().push(visits);
     }
     let mut causes: BTreeMap<Cause, (BTreeSet<&str>, BTreeSet<Side>)> = BTreeMap::new();
+    // How often each member is reached by a host that finds no leader.
+    let mut reached: BTreeMap<&str, usize> = BTreeMap::new();
     for ((side, host), visits) in hosts {
         if let Some((_, database)) = databases.iter().find(|(other, _)| *other == side)
             && let Some(cause) = cause(now, &visits, round(database))
@@ -146,8 +149,14 @@ pub fn issues<'a>(
             let (hosts, sides) = causes.entry(cause).or_default();
             hosts.insert(host);
             sides.insert(side);
+            for visits in visits.iter().filter(|_| cause == Cause::FollowerOnly) {
+                *reached.entry(&visits.member).or_default() += 1;
+            }
         }
     }
+    reached.remove("");
+    let reached = reached.into_iter().max_by_key(|(_, count)| *count);
+    let reached = reached.map_or("MEMBER", |(member, _)| member);
     let issue = |(cause, (hosts, sides)): (Cause, (BTreeSet<&str>, BTreeSet<Side>))| {
         let zones: Vec<&Zone> = zones.iter().filter(|zone| runs_at(zone, &hosts)).collect();
         let hosts: Vec<String> = hosts.into_iter().map(str::to_owned).collect();
@@ -160,7 +169,7 @@ pub fn issues<'a>(
         let platform = Platform::common(zones.iter().map(|zone| zone.platform));
         let mut issue = match cause {
             Cause::StaleData => stale_data(clients, &databases, platform),
-            Cause::FollowerOnly => follower_only(clients, &databases, platform, members),
+            Cause::FollowerOnly => follower_only(clients, &databases, platform, members, reached),
         };
         let names = zones.iter().map(|zone| Subject::Zone(zone.name.clone()));
         issue.subjects = names.collect();
@@ -224,7 +233,14 @@ fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
     issue
 }
 
-fn follower_only(clients: Text, databases: &str, platform: Platform, members: &[String]) -> Issue {
+/// Returns the finding about clients that are not handed over. `reached` is a member that they connect to.
+fn follower_only(
+    clients: Text,
+    databases: &str,
+    platform: Platform,
+    members: &[String],
+    reached: &str,
+) -> Issue {
     let what = clients.plain(" reach only followers, not the leader");
     let setting = platform.remedy(
         Text::from("Set ")
@@ -236,14 +252,19 @@ fn follower_only(clients: Text, databases: &str, platform: Platform, members: &[
             .code("--ic-sb-db")
             .plain(" of ovn-ic."),
     );
-    let remedy = Text::from("Give them the addresses of all members, and open the ports to them. ");
+    let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
+    let remedy = Text::from("Until the next election, let a member that they reach lead: ")
+        .code(&transfer)
+        .plain(". Then let all members hand sessions over: upgrade them, and unset ")
+        .code("OVN_IC_DB_HAND_OVER")
+        .plain(". Or give the clients the addresses of all members, and open the ports to them. ");
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy.append(setting));
     issue.effect =
         Text::from("An ovn-ic works only with the leader, so its zone learns no changes.");
     issue.evidence = Text::new().plain(format!(
-        "They leave followers of {databases} as soon as they have read their role, again and again, and never \
-         connect to the leader."
+        "They leave followers of {databases} as soon as they have read their role, again and again, and are not \
+         handed over to the leader. A follower that tries and fails logs why."
     ));
     let edit = "kubectl -n kube-system edit cm ovn-ic-config  # ic-db-host";
     let show = "ps -o args= -C ovn-ic  # the addresses that it has";
@@ -251,7 +272,10 @@ fn follower_only(clients: Text, databases: &str, platform: Platform, members: &[
         Command::new("the zone", edit),
         Command::new("the zone", show),
     );
-    issue.commands = platform.commands([kube_ovn], [other]);
+    issue.commands = vec![Command::new("any node", transfer)];
+    issue
+        .commands
+        .extend(platform.commands([kube_ovn], [other]));
     issue.grace = REPORT_DELAY;
     issue
 }

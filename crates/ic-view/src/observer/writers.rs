@@ -114,11 +114,12 @@ impl Writers {
                 if let Some(session) = open.get(&record.session) {
                     record.is_listed = true;
                     sighting.connected_since = Some(session.since);
+                    sighting.via.clone_from(&session.via);
                     let claim = claims.get(&record.session);
                     return claim.is_none_or(|(claimed, _)| claimed == zone);
                 }
                 if sighting.connected_since.take().is_some() {
-                    sighting.disconnected = Some(now);
+                    (sighting.disconnected, sighting.via) = (Some(now), None);
                 }
                 record.is_listed || now.saturating_sub(sighting.last_write) <= MAX_UNLISTED
             });
@@ -164,6 +165,7 @@ impl Writers {
         });
         let quiet = quiet.map(|session| Sighting {
             host: session.host.clone(),
+            via: session.via.clone(),
             rule_zones: match session.zones.len() {
                 0..=MAX_RULE_ZONES => session.zones.clone(),
                 _ => Vec::new(),

@@ -102,6 +102,8 @@ impl ZoneList {
 fn writer(presence: &ZonePresence) -> Option<Writer> {
     Some(Writer {
         host: presence.host()?.to_owned(),
+        via: presence.via.clone(),
+        members: presence.members.clone(),
         since: presence.since,
         connected: presence.evidence.is_some_and(|it| it != Evidence::Count),
         ..Writer::default()

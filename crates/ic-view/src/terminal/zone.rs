@@ -76,7 +76,7 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
     if let [] | [_] = zone.writers.as_slice() {
         let writer = match (zone.writers.first(), zone.connection) {
             (None, _) => "unknown".to_owned(),
-            (Some(writer), Connection::Connected { .. }) if writer.connected => line(&writer.host),
+            (Some(writer), Connection::Connected { .. }) if writer.connected => origin(writer),
             (Some(writer), _) => format!("last from {}", line(&writer.host)),
         };
         let subnets: Vec<String> = subnets(zone);
@@ -106,6 +106,14 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
     }
 }
 
+/// Returns the host of a connected writer, and the member in between.
+fn origin(writer: &Writer) -> String {
+    match &writer.via {
+        Some(via) => format!("{} through {}", line(&writer.host), line(via)),
+        None => line(&writer.host),
+    }
+}
+
 fn cluster_facts(writer: &Writer, now: Timestamp) -> Facts {
     let host = match writer {
         Writer {
@@ -113,8 +121,8 @@ fn cluster_facts(writer: &Writer, now: Timestamp) -> Facts {
         } => format!("{}, not connected", line(&writer.host)),
         Writer {
             since: Some(since), ..
-        } => format!("{}, for {}", line(&writer.host), age(now, *since)),
-        Writer { since: None, .. } => line(&writer.host),
+        } => format!("{}, for {}", origin(writer), age(now, *since)),
+        Writer { since: None, .. } => origin(writer),
     };
     facts(
         host,

@@ -275,6 +275,10 @@ pub enum Connection {
 pub struct Writer {
     /// Its address; `local socket` for a client on a Unix socket.
     pub host: String,
+    /// The follower that hands its session over to the leader. `None` if there is none.
+    pub via: Option<String>,
+    /// The members that it is known to have connected to, since this server's startup.
+    pub members: Vec<String>,
     /// When its session began.
     pub since: Option<Timestamp>,
     /// Whether its session is open.

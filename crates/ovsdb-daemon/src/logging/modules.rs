@@ -59,6 +59,7 @@ const MODULE_OF_PATH: &[(&str, &str)] = &[
     ("ovsdb_server::admission", "stream_ssl"),
     ("ovsdb_server::clustered", "raft"),
     ("ovsdb_server::database_handles", DEFAULT_MODULE),
+    ("ovsdb_server::hand_over", "ovsdb_jsonrpc_server"),
     ("ovsdb_server::listener", "ovsdb_jsonrpc_server"),
     ("ovsdb_server::monitors", "ovsdb_monitor"),
     ("ovsdb_server::remotes", "ovsdb_jsonrpc_server"),

@@ -189,7 +189,7 @@ impl TlsSocket {
         })
     }
 
-    fn send_close_notify(&self) {
+    pub(crate) fn send_close_notify(&self) {
         let mut state = self.state.lock();
         state.connection.send_close_notify();
         let _ = state.flush(&self.socket);

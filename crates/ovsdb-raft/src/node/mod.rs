@@ -59,7 +59,7 @@ use crate::entry::{Index, ServerId, Servers, Term};
 use crate::file::Identity;
 use crate::raft::ProposalCommand;
 use crate::replica::Replica;
-use crate::wire::transport::{ConnectionEvent, ConnectionId, Progress, SendError};
+use crate::wire::transport::{ConnectionEvent, ConnectionId, PeerConnections, Progress, SendError};
 use crate::wire::{Announcement, Body};
 use ovsdb_net::address::Address;
 use ovsdb_util::LogRateLimiter;
@@ -217,6 +217,11 @@ impl Node {
     /// Sends a message on a connection, without waiting.
     pub fn send_on(&self, link: ConnectionId, body: &Body) -> Result<(), SendError> {
         self.member.wire.peers.send_on(link, body, None)
+    }
+
+    /// Returns the connections with the other members.
+    pub fn peers(&self) -> &PeerConnections {
+        &self.member.wire.peers
     }
 
     /// Handles the report of a term's leader that all entries up to an index are committed.

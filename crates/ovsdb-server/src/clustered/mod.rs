@@ -40,7 +40,7 @@ use ovsdb_raft::file::ClusterFile;
 use ovsdb_raft::node::{JoinConnections, Node, NodeConfig, StartError};
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::Announcement;
-use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, PRE_VOTE};
+use ovsdb_raft::wire::extension::{EXTENSION_MESSAGES, HAND_OVER, PRE_VOTE};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
@@ -52,6 +52,7 @@ use self::forwarded_sessions::ForwardedSessions;
 use self::serve_followers::QueuedRequest;
 use crate::abandonment::{Interruptions, SharedInterruptions};
 use crate::database::Database;
+use crate::hand_over::HandOver;
 use crate::local_members::LocalMembers;
 use crate::memory::Account;
 use crate::service::Service;
@@ -114,6 +115,7 @@ impl ClusteredDatabase {
 
     /// Starts a member on its file, and serves its database in `service` as soon as it has data. The member is in
     /// `members` before that, so that its database is never taken for a standalone one. Must be called in a runtime.
+    /// It takes part in the [hand-over](crate::hand_over) if `settings` announce that.
     ///
     /// The future is boxed, so that it is compiled here and not once more in each program that awaits it.
     pub fn start(
@@ -176,11 +178,16 @@ impl ClusteredDatabase {
         let service = &clustered.service;
         service.refresh_by(&clustered.name, Arc::new(refresh));
         members.add(&clustered.name, clustered.clone());
+        let hands_over = settings.announcement.has_feature(HAND_OVER);
         let node = Node::start(file, fs, clustered.clone(), settings, connections).await;
         let node = node.inspect_err(|_| members.remove(&clustered.name))?;
-        // It is only set here.
-        let _ = clustered.node.set(Arc::new(node));
+        let node = clustered.node.get_or_init(|| Arc::new(node));
         let stop = clustered.stop.clone();
+        if hands_over {
+            let (leadership, interruptions) =
+                (clustered.leadership(), clustered.interruptions.clone());
+            HandOver::start(service, node, leadership, interruptions, stop.clone());
+        }
         let driver = driver::run(Arc::downgrade(&clustered), to_handle, stop);
         *clustered.driver.lock() = Some(tokio::spawn(driver));
         tokio::spawn(server_row::keep_up_to_date(clustered.clone()));

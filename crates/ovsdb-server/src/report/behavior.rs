@@ -10,6 +10,8 @@ const MAX_TEXT: usize = 2048;
 /// What a client has done in its session.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Behavior {
+    /// The host of the follower that it has connected to, and that has handed it over. `None` if it has connected here.
+    pub via: Option<String>,
     /// The last monitor of each database that was requested as Open vSwitch's client library does it.
     pub monitors: Vec<LibraryMonitor>,
     /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.

@@ -146,6 +146,11 @@ impl SessionRegistration {
         self.stats.since.elapsed()
     }
 
+    /// Returns the host of the member that has handed the session over, if any.
+    pub(crate) fn via(&self) -> Option<String> {
+        self.stats.behavior.lock().via.clone()
+    }
+
     /// Changes what is known of the client's behavior.
     pub(crate) fn record(&self, change: impl FnOnce(&mut Behavior)) {
         change(Arc::make_mut(&mut self.stats.behavior.lock()));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::{Refresher, Service};
 
 /// Maximum delay of the first reply about `_Server` while a database has no leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Service {
     /// Sets whether new clients wait for a member that starts. They would find no database, and be disconnected when it
@@ -42,6 +42,10 @@ impl Service {
     /// Brings `_Server` up to date for a client that starts to read it.
     pub(crate) async fn prepare_server(&self) {
         self.wait_for_leaders().await;
+        self.refresh_server();
+    }
+
+    pub(crate) fn refresh_server(&self) {
         let refreshers: Vec<Refresher> = self.refreshers.lock().values().cloned().collect();
         for refresh in refreshers {
             refresh();

@@ -1,5 +1,7 @@
 //! Log lines about connecting and disconnecting clients.
 
+use ovsdb::Uuid;
+
 use super::Session;
 
 impl Session {
@@ -8,19 +10,31 @@ impl Session {
     pub(super) fn log_connected(&mut self) {
         self.has_received = true;
         let (peer, span) = (&self.peer, &self.service.span);
-        if self.stream.is_unix() {
-            tracing::debug!(parent: span, "{peer}: connected");
+        let via = self
+            .registration
+            .via()
+            .map(|host| format!(" through {host}"));
+        let via = via.unwrap_or_default();
+        if self.is_local {
+            tracing::debug!(parent: span, "{peer}: connected{via}");
             return;
         }
         match self.service.connect_log_limit.allow(peer) {
             None => return,
-            Some(0) => tracing::info!(parent: span, "{peer}: connected"),
+            Some(0) => tracing::info!(parent: span, "{peer}: connected{via}"),
             Some(more) => tracing::info!(
                 parent: span,
-                "{peer}: connected; {more} more connections from this host not logged"
+                "{peer}: connected{via}; {more} more connections from this host not logged"
             ),
         }
         self.is_connect_logged = true;
+    }
+
+    pub(super) fn log_handed_over(&self, leader: Uuid) {
+        if self.is_connect_logged {
+            let (peer, span) = (&self.peer, &self.service.span);
+            tracing::info!(parent: span, "{peer}: handed over to leader {leader}");
+        }
     }
 
     pub(super) fn log_disconnected(&self) {

@@ -18,7 +18,7 @@ impl Session {
         [probe, waits, host].into_iter().flatten().min()
     }
 
-    fn check_host(&mut self, now: Instant) -> Result<(), SessionExit> {
+    pub(super) fn check_host(&mut self, now: Instant) -> Result<(), SessionExit> {
         let (Some(host), Some(stream)) = (&mut self.host, self.stream.tcp()) else {
             return Ok(());
         };

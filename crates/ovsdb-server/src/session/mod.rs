@@ -7,6 +7,7 @@ mod connection_log;
 mod deadlines;
 mod events;
 mod exit;
+mod handed_over;
 mod initial_reply;
 mod locks;
 mod memory;
@@ -34,11 +35,13 @@ use ovsdb_util::blocking::TimeSlice;
 use tokio::io::Interest;
 
 use crate::counters::{ErrorKind, SessionEnd};
+use crate::hand_over::opening::Opening;
 use crate::host_check::{self, HostCheck};
 use crate::locks::SessionId;
 use crate::mailbox::{Mailbox, SessionEvent};
 use crate::message_log;
 use crate::outbox::Outbox;
+use crate::policy::Peer;
 use crate::remote_context::RemoteContext;
 use crate::report::SessionRegistration;
 use crate::service::Service;
@@ -72,6 +75,26 @@ struct Request<'a> {
     last: bool,
 }
 
+/// Who a client is: as its connection shows, or as the member says that has handed it over.
+pub(crate) struct Introduction {
+    /// `None` for a local client.
+    pub(crate) peer: Option<Peer>,
+    /// The common name of its certificate.
+    pub(crate) certificate: Option<String>,
+    /// The host of that member, or `None` if the client has connected to this server.
+    pub(crate) via: Option<String>,
+}
+
+impl Introduction {
+    pub(crate) fn of(connection: &Connection) -> Introduction {
+        Introduction {
+            peer: Peer::of(connection),
+            certificate: connection.stream.peer_name(),
+            via: None,
+        }
+    }
+}
+
 struct Session {
     service: Arc<Service>,
     remote: Arc<RemoteContext>,
@@ -79,6 +102,9 @@ struct Session {
     mailbox: Arc<Mailbox>,
     stream: Arc<Stream>,
     peer: String,
+    /// Whether the client is on a Unix socket, of this server or of the member that has handed it over.
+    is_local: bool,
+    opening: Opening,
     input: Framer,
     /// Last time at which the connection had nothing to read.
     drained_at: Instant,
@@ -136,6 +162,7 @@ struct Session {
 pub(crate) async fn run(
     service: Arc<Service>,
     connection: Connection,
+    introduction: Introduction,
     id: SessionId,
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
@@ -154,16 +181,22 @@ pub(crate) async fn run(
         host_check::watch(stream);
         HostCheck::new(Instant::now())
     });
-    let role = remote.options().role.as_deref().and_then(|role| {
-        let client = stream.peer_name();
-        RbacRole::new(role, client.as_deref()).map(Arc::new)
-    });
+    let role =
+        remote.options().role.as_deref().and_then(|role| {
+            RbacRole::new(role, introduction.certificate.as_deref()).map(Arc::new)
+        });
     let owner = service.clone();
     let mut session = Session {
         id,
         remote,
         mailbox: mailbox.clone(),
         registration: service.session_registry.enter(id, &peer),
+        is_local: stream.is_unix() || introduction.via.is_some() && introduction.peer.is_none(),
+        // A session is handed over once at most.
+        opening: match introduction.via {
+            Some(_) => Opening::Over,
+            None => Opening::Start,
+        },
         stream,
         peer,
         input: Framer::default(),
@@ -196,6 +229,9 @@ pub(crate) async fn run(
         supervised,
         service: service.clone(),
     };
+    if let Some(via) = introduction.via {
+        session.registration.record(|it| it.via = Some(via));
+    }
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };
     let Err(exit) = task::serve(&mut session).await;
@@ -237,6 +273,9 @@ impl Session {
         let more = loop {
             self.handle_mailbox(events)?;
             let was_held = !self.can_handle_request();
+            if self.opening == Opening::SchemaRead && !was_held {
+                Box::pin(self.hand_over_if_due()).await?;
+            }
             let handled = self.handle_input(time_slice).await;
             self.handle_mailbox(events)?;
             self.send()?;

@@ -12,6 +12,7 @@ use ovsdb_util::blocking::{TimeSlice, block_if_large};
 use super::exit::SessionExit;
 use super::memory::LARGE_MESSAGE;
 use super::{Handled, Request, Session};
+use crate::hand_over::opening::Opening;
 use crate::message_log;
 
 /// Size of the read buffer, in bytes.
@@ -63,7 +64,9 @@ impl Session {
         let was_stalled = std::mem::take(&mut self.stalled);
         let mut input = std::mem::take(&mut self.input);
         let mut handled = 0;
-        while self.wants_input() && (handled == 0 || !time_slice.is_over()) {
+        // The requests that may lead to a hand-over are looked at before they are handled.
+        let must_pause = |opening| opening == Opening::SchemaRead || time_slice.is_over();
+        while self.wants_input() && (handled == 0 || !must_pause(self.opening)) {
             let available = input.unhandled();
             let next = match input.peek() {
                 Ok(next) => next,
@@ -115,7 +118,11 @@ impl Session {
                     length,
                     last,
                 };
-                return self.request(request).await;
+                let handled = self.request(request).await;
+                if handled == Handled::Yes {
+                    self.opening = self.opening.after(&method, params);
+                }
+                return handled;
             }
             Ok(Message::Notification { method, params }) if method == "cancel" => {
                 return self.cancel(params);

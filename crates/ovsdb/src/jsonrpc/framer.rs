@@ -59,6 +59,11 @@ impl Framer {
         self.bytes.len() - self.start
     }
 
+    /// Returns the bytes that were not handled yet.
+    pub fn unhandled_bytes(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+
     /// Returns the size in bytes of the next message's index, as far as it is scanned.
     pub fn index_memory(&self) -> usize {
         self.scanner.memory()

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 use super::history::LateEffect;
 use crate::clients::{TransactionKind, rows, total};
 use crate::cluster::Cluster;
+use crate::sessions::Tool;
 
 /// Time between two checks whether all members serve clients.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -84,11 +85,34 @@ impl Cluster {
             }
             sleep(CHECK_INTERVAL).await;
         }
+        self.check_hand_over(deadline).await;
         self.promises.compare_logs();
         self.check_rows();
         self.check_order();
         self.check_history();
         self.check_schema();
+    }
+
+    /// Checks that a client that needs the leader is served at each member. An `ovsdb-server` takes no such sessions.
+    async fn check_hand_over(&mut self, deadline: Instant) {
+        let members = self
+            .members
+            .iter()
+            .filter(|it| !it.removed && self.legacy.is_empty());
+        for (number, port) in members
+            .map(|it| (it.number, it.port.clone()))
+            .collect::<Vec<_>>()
+        {
+            while !Tool::is_served_at(&port, self.clients.clone()).await {
+                if Instant::now() > deadline {
+                    let text =
+                        format!("member {number} does not hand a session over to the leader");
+                    return self.trace.fault(text);
+                }
+                self.maintain().await;
+                sleep(CHECK_INTERVAL).await;
+            }
+        }
     }
 
     /// Returns the members to write to next: at first all of them, then those whose clients received no result.

@@ -281,9 +281,14 @@ impl Observer for Promises {
                     self.record_transactions(from, &message, &readable);
                     self.check_repeats(&mut state, connection, to, &message);
                 }
-                // Inactivity probes are plain JSON-RPC messages, not Raft messages.
-                Err(_) if readable.contains("\"echo\"") => {}
-                Err(error) => self.trace.note(format_args!("invalid message: {error}")),
+                // The other messages are inactivity probes, or those of a session that a follower hands over.
+                Err(_) if readable.contains("\"accepted\"") => {
+                    self.trace.count("sessions handed over")
+                }
+                Err(_) if readable.contains("\"transact\"") => {
+                    rows_in(&readable).for_each(|row| self.history().forwarded(row, from));
+                }
+                Err(_) => {}
             }
         }
         state.streams.insert(connection, framer);

@@ -9,13 +9,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use ovsdb::Uuid;
 use ovsdb::jsonrpc::Framer;
+use ovsdb_net::stream::Stream;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::wire::message::{AddServerRequest, HelloRequest};
 use ovsdb_raft::wire::transport::Network;
 use ovsdb_raft::wire::{Body, Head, Message};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 use tokio::time::{Instant, interval};
 
@@ -134,7 +135,7 @@ impl LegacyMember {
 
 enum Event {
     /// A new connection, with its address if this server made it.
-    Connected(DuplexStream, Option<String>),
+    Connected(Stream, Option<String>),
     Message(u64, Bytes),
     Closed(u64),
 }
@@ -300,7 +301,7 @@ impl Process {
 /// Transfers messages between a connection and the process.
 async fn transfer(
     number: u64,
-    stream: DuplexStream,
+    stream: Stream,
     mut bytes: UnboundedReceiver<Vec<u8>>,
     events: UnboundedSender<Event>,
 ) {

@@ -203,6 +203,7 @@ impl Mixture {
                 number: session_row,
                 options: ToolOptions {
                     leader_only: random.below(3) > 0,
+                    is_library: random.below(2) == 0,
                     reads_ahead: random.below(3) == 0,
                     delay: random.below(300),
                     timeout: 200 + random.below(1_000),

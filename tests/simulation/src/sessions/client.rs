@@ -131,7 +131,7 @@ impl SessionClient {
         };
         self.close();
         let (near, far) = InMemoryStream::pair();
-        serve(&process.service, far, self.number);
+        serve(&process.service, Stream::InMemory(far), self.number);
         let stream = Arc::new(near);
         let closed = CancellationToken::new();
         let mut state = self.state.lock();
@@ -467,9 +467,9 @@ impl ConnectionReader {
 }
 
 /// Starts a session on the server's end of a client's connection.
-pub fn serve(service: &Arc<Service>, stream: InMemoryStream, client: usize) {
+pub fn serve(service: &Arc<Service>, stream: Stream, client: usize) {
     let connection = Connection {
-        stream: Stream::InMemory(stream),
+        stream,
         peer: format!("client-{client}"),
     };
     let options = SessionOptions {

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::Stream;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_server::service::Service;
 use parking_lot::Mutex;
@@ -92,7 +93,7 @@ impl ClientPort {
         let listener = self.state.lock().listener.clone();
         let listener = listener.filter(|it| !it.lifetime.is_stopping())?;
         let (near, far) = InMemoryStream::pair();
-        serve(&listener.service.upgrade()?, far, CLIENT);
+        serve(&listener.service.upgrade()?, Stream::InMemory(far), CLIENT);
         let ((outgoing, to_send), (received, incoming)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let (port, lifetime) = (self.clone(), listener.lifetime.clone());

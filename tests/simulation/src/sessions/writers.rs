@@ -25,6 +25,9 @@ const PIPELINE_INTERVAL: Duration = Duration::from_millis(1);
 pub struct ToolOptions {
     /// Whether it leaves a member that does not lead. It always leaves one that is not connected to a quorum.
     pub leader_only: bool,
+    /// Whether it opens its sessions as Open vSwitch's C library does, so that a follower hands them over.
+    #[serde(default)]
+    pub is_library: bool,
     /// Whether it sends a read behind its write. The session then reads nothing more until the write has ended.
     pub reads_ahead: bool,
     /// The time from accepting a member to sending the transaction.
@@ -44,6 +47,26 @@ pub struct Tool {
 }
 
 impl Tool {
+    /// Returns whether a tool that needs the leader accepts a member.
+    pub async fn is_served_at(port: &ClientPort, clients: Clients) -> bool {
+        let options = ToolOptions {
+            leader_only: true,
+            is_library: true,
+            reads_ahead: false,
+            delay: 0,
+            timeout: 5_000,
+        };
+        let ports = Vec::new();
+        Tool {
+            clients,
+            ports,
+            options,
+        }
+        .connect(port)
+        .await
+        .is_some()
+    }
+
     /// Adds an account, and then deletes it. The rows of the attempts have numbers from `first` on.
     pub async fn add_and_delete(self, first: i64) {
         let name = format!("temporary-{first}");
@@ -94,7 +117,12 @@ impl Tool {
     async fn connect(&self, port: &ClientPort) -> Option<ClientConnection> {
         let mut connection = port.connect()?;
         let columns = json!({"Database": {"columns": ["name", "connected", "leader"]}});
-        let params = json!(["_Server", "server", columns]);
+        let mut params = json!(["_Server", "server", columns]);
+        if self.options.is_library {
+            connection.send(request("schema", "get_schema", &json!(["_Server"])));
+            self.reply(&mut connection, "schema").await?;
+            params[1] = json!(["monid", "_Server"]);
+        }
         connection.send(request("server", "monitor", &params));
         let rows = self.reply(&mut connection, "server").await?;
         if !self.is_usable(&rows) {

@@ -1,7 +1,7 @@
 //! The guard in a cluster, with raw clients: who connects, writes, sees and joins.
 
 mod any_transaction;
-mod zones;
+pub mod zones;
 
 use std::fs;
 use std::net::SocketAddr;

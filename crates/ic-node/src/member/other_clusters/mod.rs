@@ -16,6 +16,7 @@ use ic_bootstrap::{ClusterData, connected_nodes};
 use ic_schemas::IcDatabase;
 use ovsdb_net::address::Address;
 use ovsdb_raft::node::Node;
+use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::{block_if_many_rows, spawn_blocking_work};
 use tokio::sync::mpsc;
@@ -48,6 +49,8 @@ pub struct ConflictContext {
     pub path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     pub cluster: Option<ClusterSettings>,
+    /// What the member announces, without facts.
+    pub features: Announcement,
     /// The transit switches that this program generates.
     pub switches: DesiredSwitches,
     /// The schema settings, which are part of the announcement.

@@ -56,7 +56,7 @@ impl ConflictContext {
             false => own.data,
         };
         let report = NodeReport::member(own.id, data, has_leader, own.connected.clone());
-        let announcement = report.announce(crate::guard::announcement());
+        let announcement = report.announce(self.features.clone());
         let announcement = self.schemas.announce(announcement);
         if reported.announcement.as_ref() != Some(&announcement) {
             node.announce(announcement.clone());

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
@@ -10,7 +11,7 @@ use ic_guard::rules::unquoted;
 use ic_node::directories::Directories;
 use ic_node::settings::{Environment, SettingError, Settings};
 use ic_schemas::IcDatabase;
-use ic_view::view::{Member, View};
+use ic_view::view::{Member, View, Zone};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
@@ -71,6 +72,11 @@ impl LocalMembers {
     pub async fn reports(&self) -> Vec<Member> {
         let reply = self.view.view(None).await;
         reply.map(|reply| reply.view.members).unwrap_or_default()
+    }
+
+    /// Returns the zones in the view of the interconnection, or `None` if there is no view.
+    pub async fn zones(&self) -> Option<Vec<Arc<Zone>>> {
+        Some(self.view.view(None).await.ok()?.view.zones)
     }
 
     /// Returns the status of the members of all selected databases.

@@ -1,10 +1,13 @@
 //! `ovn-ic-db cluster remove`: removes a member from the clusters of both databases, and takes back `cluster add`.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
+use ic_view::view::{Writer, Zone};
+use ovsdb_daemon::program;
 use ovsdb_raft::status::{MemberState, MemberStatus};
 use serde_json::{Value, json};
 
@@ -15,6 +18,8 @@ use crate::command_line::RemoveMemberFlags;
 
 /// The control command that removes a member.
 const KICK: &str = "cluster/kick";
+/// Maximum number of zones that a warning names. Further ones are counted.
+const MAX_NAMED_ZONES: usize = 10;
 
 /// The removal of the member from the cluster of one database.
 struct Removal {
@@ -43,6 +48,13 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
     }
     if found.is_empty() {
         return remove_unjoined(local, flags).await;
+    }
+    if let Some(warning) = local
+        .zones()
+        .await
+        .and_then(|zones| warning(&zones, &canonical(host)))
+    {
+        program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
     }
     let mut was_added = false;
     let names: Vec<_> = found
@@ -79,6 +91,26 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
         })
         .await;
     Ok(json!({"removed": host, "databases": names}))
+}
+
+/// Returns a warning about the zones that are not known to reach another member, or `None` if there are none.
+fn warning(zones: &[Arc<Zone>], member: &str) -> Option<String> {
+    let has_only_this = |writer: &Writer| writer.connected && writer.members == [member];
+    let zones = zones
+        .iter()
+        .filter(|zone| zone.writers.iter().any(has_only_this));
+    let names: Vec<_> = zones
+        .map(|zone| zone.name.escape_debug().to_string())
+        .collect();
+    let more = match names.len().checked_sub(1)?.checked_sub(MAX_NAMED_ZONES) {
+        Some(more) => format!(" and {} more", more + 1),
+        None => String::new(),
+    };
+    Some(format!(
+        "these zones connect through {member}, and were not seen at another member: {}{more}. A zone that has no other \
+         address learns no changes until it gets one, or its virtual address moves.",
+        names[..names.len().min(MAX_NAMED_ZONES)].join(", ")
+    ))
 }
 
 /// Removes a member, and takes back `cluster add`. Returns whether the node had been added.

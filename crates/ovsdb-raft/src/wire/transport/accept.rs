@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_net::peer::Peer;
+use ovsdb_net::stream::Stream;
 use ovsdb_net::tls::PendingConnections;
 use ovsdb_net::tls::certificate::common_name_of;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::server::TlsStream;
 
 use super::connection_task::ConnectionTask;
@@ -21,6 +21,26 @@ const UNIX_PEER: &str = "unix";
 const NO_TLS_KEYS: &str = "no TLS keys configured";
 /// Delay after a failed accept, for example because of too many open files.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// A connection that another server has opened, after its TLS handshake.
+enum AcceptedStream {
+    Tcp(TcpStream),
+    Tls(Box<TlsStream<TcpStream>>),
+    Unix(UnixStream),
+    /// Connection of a [`super::Network`].
+    Other(Stream),
+}
+
+impl From<AcceptedStream> for Stream {
+    fn from(stream: AcceptedStream) -> Stream {
+        match stream {
+            AcceptedStream::Tcp(stream) => Stream::Tcp(stream),
+            AcceptedStream::Tls(stream) => Stream::Tls(Box::new((*stream).into())),
+            AcceptedStream::Unix(stream) => Stream::Unix(stream),
+            AcceptedStream::Other(stream) => stream,
+        }
+    }
+}
 
 /// Accepts connections until the transport stops. With `use_tls`, TCP connections must begin with a TLS handshake.
 pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls: bool) {
@@ -35,27 +55,33 @@ pub(super) async fn accept_all(shared: Arc<Shared>, listener: Listener, use_tls:
             accepted = listener.accept() => accepted,
             (stream, address) = handshakes.next() => {
                 let certificate = common_name_of(stream.get_ref().1.peer_certificates());
-                let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, address, certificate);
+                start_connection(&shared, AcceptedStream::Tls(stream.into()), address, certificate);
                 continue;
             }
             () = shared.stop.cancelled() => return,
         };
         match accepted {
             Ok(IncomingStream::Unix(stream)) => {
-                let (read, write) = stream.into_split();
-                start_connection(&shared, read, write, UNIX_PEER.to_owned(), None);
+                start_connection(
+                    &shared,
+                    AcceptedStream::Unix(stream),
+                    UNIX_PEER.to_owned(),
+                    None,
+                );
             }
             Ok(IncomingStream::Other(stream, from)) => {
-                let (read, write) = tokio::io::split(stream);
-                start_connection(&shared, read, write, from, None);
+                start_connection(&shared, AcceptedStream::Other(stream), from, None);
             }
             Ok(IncomingStream::Tcp(stream, from)) => {
                 if use_tls {
                     handshakes.add(accept_tls(shared.clone(), stream, from));
                 } else {
-                    let (read, write) = stream.into_split();
-                    start_connection(&shared, read, write, format!("tcp:{from}"), None);
+                    start_connection(
+                        &shared,
+                        AcceptedStream::Tcp(stream),
+                        format!("tcp:{from}"),
+                        None,
+                    );
                 }
             }
             Err(error) => {
@@ -99,8 +125,7 @@ async fn accept_tls(
 
 fn start_connection(
     shared: &Arc<Shared>,
-    read: impl AsyncRead + Unpin + Send + 'static,
-    write: impl AsyncWrite + Unpin + Send + 'static,
+    mut stream: AcceptedStream,
     address: String,
     certificate: Option<String>,
 ) {
@@ -120,8 +145,30 @@ fn start_connection(
     }
     let (id, queue, stop) = shared.add_connection(None, address.clone(), &shared.stop);
     let task = ConnectionTask::new(shared.clone(), id, queue, false).with_peer(peer);
+    let for_task = shared.clone();
     shared.tasks.spawn(async move {
-        let reason = task.run(read, write, stop).await;
+        let reason = match &mut stream {
+            AcceptedStream::Tcp(stream) => {
+                let (read, write) = stream.split();
+                task.run(read, write, stop).await
+            }
+            AcceptedStream::Unix(stream) => {
+                let (read, write) = stream.split();
+                task.run(read, write, stop).await
+            }
+            AcceptedStream::Tls(stream) => {
+                let (read, write) = tokio::io::split(stream);
+                task.run(read, write, stop).await
+            }
+            AcceptedStream::Other(stream) => {
+                let (read, write) = tokio::io::split(stream);
+                task.run(read, write, stop).await
+            }
+        };
+        match task.voucher.get() {
+            Some(voucher) => for_task.deliver_hand_over(voucher.clone(), stream.into()),
+            None => drop(stream),
+        }
         task.finish(address, reason).await;
     });
 }

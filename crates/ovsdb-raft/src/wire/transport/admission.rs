@@ -20,12 +20,15 @@ impl Shared {
         let (Some(admission), Some(peer)) = (&self.config.admission, peer) else {
             return true;
         };
-        let is_at_peer = |address: &String| {
-            let address = address.parse::<Address>().ok();
-            let address = address.and_then(|address| address.ip_and_port());
-            address.is_some_and(|(ip, _)| ip.to_canonical() == peer.address)
-        };
+        let is_at_peer = |address: &String| self.is_at(address, peer);
         let is_member = self.state.lock().members.values().any(is_at_peer);
         is_member || admission.admits_server(peer, is_new)
+    }
+
+    /// Returns whether a member's address is on the host of a peer.
+    pub(super) fn is_at(&self, address: &str, peer: &Peer) -> bool {
+        let address = address.parse::<Address>().ok();
+        let address = address.and_then(|address| address.ip_and_port());
+        address.is_some_and(|(ip, _)| ip.to_canonical() == peer.address)
     }
 }

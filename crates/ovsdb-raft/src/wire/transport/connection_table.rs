@@ -34,6 +34,8 @@ pub(super) struct DialTarget {
     pub(super) address: Address,
     /// ID of the server that has this address, or `None` if it is unknown.
     pub(super) server: Mutex<Option<ServerId>>,
+    /// Common name of the certificate that the server at this address has shown last. `None` without TLS.
+    pub(super) certificate: Mutex<Option<String>>,
     /// Wakes the task of this target before its retry delay ends, because the peer has connected and so is reachable.
     pub(super) retry_now: Notify,
     pub(super) stop: CancellationToken,

@@ -1,7 +1,7 @@
 //! Reading, writing and probing one connection.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Buf;
@@ -13,6 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::activity::LastActivity;
 use super::budget::MessageMemory;
 use super::event::{CloseReason, ConnectionEvent, ConnectionId};
+use super::hand_over::{self, Voucher};
 use super::identity::PeerRejection;
 use super::message_reader::{MessageReader, ReadLimits, ReceivedMessage};
 use super::progress::{RECEIPT_RESULT, ReceiptTimer, SharedProgress};
@@ -44,6 +45,8 @@ pub(super) struct ConnectionTask {
     received_valid_message: AtomicBool,
     /// The host that has opened the connection. `None` on a Unix socket, and if this server has opened it.
     peer: Option<Peer>,
+    /// Set if the connection is that of a client whom a member hands over. The task ends then.
+    pub(super) voucher: OnceLock<Voucher>,
 }
 
 impl ConnectionTask {
@@ -64,6 +67,7 @@ impl ConnectionTask {
             connected_sent: AtomicBool::new(dialled),
             received_valid_message: AtomicBool::new(false),
             peer: None,
+            voucher: OnceLock::new(),
         }
     }
 
@@ -140,7 +144,7 @@ impl ConnectionTask {
         loop {
             match reader.next(&self.read_limits()) {
                 Ok(None) => return Ok(()),
-                Ok(Some(received)) => self.handle(received).await?,
+                Ok(Some(received)) => self.handle(received, reader.is_empty()).await?,
                 Err(rejection) => return Err(CloseReason::Refused(rejection)),
             }
         }
@@ -160,7 +164,8 @@ impl ConnectionTask {
         }
     }
 
-    async fn handle(&self, received: ReceivedMessage) -> Result<(), CloseReason> {
+    /// Handles a message. `is_last` is whether nothing was received after it.
+    async fn handle(&self, received: ReceivedMessage, is_last: bool) -> Result<(), CloseReason> {
         use ovsdb::jsonrpc::Message as Rpc;
         let ReceivedMessage { document, held } = received;
         let text = document.text();
@@ -177,7 +182,14 @@ impl ConnectionTask {
                     let method: String = method.chars().take(40).collect();
                     invalid(format!("{}: {error}", method.escape_debug()))
                 })?;
-                self.accept(message, held).await
+                let Some(client) = hand_over::client_in(&message) else {
+                    return self.accept(message, held).await;
+                };
+                let is_alone = is_last && !self.identified.load(Ordering::Relaxed);
+                let voucher =
+                    (self.shared).check_voucher(&message, client, self.peer.as_ref(), is_alone);
+                let _ = self.voucher.set(voucher.map_err(CloseReason::Refused)?);
+                Err(CloseReason::NotNeeded)
             }
             Rpc::Request { method, params, id } if method == "echo" => {
                 let reply = echo_reply(params.source(), id.source());

@@ -4,9 +4,11 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::address::Address;
 use ovsdb_net::backoff::Backoff;
 use ovsdb_net::connect::{self, ConnectError, ConnectTimeouts, RawConnection};
-use tokio::io::DuplexStream;
+use ovsdb_net::stream::Stream;
+use ovsdb_net::tls::certificate::common_name_of;
 use tokio::time::Instant;
 
 use super::connection_table::DialTarget;
@@ -19,10 +21,19 @@ use super::shared::Shared;
 const STABLE_CONNECTION_TIME: Duration = Duration::from_secs(2);
 
 /// Connection that this server opened.
-enum DialedConnection {
+pub(super) enum DialedConnection {
     Socket(RawConnection),
     /// Connection of a [`super::Network`].
-    Other(DuplexStream),
+    Other(Stream),
+}
+
+impl From<DialedConnection> for Stream {
+    fn from(connection: DialedConnection) -> Stream {
+        match connection {
+            DialedConnection::Socket(socket) => socket.into(),
+            DialedConnection::Other(stream) => stream,
+        }
+    }
 }
 
 /// Keeps a connection to `target` open until the target is stopped.
@@ -34,7 +45,7 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
     loop {
         let attempt = async {
             shared.wait_while_halted().await;
-            connect(&shared, &target).await
+            connect(&shared, &target.address).await
         };
         let attempt = tokio::select! {
             attempt = attempt => attempt,
@@ -72,12 +83,13 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
     }
 }
 
-async fn connect(shared: &Shared, target: &DialTarget) -> Result<DialedConnection, ConnectError> {
+pub(super) async fn connect(
+    shared: &Shared,
+    address: &Address,
+) -> Result<DialedConnection, ConnectError> {
     let config = &shared.config;
     if let Some(network) = &config.network {
-        return Ok(DialedConnection::Other(
-            network.connect(&target.address).await?,
-        ));
+        return Ok(DialedConnection::Other(network.connect(address).await?));
     }
     let timeouts = ConnectTimeouts {
         connect: config.connect_timeout,
@@ -86,7 +98,7 @@ async fn connect(shared: &Shared, target: &DialTarget) -> Result<DialedConnectio
     let tls = config.keys.current();
     let connected = connect::connect_from(
         config.source,
-        &target.address,
+        address,
         &config.base_dir,
         tls.as_ref(),
         timeouts,
@@ -111,6 +123,9 @@ async fn run_connection(
 ) -> bool {
     let address = target.address.to_string();
     let (id, queue, stop) = shared.add_connection(Some(target), address.clone(), &target.stop);
+    if let DialedConnection::Socket(RawConnection::Tls(stream)) = &connection {
+        *target.certificate.lock() = common_name_of(stream.get_ref().1.peer_certificates());
+    }
     let connected = ConnectionEvent::Connected {
         link: id,
         server: target.server(),

@@ -52,6 +52,9 @@ pub enum PeerRejection {
         /// Announcement of the peer, or `None` if it is an `ovsdb-server`.
         announcement: Option<Announcement>,
     },
+    /// The peer may not hand a session over, for this reason.
+    #[error("hand-over rejected: {0}")]
+    HandOver(&'static str),
     /// The message is for the server with this ID.
     #[error("message is for server {0}")]
     Misrouted(ServerId),

@@ -3,9 +3,9 @@
 use std::io;
 use std::net::SocketAddr;
 
+use ovsdb_net::stream::Stream;
 use ovsdb_net::unix::{self, SocketFile};
 use socket2::{Domain, Protocol, Socket, Type};
-use tokio::io::DuplexStream;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio::sync::Mutex;
 
@@ -31,7 +31,7 @@ pub(super) enum IncomingStream {
     /// Connection to a Unix socket.
     Unix(UnixStream),
     /// Connection of a [`Network`] with its source address.
-    Other(DuplexStream, String),
+    Other(Stream, String),
 }
 
 impl Listener {

@@ -42,6 +42,11 @@ impl MessageReader {
         self.framer.has_partial_message()
     }
 
+    /// Returns whether all received bytes were taken.
+    pub(super) fn is_empty(&self) -> bool {
+        self.framer.unhandled() == 0
+    }
+
     /// Takes the next message. Returns `None` if it is not complete yet.
     pub(super) fn next(
         &mut self,

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::pin::Pin;
 
 use ovsdb_net::address::Address;
-use tokio::io::DuplexStream;
+use ovsdb_net::stream::Stream;
 use tokio::sync::mpsc;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,10 +34,10 @@ impl fmt::Display for ListenAddress {
 }
 
 /// Future of a connection attempt.
-pub type Connecting = Pin<Box<dyn Future<Output = io::Result<DuplexStream>> + Send>>;
+pub type Connecting = Pin<Box<dyn Future<Output = io::Result<Stream>> + Send>>;
 
 /// Incoming connections with their source addresses.
-pub type Incoming = mpsc::UnboundedReceiver<(DuplexStream, String)>;
+pub type Incoming = mpsc::UnboundedReceiver<(Stream, String)>;
 
 /// Network that a member is connected to.
 pub trait Network: fmt::Debug + Send + Sync {

@@ -68,7 +68,7 @@ pub struct ConnectionInfo {
 /// Connections of a cluster member for one database. Dropping this closes them.
 #[derive(Debug)]
 pub struct PeerConnections {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     _stop: DropGuard,
 }
 
@@ -128,6 +128,7 @@ impl PeerConnections {
             let target = Arc::new(DialTarget {
                 address: address.clone(),
                 server: Mutex::new(server),
+                certificate: Mutex::default(),
                 retry_now: Notify::new(),
                 stop: self.shared.stop.child_token(),
             });

@@ -16,6 +16,7 @@ use super::budget::MemoryBudget;
 use super::config::TransportConfig;
 use super::connection_table::{ConnectionTable, DialTarget, PeerConnection};
 use super::event::{ConnectionEvent, ConnectionId};
+use super::hand_over::HandOverState;
 use super::identity::{LocalMember, PeerRejection, check_sender};
 use super::progress::SharedProgress;
 use super::send_queue::{QueueLimits, SendQueue};
@@ -49,6 +50,7 @@ pub(super) struct Shared {
     probe_interval: AtomicU64,
     /// Whether sending and reading are halted, for tests.
     pub(super) halted: watch::Sender<bool>,
+    pub(super) hand_over: HandOverState,
     pub(super) stop: CancellationToken,
     pub(super) tasks: TaskTracker,
 }
@@ -85,6 +87,7 @@ impl Shared {
             failed_handshakes: Counter::new(),
             probe_interval: AtomicU64::new(0),
             halted: watch::Sender::new(false),
+            hand_over: HandOverState::new(&config),
             stop: CancellationToken::new(),
             tasks: TaskTracker::new(),
             config,

@@ -1,0 +1,190 @@
+//! Connections on which a follower hands a client's session over to the leader.
+//!
+//! The follower opens a connection of its own to the leader's Raft port, and sends one extension message that describes
+//! the client. The leader confirms it or closes the connection. All further bytes are those of the client's session.
+
+use std::io;
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ovsdb_net::peer::Peer;
+use ovsdb_net::stream::Stream;
+use ovsdb_util::LogRateLimiter;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::{Semaphore, mpsc};
+
+use super::config::TransportConfig;
+use super::connection_table::ConnectionTable;
+use super::dial;
+use super::identity::{PeerRejection, check_sender};
+use super::peer_connections::PeerConnections;
+use super::shared::Shared;
+use crate::entry::ServerId;
+use crate::wire::extension::HAND_OVER;
+use crate::wire::message::{ExtensionMessage, frame};
+use crate::wire::{Address, Body, Head, Message};
+
+/// The leader's answer if it serves the session.
+const CONFIRMATION: &[u8; 17] = br#"{"accepted":true}"#;
+/// Capacity of the queue of requests. When it is full, the connection is closed.
+const MAX_QUEUED_REQUESTS: usize = 256;
+/// Number of followers that can open sessions at once without reaching the leader's limit of incoming connections.
+const FOLLOWERS: usize = 4;
+/// Minimum interval between two connections that are closed to see a member's certificate again.
+const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
+
+#[derive(Debug)]
+pub(super) struct HandOverState {
+    /// Empty unless this server takes sessions.
+    requests: OnceLock<mpsc::Sender<HandOverRequest>>,
+    /// A permit is held for each connection that the leader has not confirmed yet.
+    openings: Semaphore,
+    redials: LogRateLimiter,
+}
+
+impl HandOverState {
+    pub(super) fn new(config: &TransportConfig) -> HandOverState {
+        HandOverState {
+            requests: OnceLock::new(),
+            openings: Semaphore::new((config.max_accepted / FOLLOWERS).max(1)),
+            redials: LogRateLimiter::with(1, REDIAL_INTERVAL),
+        }
+    }
+}
+
+/// A member's word for a client.
+#[derive(Debug, Clone)]
+pub(super) struct Voucher {
+    member: String,
+    client: Bytes,
+}
+
+/// A member's request to serve a client. Dropping it closes the connection.
+#[derive(Debug)]
+pub struct HandOverRequest {
+    /// The Raft address of the member.
+    pub member: String,
+    /// The member's description of the client, a JSON object or array.
+    pub client: Bytes,
+    stream: Stream,
+}
+
+impl HandOverRequest {
+    /// Confirms the request, and returns the connection with the client's bytes.
+    pub async fn confirm(mut self) -> io::Result<Stream> {
+        self.stream.write_all(CONFIRMATION).await?;
+        Ok(self.stream)
+    }
+}
+
+/// Returns the description of the client if a message hands one over.
+pub(super) fn client_in(message: &Message) -> Option<&Bytes> {
+    match &message.body {
+        Body::Extension(extension) if extension.kind == HAND_OVER => Some(&extension.data),
+        _ => None,
+    }
+}
+
+impl Shared {
+    /// Checks that the sender of a message is a member, as nothing else may say who a client is. `is_alone` is whether
+    /// the connection has carried nothing else.
+    ///
+    /// Server IDs are no secret. So the connection must come from the member's host, and with TLS have the name in the
+    /// certificate of the server that listens at the member's address: the CA also signs the certificates of clients.
+    pub(super) fn check_voucher(
+        &self,
+        message: &Message,
+        client: &Bytes,
+        peer: Option<&Peer>,
+        is_alone: bool,
+    ) -> Result<Voucher, Box<PeerRejection>> {
+        let reject = |why| Err(PeerRejection::HandOver(why).into());
+        let (state, head) = (self.state.lock(), &message.head);
+        check_sender(&state.local, &state.members, None, message)?;
+        if !is_alone || head.cluster.is_none() || head.to.is_none() {
+            return reject("not the only message of its connection, or an incomplete one");
+        }
+        let Some(member) = state.members.get(&head.from) else {
+            return reject("the sender is not a member");
+        };
+        let Some(peer) = peer.filter(|peer| self.is_at(member, peer)) else {
+            return reject("the connection does not come from the member's address");
+        };
+        if peer.certificate != certificate_at(&state, member) {
+            // The member may have got a certificate with another name since this server connected to it.
+            if self.hand_over.redials.allow().is_some() {
+                let dialled = state.connections_with(head.from).find(|(_, it)| it.dialled);
+                dialled.inspect(|(_, connection)| connection.stop.cancel());
+            }
+            return reject("the certificate is not that of the member");
+        }
+        Ok(Voucher {
+            member: member.clone(),
+            client: client.clone(),
+        })
+    }
+
+    pub(super) fn deliver_hand_over(&self, voucher: Voucher, stream: Stream) {
+        let Voucher { member, client } = voucher;
+        if let Some(requests) = self.hand_over.requests.get() {
+            let _ = requests.try_send(HandOverRequest {
+                member,
+                client,
+                stream,
+            });
+        }
+    }
+}
+
+/// Returns the name in the certificate of the server at a member's address, or `None` without TLS.
+fn certificate_at(state: &ConnectionTable, address: &str) -> Option<String> {
+    let target = state.targets.get(&address.parse::<Address>().ok()?)?;
+    let name = target.certificate.lock().clone();
+    // A name that is too long for a peer is ignored here as well.
+    Peer::new([0; 4].into(), name).certificate
+}
+
+impl PeerConnections {
+    /// Returns the requests of members that hand a session over. Only the first call gets any. Without a call, their
+    /// connections are closed.
+    pub fn hand_over_requests(&self) -> mpsc::Receiver<HandOverRequest> {
+        let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        let _ = self.shared.hand_over.requests.set(sender);
+        requests
+    }
+
+    /// Asks a member to serve a client, and returns the connection for the client's bytes. `client` describes it in JSON.
+    /// The caller limits the time.
+    ///
+    /// # Errors
+    /// If the member cannot be reached, or does not confirm the request.
+    pub async fn hand_over(&self, to: ServerId, client: Bytes) -> io::Result<Stream> {
+        let shared = &self.shared;
+        let _opening = shared.hand_over.openings.acquire().await;
+        let (address, head) = {
+            let state = shared.state.lock();
+            let address = state.members.get(&to).and_then(|it| it.parse().ok());
+            let head = Head {
+                cluster: state.local.cluster,
+                from: state.local.server,
+                to: Some(to),
+                comment: None,
+            };
+            (address, head)
+        };
+        let address: Address = address.ok_or_else(|| io::Error::other("address unknown"))?;
+        let connection = dial::connect(shared, &address).await;
+        let mut stream = Stream::from(connection.map_err(|failure| failure.error)?);
+        let request = Body::Extension(ExtensionMessage {
+            kind: HAND_OVER.to_owned(),
+            data: client,
+        });
+        stream.write_all(&frame(&head, &request).to_vec()).await?;
+        let mut answer = [0; CONFIRMATION.len()];
+        match stream.read_exact(&mut answer).await {
+            Ok(_) if answer == *CONFIRMATION => Ok(stream),
+            _ => Err(io::Error::other("not accepted; the leader's log says why")),
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! Copies the bytes of a session in one direction.
+
+use std::cell::RefCell;
+use std::io::{self, ErrorKind};
+
+use ovsdb_net::stream::Stream;
+use tokio::io::Interest;
+
+use crate::memory::Reservation;
+
+/// Maximum number of bytes that are read but not written. Nothing more is read meanwhile, so that a slow receiver slows
+/// the sender.
+const BUFFER_SIZE: usize = 64 << 10;
+
+thread_local! {
+    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; BUFFER_SIZE]);
+}
+
+/// One direction of a session. It holds no memory while the receiver keeps up.
+pub(crate) struct Pipe<'a> {
+    from: &'a Stream,
+    to: &'a Stream,
+    /// Bytes that the receiver has not taken yet.
+    unsent: Vec<u8>,
+    memory: Reservation,
+}
+
+impl<'a> Pipe<'a> {
+    /// Creates a pipe that begins with bytes that were read already.
+    pub(crate) fn new(
+        from: &'a Stream,
+        to: &'a Stream,
+        unsent: Vec<u8>,
+        memory: Reservation,
+    ) -> Self {
+        Pipe {
+            from,
+            to,
+            unsent,
+            memory,
+        }
+    }
+
+    /// Copies until the input ends. `may_send` is asked before each write. Cancel safe.
+    ///
+    /// # Errors
+    /// If one of the connections fails, or `may_send` does.
+    pub(crate) async fn run(
+        &mut self,
+        mut may_send: impl FnMut(ReadState) -> io::Result<()>,
+    ) -> io::Result<()> {
+        loop {
+            self.memory.count(self.unsent.capacity());
+            let has_ended = if self.unsent.is_empty() {
+                self.from.ready(Interest::READABLE).await?;
+                SCRATCH.with_borrow_mut(|buffer| self.pass_on(buffer, &mut may_send))
+            } else {
+                self.to.ready(Interest::WRITABLE).await?;
+                may_send(ReadState::Held)?;
+                self.send_rest().map(|()| false)
+            };
+            match has_ended {
+                Ok(true) => return Ok(()),
+                Ok(false) => tokio::task::coop::consume_budget().await,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Reads once and writes what the receiver takes. Returns whether the input has ended.
+    fn pass_on(
+        &mut self,
+        buffer: &mut [u8],
+        may_send: &mut impl FnMut(ReadState) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        let count = self.from.try_read(buffer)?;
+        if count == 0 {
+            return Ok(true);
+        }
+        may_send(match count < buffer.len() {
+            true => ReadState::Drained,
+            false => ReadState::Partial,
+        })?;
+        let sent = match self.to.try_write(&buffer[..count]) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
+            sent => sent?,
+        };
+        self.unsent = buffer[sent..count].to_vec();
+        Ok(false)
+    }
+
+    fn send_rest(&mut self) -> io::Result<()> {
+        let sent = self.to.try_write(&self.unsent)?;
+        self.unsent = self.unsent.split_off(sent);
+        Ok(())
+    }
+}
+
+/// Where the bytes of a write are from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ReadState {
+    /// A read that has taken all that there was.
+    Drained,
+    /// A read that has filled the buffer.
+    Partial,
+    /// An earlier read.
+    Held,
+}

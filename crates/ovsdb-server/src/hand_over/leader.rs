@@ -1,0 +1,76 @@
+//! The leader's part: it starts a session for each client that a member vouches for.
+
+use std::sync::Arc;
+
+use ovsdb_net::stream::Connection;
+use ovsdb_raft::replica::Leadership;
+use ovsdb_raft::wire::transport::HandOverRequest;
+use ovsdb_util::descriptors::ClientDescriptor;
+use tokio::sync::mpsc;
+
+use super::route::followed_leader;
+use super::{HandOver, VouchedClient};
+use crate::remote_context::RemoteContext;
+use crate::service::{LEADER_TIMEOUT, Service, client_host};
+use crate::session::Introduction;
+
+impl HandOver {
+    /// Takes the sessions that members hand over, until this member stops.
+    pub(super) async fn take_sessions(
+        self: Arc<Self>,
+        service: Arc<Service>,
+        mut requests: mpsc::Receiver<HandOverRequest>,
+    ) {
+        while let Some(Some(request)) = self.stop.run_until_cancelled(requests.recv()).await {
+            let admitted = VouchedClient::parse(&request.client)
+                .map_err(|_| "invalid description of the client")
+                .and_then(
+                    |client| match ClientDescriptor::try_reserve(client.address.is_none()) {
+                        Some(descriptor) => Ok((client, descriptor)),
+                        None => Err("limit of clients reached; raise the limit of open files"),
+                    },
+                );
+            match admitted {
+                Ok((client, descriptor)) => {
+                    let (member, service) = (Arc::clone(&self), Arc::clone(&service));
+                    tokio::spawn(member.take_session(service, request, client, descriptor));
+                }
+                Err(why) if self.failure_log_limit.allow().is_some() => {
+                    tracing::warn!(parent: &service.span, "{}: hand-over rejected: {why}", request.member);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    async fn take_session(
+        self: Arc<Self>,
+        service: Arc<Service>,
+        request: HandOverRequest,
+        client: VouchedClient,
+        descriptor: ClientDescriptor,
+    ) {
+        // Followers know a new leader before it has applied the entries of earlier terms.
+        let mut changes = self.leadership.clone();
+        let is_decided = |now: &Leadership| now.leading.is_some() || followed_leader(now).is_some();
+        let _ = tokio::time::timeout(LEADER_TIMEOUT, changes.wait_for(is_decided)).await;
+        if !self.is_leading() {
+            return;
+        }
+        let member = request.member.clone();
+        let Ok(stream) = request.confirm().await else {
+            return;
+        };
+        let remote = RemoteContext::new(&member, client.options());
+        let connection = Connection {
+            stream,
+            peer: client.name(),
+        };
+        let introduction = Introduction {
+            peer: client.peer(),
+            certificate: client.certificate,
+            via: Some(client_host(&member)),
+        };
+        drop(service.begin_introduced(connection, introduction, &remote, Some(descriptor)));
+    }
+}

@@ -1,0 +1,144 @@
+//! A follower hands the sessions of Open vSwitch's C library over to the leader.
+//!
+//! That library leaves a member that is not the leader. So the follower copies the session's bytes both ways, and the
+//! leader serves it like any other: `_Server`, locks and reads are the leader's. Nothing else knows of this.
+//!
+//! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
+//! client, and `leader` starts its session there. `session/handed_over.rs` carries this out at the follower.
+
+mod client;
+pub(crate) mod copy;
+mod leader;
+pub(crate) mod opening;
+mod route;
+
+use std::io;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ovsdb::Uuid;
+use ovsdb_net::stream::Stream;
+use ovsdb_raft::node::Node;
+use ovsdb_raft::replica::Leadership;
+use ovsdb_raft::wire::extension::HAND_OVER;
+use ovsdb_util::LogRateLimiter;
+use ovsdb_util::descriptors::ClientDescriptor;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+pub use self::client::VouchedClient;
+use self::route::{MAX_OPENING_TIME, Route, followed_leader, route};
+use crate::abandonment::SharedInterruptions;
+use crate::service::{LEADER_TIMEOUT, Service};
+
+/// A member that takes part in the hand-over.
+pub(crate) struct HandOver {
+    node: Weak<Node>,
+    leadership: watch::Receiver<Leadership>,
+    pub(crate) interruptions: SharedInterruptions,
+    /// Cancelled when the member stops.
+    stop: CancellationToken,
+    failure_log_limit: LogRateLimiter,
+}
+
+/// A client's connection to the leader.
+pub(crate) struct LeaderConnection {
+    pub(crate) stream: Stream,
+    pub(crate) leader: Uuid,
+    _descriptor: ClientDescriptor,
+}
+
+impl HandOver {
+    /// Makes a member hand sessions over while it follows, and take them while it leads, until `stop` is cancelled.
+    pub(crate) fn start(
+        service: &Arc<Service>,
+        node: &Arc<Node>,
+        leadership: watch::Receiver<Leadership>,
+        interruptions: SharedInterruptions,
+        stop: CancellationToken,
+    ) {
+        let member = Arc::new(HandOver {
+            node: Arc::downgrade(node),
+            leadership,
+            interruptions,
+            stop,
+            failure_log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
+        });
+        *service.hand_over.lock() = Some(Arc::clone(&member));
+        let requests = node.peers().hand_over_requests();
+        tokio::spawn(member.take_sessions(Arc::clone(service), requests));
+    }
+
+    pub(crate) fn is_leading(&self) -> bool {
+        self.leadership.borrow().leading.is_some()
+    }
+
+    /// Connects a client to the leader, after an election if need be. Returns `None` if it is served here.
+    pub(crate) async fn connect(
+        &self,
+        service: &Service,
+        client: &VouchedClient,
+    ) -> Option<LeaderConnection> {
+        let (start, mut changes) = (Instant::now(), self.leadership.clone());
+        let mut failure: Option<(Uuid, io::Error)> = None;
+        loop {
+            let leadership = changes.borrow_and_update().clone();
+            let node = self.node.upgrade().filter(|_| !self.stop.is_cancelled())?;
+            let takes_sessions = |it| {
+                node.announcement(it)
+                    .is_some_and(|it| it.has_feature(HAND_OVER))
+            };
+            let failed = failure.as_ref().map(|(leader, _)| *leader);
+            match route(&leadership, takes_sessions, failed, start.elapsed()) {
+                Route::Here => break,
+                Route::Wait => {
+                    if let Ok(Err(_)) = timeout_at(start + LEADER_TIMEOUT, changes.changed()).await
+                    {
+                        return None;
+                    }
+                }
+                Route::Leader(leader) => {
+                    let opening = timeout_at(start + MAX_OPENING_TIME, open(&node, leader, client));
+                    let opened = tokio::select! {
+                        biased;
+                        () = self.leader_lost(leader) => continue,
+                        opened = opening => opened.unwrap_or_else(|elapsed| Err(elapsed.into())),
+                    };
+                    match opened {
+                        Ok(connection) => return Some(connection),
+                        Err(error) => failure = Some((leader, error)),
+                    }
+                }
+            }
+        }
+        let still_leads =
+            |(leader, _): &(Uuid, _)| followed_leader(&self.leadership.borrow()) == Some(*leader);
+        if let Some((leader, error)) = failure.filter(still_leads)
+            && self.failure_log_limit.allow().is_some()
+        {
+            let name = client.name();
+            tracing::warn!(parent: &service.span, "{name}: cannot hand the session over to leader {leader}: {error}");
+        }
+        None
+    }
+
+    /// Waits until this member no longer follows a leader.
+    pub(crate) async fn leader_lost(&self, leader: Uuid) {
+        let mut changes = self.leadership.clone();
+        let lost = changes.wait_for(|now| followed_leader(now) != Some(leader));
+        self.stop.run_until_cancelled(lost).await;
+    }
+}
+
+async fn open(node: &Node, leader: Uuid, client: &VouchedClient) -> io::Result<LeaderConnection> {
+    let descriptor = ClientDescriptor::try_reserve(client.address.is_none());
+    let descriptor = descriptor.ok_or_else(|| {
+        io::Error::other("limit of clients reached; raise the limit of open files")
+    })?;
+    Ok(LeaderConnection {
+        stream: node.peers().hand_over(leader, client.to_json()).await?,
+        leader,
+        _descriptor: descriptor,
+    })
+}

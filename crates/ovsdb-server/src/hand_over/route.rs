@@ -1,0 +1,90 @@
+//! Decides which member serves a session of Open vSwitch's C library.
+
+use std::time::Duration;
+
+use ovsdb::Uuid;
+use ovsdb_raft::replica::Leadership;
+
+use crate::service::LEADER_TIMEOUT;
+
+/// Maximum time until the leader has confirmed a session. Then it is served here. The client sends a probe after 5 s.
+pub(super) const MAX_OPENING_TIME: Duration = Duration::from_secs(4);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Route {
+    /// This member serves the session. If it does not lead, the client learns that, and tries another one.
+    Here,
+    Leader(Uuid),
+    /// The decision waits for a change of the leadership, until [`LEADER_TIMEOUT`] at the latest.
+    Wait,
+}
+
+/// Returns the leader that a member follows, or `None` if it leads, has lost its leader or is cut off. The leader must
+/// not answer for a member that would tell its own clients to leave.
+pub(super) fn followed_leader(leadership: &Leadership) -> Option<Uuid> {
+    let follows = leadership.connected && !leadership.is_leader_gone;
+    leadership.leader.filter(|_| follows)
+}
+
+/// Decides about a session that has `waited` so far. `failed` is the last leader that it could not be handed over to.
+pub(super) fn route(
+    leadership: &Leadership,
+    takes_sessions: impl FnOnce(Uuid) -> bool,
+    failed: Option<Uuid>,
+    waited: Duration,
+) -> Route {
+    match followed_leader(leadership) {
+        _ if leadership.leading.is_some() => Route::Here,
+        Some(leader) if !takes_sessions(leader) => Route::Here,
+        Some(leader) if failed != Some(leader) && waited < MAX_OPENING_TIME => {
+            Route::Leader(leader)
+        }
+        // A leader that fails has often just exited. A client that is turned away now pauses for a second or more.
+        _ if waited < LEADER_TIMEOUT => Route::Wait,
+        _ => Route::Here,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LEADER: Uuid = Uuid::from_u128(1);
+
+    /// Decides for a member that is described by words, after some milliseconds.
+    fn decide(state: &str, waited: u64) -> Route {
+        let is = |word| state.split(' ').any(|it| it == word);
+        let leadership = Leadership {
+            leading: is("leads").then_some(2),
+            leader: is("follows").then_some(LEADER),
+            is_leader_gone: is("gone"),
+            term: 2,
+            connected: !is("cut-off"),
+        };
+        let failed = is("failed").then_some(LEADER);
+        let failed = failed.or(is("other-failed").then_some(Uuid::max()));
+        let waited = Duration::from_millis(waited);
+        route(&leadership, |_| !is("old-leader"), failed, waited)
+    }
+
+    #[test]
+    fn only_a_connected_follower_hands_over() {
+        for (state, waited, expected) in [
+            ("leads", 0, Route::Here),
+            ("leads cut-off", 0, Route::Here),
+            ("follows", 0, Route::Leader(LEADER)),
+            ("follows old-leader", 0, Route::Here),
+            ("candidate", 999, Route::Wait),
+            ("candidate", 1000, Route::Here),
+            ("follows gone", 0, Route::Wait),
+            ("follows cut-off", 0, Route::Wait),
+            ("follows cut-off", 1000, Route::Here),
+            ("follows failed", 0, Route::Wait),
+            ("follows failed", 1000, Route::Here),
+            ("follows other-failed", 3999, Route::Leader(LEADER)),
+            ("follows other-failed", 4000, Route::Here),
+        ] {
+            assert_eq!(decide(state, waited), expected, "{state} after {waited} ms");
+        }
+    }
+}

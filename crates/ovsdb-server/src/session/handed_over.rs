@@ -1,0 +1,179 @@
+//! A follower's part of the [hand-over](crate::hand_over): the session only copies bytes from then on.
+
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ovsdb_net::stream::Stream;
+use tokio::io::Interest;
+use tokio::time::{sleep_until, timeout, timeout_at};
+
+use super::Session;
+use super::exit::SessionExit;
+use crate::abandonment::AbandonmentCheck;
+use crate::counters::SessionEnd;
+use crate::hand_over::copy::{Pipe, ReadState};
+use crate::hand_over::opening::{Continuation, Opening, continuation};
+use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
+use crate::host_check::HostCheck;
+use crate::mailbox::{DISCONNECT, SHUTDOWN};
+
+/// Maximum time for which a request for a lock waits for the library's monitor. Then it is answered here.
+const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time for which the leader's messages are still passed on after this member has decided to end a session. A leader
+/// that resigns says so in `_Server`, and a client that has read that connects again without a pause.
+const GRACE_TIME: Duration = Duration::from_millis(100);
+/// Maximum time for the client to close its side after this member has closed its own.
+const LINGER_TIME: Duration = Duration::from_millis(500);
+
+impl Session {
+    /// Hands the session over if its next requests are the library's, and there is a leader to take it.
+    ///
+    /// # Errors
+    /// When a session that was handed over has ended.
+    pub(super) async fn hand_over_if_due(&mut self) -> Result<(), SessionExit> {
+        debug_assert_eq!(self.opening, Opening::SchemaRead);
+        let Some(member) = self.service.hand_over.lock().clone() else {
+            self.opening = Opening::Over;
+            return Ok(());
+        };
+        // The leader's first bytes must not follow half a message.
+        if !self.outbox.is_empty() || !self.is_library(&member).await? {
+            return Ok(());
+        }
+        self.opening = Opening::Over;
+        let Some(client) = self.as_vouched() else {
+            return Ok(());
+        };
+        let Some(leader) = member.connect(&self.service, &client).await else {
+            // The client has waited for an election already.
+            self.has_read_server = true;
+            self.service.refresh_server();
+            return Ok(());
+        };
+        self.log_handed_over(leader.leader);
+        let exit = self.copy(&member, &leader, &client).await;
+        // The client repeats a write without a reply elsewhere, so it must not arrive when a broken link has healed.
+        leader.stream.abort();
+        // Closing a socket with unread bytes resets the connection, and Open vSwitch's tools print a warning then.
+        self.stream.shut_down();
+        let _ = timeout(LINGER_TIME, discard_input(&self.stream)).await;
+        Err(exit)
+    }
+
+    fn as_vouched(&self) -> Option<VouchedClient> {
+        VouchedClient::of(&self.stream, &self.peer, &self.remote.options())
+    }
+
+    /// Returns whether the next requests are the library's. Reads on if the first one asks for a lock.
+    async fn is_library(&mut self, member: &HandOver) -> Result<bool, SessionExit> {
+        let deadline = tokio::time::Instant::now() + MONITOR_TIMEOUT;
+        loop {
+            match continuation(self.input.unhandled_bytes()) {
+                Continuation::Library => return Ok(true),
+                Continuation::Lock if !member.is_leading() && !self.end_of_input => {}
+                _ => return Ok(false),
+            }
+            match timeout_at(deadline, self.stream.ready(Interest::READABLE)).await {
+                Ok(ready) => ready.map(drop)?,
+                Err(_) => return Ok(false),
+            }
+            self.read()?;
+        }
+    }
+
+    /// Copies bytes both ways, and returns why that has ended.
+    async fn copy(
+        &mut self,
+        member: &HandOver,
+        leader: &LeaderConnection,
+        client: &VouchedClient,
+    ) -> SessionExit {
+        let (stream, account) = (Arc::clone(&self.stream), Arc::clone(self.account()));
+        let first = std::mem::take(&mut self.input).unhandled_bytes().to_vec();
+        self.count_input(0);
+        let mut requests = Pipe::new(&stream, &leader.stream, first, account.reservation());
+        let mut replies = Pipe::new(&leader.stream, &stream, Vec::new(), account.reservation());
+        // The leader cannot know that this member has held a request for long, for example while it was paused.
+        let mut check = AbandonmentCheck {
+            mailbox: Arc::clone(&self.mailbox),
+            interruptions: Arc::clone(&member.interruptions),
+            sent_after: self.sent_after,
+        };
+        let mut drained_at = self.drained_at;
+        let may_send = |state| {
+            let now = Instant::now();
+            if state != ReadState::Held {
+                check.sent_after = drained_at;
+            }
+            if state == ReadState::Drained {
+                drained_at = now;
+            }
+            match check.is_abandoned(now) {
+                true => Err(io::ErrorKind::ConnectionReset.into()),
+                false => Ok(()),
+            }
+        };
+        let mut has_input_ended = false;
+        let upwards = async {
+            requests.run(may_send).await?;
+            has_input_ended = true;
+            leader.stream.shut_down();
+            std::future::pending::<io::Result<()>>().await
+        };
+        let closed = SessionExit::Closed(SessionEnd::Server);
+        let exit = tokio::select! {
+            biased;
+            () = member.leader_lost(leader.leader) => closed,
+            exit = self.watch(client) => exit,
+            copied = replies.run(|_| Ok(())) => {
+                return match copied {
+                    Ok(()) if has_input_ended => SessionExit::Closed(SessionEnd::Client),
+                    Ok(()) => closed,
+                    Err(error) => error.into(),
+                };
+            }
+            // The leader may have sent its last replies before a write to it has failed.
+            Err(error) = upwards => error.into(),
+        };
+        let _ = timeout(GRACE_TIME, replies.run(|_| Ok(()))).await;
+        exit
+    }
+
+    /// Waits until this server has a reason of its own to end the session. The leader sends the inactivity probes.
+    async fn watch(&mut self, client: &VouchedClient) -> SessionExit {
+        loop {
+            let deadline = self.host.as_ref().map(HostCheck::next_deadline);
+            tokio::select! {
+                biased;
+                () = self.mailbox.woken() => {}
+                () = sleep_until(deadline.unwrap_or_else(Instant::now).into()), if deadline.is_some() => {}
+            }
+            let flags = self.mailbox.take(&mut Vec::new());
+            // The leader goes by the options that it was told.
+            if flags & (DISCONNECT | SHUTDOWN) != 0
+                || flags != 0 && self.as_vouched().as_ref() != Some(client)
+            {
+                return SessionExit::Closed(SessionEnd::Server);
+            }
+            if let Err(exit) = self
+                .check_eviction()
+                .and_then(|()| self.check_host(Instant::now()))
+            {
+                return exit;
+            }
+        }
+    }
+}
+
+/// Reads until the end of a connection.
+async fn discard_input(stream: &Stream) -> io::Result<()> {
+    loop {
+        stream.ready(Interest::READABLE).await?;
+        match stream.try_read(&mut [0; 4096]) {
+            Ok(0) => return Ok(()),
+            Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+            _ => tokio::task::coop::consume_budget().await,
+        }
+    }
+}
