@@ -81,10 +81,6 @@ impl Snapshot {
         out.extend_from_slice(b",\"undo\":[");
         let mut id = self.version.id();
         for (number, (changes, before)) in self.recent.iter().enumerate() {
-            // A failed conversion or write can leave a gap in the history.
-            if after_changes(*before, changes) != std::mem::replace(&mut id, *before) {
-                break;
-            }
             let start = out.len();
             out.extend_from_slice(if number == 0 { b"[" } else { b",[" });
             write::uuid(&mut out, before);
@@ -92,10 +88,12 @@ impl Snapshot {
             record::write_header(&mut out, 0, None);
             record::write_change_members(&mut out, &changes.inverted(), Columns::All, true);
             out.extend_from_slice(b"}]");
-            if out.len() > limit {
+            // A failed conversion or write can leave a gap in the history, which only the ID shows.
+            if out.len() > limit || after_changes(*before, changes) != id {
                 out.truncate(start);
                 break;
             }
+            id = *before;
         }
         out.extend_from_slice(b"]}");
         out

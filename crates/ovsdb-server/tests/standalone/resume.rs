@@ -414,3 +414,16 @@ fn compaction_frees_large_deleted_rows_and_keeps_later_commits() {
     test.lineage.oldest = 2;
     assert_eq!([test.connect(0), test.connect(1)], [false, true]);
 }
+
+#[test]
+fn id_of_failed_conversion_is_not_kept_for_the_old_rows() {
+    let mut test = ResumeTest::new(0, SyncPolicy::Always);
+    for step in [Step::FailedConversion, insert("later"), Step::Compact(true)] {
+        test.run(&step);
+    }
+    let text = String::from_utf8(test.disk.read(&test.path).unwrap()).unwrap();
+    let snapshot: serde_json::Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+    let undo = snapshot["_comment"]["history"]["undo"].as_array().unwrap();
+    let ids: Vec<_> = undo.iter().map(|entry| entry[0].as_str()).collect();
+    assert_eq!(ids, [Some(test.lineage.ids[1].to_string().as_str())]);
+}
