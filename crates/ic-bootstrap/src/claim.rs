@@ -1,7 +1,8 @@
 //! The reason why a node may create the cluster.
 
 use std::cmp::Reverse;
-use std::net::IpAddr;
+
+use ovsdb_net::address::Host;
 
 /// The reason why a node may create the cluster, weakest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,6 +33,6 @@ impl Claim {
 }
 
 /// Returns the rank of a node's claim. All nodes compute the same order, so they agree on the highest one.
-pub(super) fn rank(claim: Claim, node: IpAddr) -> (Claim, Reverse<IpAddr>) {
-    (claim, Reverse(node))
+pub(super) fn rank(claim: Claim, node: &Host) -> (Claim, Reverse<Host>) {
+    (claim, Reverse(node.clone()))
 }

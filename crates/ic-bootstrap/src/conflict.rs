@@ -7,9 +7,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
 use crate::node_report::ClusterData;
@@ -34,9 +34,9 @@ pub struct ClusterSummary {
     /// Its id.
     pub id: ClusterId,
     /// The nodes of all members.
-    pub members: BTreeSet<IpAddr>,
+    pub members: BTreeSet<Host>,
     /// The nodes of the connected members, this one included. Empty if they are no quorum.
-    pub connected: BTreeSet<IpAddr>,
+    pub connected: BTreeSet<Host>,
     /// The data in the local file, with all entries of its log, committed or not.
     pub data: ClusterData,
 }
@@ -60,10 +60,10 @@ pub enum ConflictAction {
 /// Collects the statements of other nodes about their clusters.
 #[derive(Debug, Clone)]
 pub struct ConflictDetector {
-    own: IpAddr,
+    own: Host,
     /// The nodes of `NODE_IPS`, or `None` without it. Then the members of the own cluster count.
-    nodes: Option<BTreeSet<IpAddr>>,
-    statements: BTreeMap<IpAddr, Statement>,
+    nodes: Option<BTreeSet<Host>>,
+    statements: BTreeMap<Host, Statement>,
     majority: Option<Majority>,
 }
 
@@ -71,7 +71,7 @@ pub struct ConflictDetector {
 #[derive(Debug, Clone)]
 struct Statement {
     cluster: ClusterId,
-    connected: BTreeSet<IpAddr>,
+    connected: BTreeSet<Host>,
     /// Whether it is a member's report. Otherwise it is a reply.
     is_report: bool,
     at: Instant,
@@ -95,13 +95,13 @@ struct Majority {
 }
 
 /// Returns whether the connected nodes are more than half of all nodes.
-pub fn are_majority(connected: &BTreeSet<IpAddr>, nodes: &BTreeSet<IpAddr>) -> bool {
+pub fn are_majority(connected: &BTreeSet<Host>, nodes: &BTreeSet<Host>) -> bool {
     connected.intersection(nodes).count() * 2 > nodes.len()
 }
 
 impl ConflictDetector {
     /// Creates a detector without statements.
-    pub fn new(own: IpAddr, nodes: Option<BTreeSet<IpAddr>>) -> ConflictDetector {
+    pub fn new(own: Host, nodes: Option<BTreeSet<Host>>) -> ConflictDetector {
         ConflictDetector {
             own,
             nodes,
@@ -114,9 +114,9 @@ impl ConflictDetector {
     /// `None` if its version does not report them.
     pub fn reported(
         &mut self,
-        node: IpAddr,
+        node: Host,
         cluster: ClusterId,
-        connected: Option<BTreeSet<IpAddr>>,
+        connected: Option<BTreeSet<Host>>,
         at: Instant,
     ) {
         let known = self.statements.get(&node);
@@ -137,10 +137,10 @@ impl ConflictDetector {
     }
 
     /// Records a node's reply: its cluster, and whether its member is connected to a quorum.
-    pub fn replied(&mut self, node: IpAddr, cluster: ClusterId, connected: bool, at: Instant) {
+    pub fn replied(&mut self, node: Host, cluster: ClusterId, connected: bool, at: Instant) {
         let statement = Statement {
             cluster,
-            connected: BTreeSet::from_iter(connected.then_some(node)),
+            connected: BTreeSet::from_iter(connected.then(|| node.clone())),
             is_report: false,
             at,
         };
@@ -148,17 +148,17 @@ impl ConflictDetector {
     }
 
     /// Returns the nodes to ask for their clusters. There are none while the own cluster has the majority.
-    pub fn nodes_to_ask(&self, own: &ClusterSummary, now: Instant) -> Vec<IpAddr> {
+    pub fn nodes_to_ask(&self, own: &ClusterSummary, now: Instant) -> Vec<Host> {
         let nodes = self.nodes(own);
         if are_majority(&own.connected, nodes) {
             return Vec::new();
         }
-        let reports = |node: &IpAddr| {
+        let reports = |node: &Host| {
             let statement = self.statements.get(node);
             statement.is_some_and(|it| it.is_report && it.is_valid(now))
         };
         let others = nodes.iter().filter(|node| **node != self.own);
-        others.filter(|node| !reports(node)).copied().collect()
+        others.filter(|node| !reports(node)).cloned().collect()
     }
 
     /// Returns the member's action. Has to be called at least every second.
@@ -194,34 +194,30 @@ impl ConflictDetector {
 
     /// Returns the nodes of other clusters. They reject members of this one, and members of older versions among them
     /// would discard their own file for it.
-    pub fn foreign_nodes(&self) -> BTreeSet<IpAddr> {
-        self.statements.keys().copied().collect()
+    pub fn foreign_nodes(&self) -> BTreeSet<Host> {
+        self.statements.keys().cloned().collect()
     }
 
     /// Returns the known nodes of a cluster.
-    pub fn nodes_of(&self, cluster: ClusterId) -> BTreeSet<IpAddr> {
+    pub fn nodes_of(&self, cluster: ClusterId) -> BTreeSet<Host> {
         let statements = self.statements.iter();
         let statements = statements.filter(|(_, statement)| statement.cluster == cluster);
         let nodes =
             statements.flat_map(|(node, statement)| statement.connected.iter().chain([node]));
-        nodes.filter(|node| **node != self.own).copied().collect()
+        nodes.filter(|node| **node != self.own).cloned().collect()
     }
 
-    fn nodes<'a>(&'a self, own: &'a ClusterSummary) -> &'a BTreeSet<IpAddr> {
+    fn nodes<'a>(&'a self, own: &'a ClusterSummary) -> &'a BTreeSet<Host> {
         self.nodes.as_ref().unwrap_or(&own.members)
     }
 
     /// Returns the cluster that has the majority of the nodes, and until when the statements prove it.
-    fn find_majority(
-        &self,
-        nodes: &BTreeSet<IpAddr>,
-        now: Instant,
-    ) -> Option<(ClusterId, Instant)> {
+    fn find_majority(&self, nodes: &BTreeSet<Host>, now: Instant) -> Option<(ClusterId, Instant)> {
         let clusters = self.statements.values().map(|it| it.cluster);
         let clusters: BTreeSet<ClusterId> = clusters.collect();
         clusters.into_iter().find_map(|cluster| {
             let others = nodes.iter().filter(|node| **node != self.own);
-            let last = others.filter_map(|node| self.last_connected(*node, cluster, now));
+            let last = others.filter_map(|node| self.last_connected(node, cluster, now));
             let mut last: Vec<Instant> = last.collect();
             last.sort_unstable_by(|a, b| b.cmp(a));
             Some((cluster, *last.get(nodes.len() / 2)?))
@@ -229,15 +225,15 @@ impl ConflictDetector {
     }
 
     /// Returns when a node was last stated to be a connected member of a cluster.
-    fn last_connected(&self, node: IpAddr, cluster: ClusterId, now: Instant) -> Option<Instant> {
+    fn last_connected(&self, node: &Host, cluster: ClusterId, now: Instant) -> Option<Instant> {
         // A node's own statement overrides those of others about it.
-        let own = self.statements.get(&node);
+        let own = self.statements.get(node);
         if own.is_some_and(|own| own.cluster != cluster && own.is_valid(now)) {
             return None;
         }
         let valid = self.statements.values().filter(|it| it.is_valid(now));
         let of_cluster = valid.filter(|it| it.cluster == cluster);
-        let about_node = of_cluster.filter(|it| it.connected.contains(&node));
+        let about_node = of_cluster.filter(|it| it.connected.contains(node));
         about_node.map(|it| it.at).max()
     }
 
@@ -279,7 +275,7 @@ pub struct ClusterConflict {
     /// The own cluster.
     pub own: ClusterId,
     /// The nodes of the other cluster.
-    pub nodes: BTreeSet<IpAddr>,
+    pub nodes: BTreeSet<Host>,
     /// The data in the local file.
     pub contents: String,
     /// The command that keeps the local data, and the one that discards it. `None` without `NODE_IPS`.
@@ -295,7 +291,7 @@ impl fmt::Display for ClusterConflict {
             contents,
             commands,
         } = self;
-        let nodes: Vec<IpAddr> = nodes.iter().copied().collect();
+        let nodes: Vec<Host> = nodes.iter().cloned().collect();
         let nodes = NodeNames(&nodes);
         match action {
             ConflictAction::Keep => return write!(out, "no cluster but {own} is known"),

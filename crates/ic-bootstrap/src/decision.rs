@@ -1,8 +1,8 @@
 //! The events and decisions of a node that has no cluster.
 
 use std::fmt;
-use std::net::IpAddr;
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
 use crate::node_report::NodeReport;
@@ -12,11 +12,11 @@ use crate::wait_reason::{NodeNames, WaitReason};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BootstrapEvent {
     /// A node accepted a connection. It has not sent anything yet.
-    Connected(IpAddr),
+    Connected(Host),
     /// A node reported its state.
     Reported {
         /// The sender.
-        node: IpAddr,
+        node: Host,
         /// Its state.
         report: NodeReport,
         /// Whether the sender made the connection.
@@ -25,23 +25,23 @@ pub enum BootstrapEvent {
     /// A node behaves as a member of a cluster.
     BehavesAsMember {
         /// The node.
-        node: IpAddr,
+        node: Host,
         /// Its cluster, if its messages show it.
         cluster: Option<ClusterId>,
         /// Whether its connection is open.
         connected: bool,
     },
     /// A node keeps closing connections without a message, as a member does whose guard does not know this node.
-    ClosesConnections(IpAddr),
+    ClosesConnections(Host),
     /// A connection attempt failed.
     Unreachable {
         /// The node.
-        node: IpAddr,
+        node: Host,
         /// Whether its host refused the connection. Otherwise nothing responded.
         refused: bool,
     },
     /// The last connection with a node was closed.
-    Disconnected(IpAddr),
+    Disconnected(Host),
     /// Time has passed.
     Tick,
 }
@@ -56,9 +56,9 @@ pub enum Decision {
         /// The cluster, or `None` if its id is not known.
         cluster: Option<ClusterId>,
         /// The members that are connected.
-        connected: Vec<IpAddr>,
+        connected: Vec<Host>,
         /// The members that are not.
-        disconnected: Vec<IpAddr>,
+        disconnected: Vec<Host>,
         /// Whether a connected member knows a leader.
         has_leader: bool,
     },

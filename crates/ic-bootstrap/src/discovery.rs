@@ -6,20 +6,23 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::entry::{ServerId, Servers};
 use ovsdb_raft::node::JoinConnections;
 use ovsdb_raft::wire::message::AddServerRequest;
-use ovsdb_raft::wire::transport::{self, ConnectionId, LocalMember, PeerConnections};
+use ovsdb_raft::wire::transport::{
+    self, ConnectionId, ListenAddress, LocalMember, PeerConnections,
+};
 use ovsdb_raft::wire::{Announcement, Body, ClusterId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::LocalFileState;
 use crate::decision::{BootstrapEvent, Decision};
 use crate::node_report::NodeReport;
 use crate::nodes::{ClusterNodes, MemberAddresses};
+use crate::obstacles::Obstacles;
 use crate::peer_links::PeerLinks;
 use crate::state_machine::Bootstrap;
 
@@ -35,6 +38,8 @@ pub struct DiscoveryConfig {
     pub db: String,
     /// The nodes of the cluster.
     pub nodes: ClusterNodes,
+    /// The host in this server's address. A file that has yet to join may spell it differently from `nodes`.
+    pub host: Host,
     /// The addresses of their members.
     pub addresses: MemberAddresses,
     /// The id that this server asks to be added by.
@@ -42,7 +47,7 @@ pub struct DiscoveryConfig {
     /// The state of the local file.
     pub file: LocalFileState,
     /// Further nodes to ask, from the local file.
-    pub remotes: Vec<IpAddr>,
+    pub remotes: Vec<Host>,
     /// The protocol extensions of this server. Reports are added to it.
     pub announcement: Announcement,
     /// Limits, times and keys of the connections.
@@ -80,6 +85,9 @@ pub struct Discovery {
     address: String,
     bootstrap: Bootstrap,
     links: PeerLinks,
+    /// The nodes that are dialled.
+    others: Vec<Host>,
+    obstacles: watch::Sender<Obstacles>,
     peers: PeerConnections,
     events: mpsc::Receiver<transport::ConnectionEvent>,
     next_request: Instant,
@@ -97,8 +105,9 @@ impl Discovery {
             nodes, addresses, ..
         } = &config;
         let now = Instant::now();
-        let bootstrap = Bootstrap::new(nodes, config.file, &config.remotes, now);
-        let address = addresses.of(nodes.own);
+        let remotes: Vec<Host> = config.remotes.iter().map(|it| nodes.listed(it)).collect();
+        let bootstrap = Bootstrap::new(nodes, config.file, &remotes, now);
+        let address = addresses.of(&config.host);
         let (sender, events) = mpsc::channel(MAX_EVENTS);
         let local = LocalMember {
             db: config.db.clone(),
@@ -107,21 +116,23 @@ impl Discovery {
             address: address.clone(),
             announcement: bootstrap.report().announce(config.announcement.clone()),
         };
-        let listen = SocketAddr::new(nodes.own, addresses.port);
+        let listen = ListenAddress::new(&config.host, addresses.port);
         let transport = config.transport.clone();
-        let peers =
-            PeerConnections::start(local, &[listen.into()], &Servers::new(), sender, transport)?;
-        let others = nodes.others().into_iter();
-        let others = others.chain(config.remotes.iter().copied());
-        let others: Vec<String> = others.map(|node| addresses.of(node)).collect();
-        peers.set_members(&Servers::new(), &others);
+        let peers = PeerConnections::start(local, &[listen], &Servers::new(), sender, transport)?;
+        let mut others = nodes.others();
+        others.extend(remotes);
+        let dialled: Vec<String> = others.iter().map(|node| addresses.of(node)).collect();
+        peers.set_members(&Servers::new(), &dialled);
         let decision = bootstrap.decision().clone();
         log(&config.db, &decision);
+        let links = PeerLinks::new(nodes.clone());
         Ok(Discovery {
             config,
             address,
             bootstrap,
-            links: PeerLinks::default(),
+            links,
+            others,
+            obstacles: watch::Sender::default(),
             peers,
             events,
             next_request: now + REQUEST_INTERVAL,
@@ -132,6 +143,11 @@ impl Discovery {
     /// Returns the id that this server asks to be added by.
     pub fn server(&self) -> ServerId {
         self.config.server
+    }
+
+    /// Returns what keeps this node from the others, now and later.
+    pub fn obstacles(&self) -> watch::Receiver<Obstacles> {
+        self.obstacles.subscribe()
     }
 
     /// Returns the current decision.
@@ -214,11 +230,15 @@ impl Discovery {
         if let transport::ConnectionEvent::Connected { link, .. } = &event {
             self.send_request(*link);
         }
-        if let Some(event) = self.links.translate(&event) {
-            if let BootstrapEvent::ClosesConnections(node) = event {
+        let raw = &event;
+        if let Some(event) = self.links.translate(raw) {
+            let record = |obstacles: &mut Obstacles| obstacles.record(raw, &event, &self.others);
+            self.obstacles.send_modify(record);
+            if let BootstrapEvent::ClosesConnections(node) = &event {
                 tracing::warn!(
                     db = &*self.config.db,
-                    "cluster: {node} closes each connection at once; if its guard is enforcing, add this node to its NODE_IPS and restart it"
+                    "cluster: {node} closes each connection at once; if its guard is enforcing, run `ovn-ic-db cluster add {}` on a member",
+                    self.config.host
                 );
             }
             self.update(event);

@@ -16,6 +16,7 @@ mod decision;
 mod discovery;
 mod node_report;
 mod nodes;
+mod obstacles;
 mod peer;
 mod peer_links;
 mod state_machine;
@@ -28,6 +29,7 @@ pub use decision::{BootstrapEvent, BootstrapUpdate, Decision};
 pub use discovery::{Discovery, DiscoveryConfig, DiscoveryResult, DiscoveryStep};
 pub use node_report::{ClusterData, NodeReport, PeerState, connected_nodes};
 pub use nodes::{ClusterNodes, MemberAddresses};
+pub use obstacles::Obstacles;
 pub use state_machine::Bootstrap;
 pub use wait_reason::{NodeNames, Reachability, WaitReason};
 

@@ -10,15 +10,18 @@
 //! | `led` | `no`: the member knows no leader, so that the cluster adds no server |
 //! | `connected` | the nodes of the connected members, its own included, while they are a quorum |
 //!
+//! A node is an IP address or a host name. Versions without host names ignore those.
+//!
 //! The message's head contains the cluster's id. A peer without an announcement runs `ovsdb-server`: if it sends a
 //! hello, it is a member; if it asks to be added, it has no cluster.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
-use ovsdb_raft::wire::{Address, Announcement, Body, ClusterId, Message};
+use ovsdb_net::address::Host;
+use ovsdb_raft::wire::{Announcement, Body, ClusterId, Message};
 
 use crate::claim::Claim;
+use crate::nodes::ClusterNodes;
 
 /// Whether a node has a cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,7 +43,7 @@ pub enum PeerState {
         /// Whether the member knows a leader.
         has_leader: bool,
         /// The nodes of the connected members. Empty if they are no quorum, or if the member does not report them.
-        connected: BTreeSet<IpAddr>,
+        connected: BTreeSet<Host>,
     },
 }
 
@@ -59,11 +62,11 @@ pub struct NodeReport {
     /// Whether it has a cluster.
     pub state: PeerState,
     /// The node that it supports as the one to create the cluster.
-    pub supports: Option<IpAddr>,
+    pub supports: Option<Host>,
     /// Why it may create the cluster, if it is about to.
     pub claim: Option<Claim>,
     /// The address in its `LEADER_IP`.
-    pub leader: Option<IpAddr>,
+    pub leader: Option<Host>,
     /// Whether it runs this program, which waits for the consent of other nodes and gives its own.
     pub is_ovn_ic_db: bool,
 }
@@ -74,7 +77,7 @@ impl NodeReport {
         cluster: ClusterId,
         data: ClusterData,
         has_leader: bool,
-        connected: BTreeSet<IpAddr>,
+        connected: BTreeSet<Host>,
     ) -> NodeReport {
         let state = PeerState::Member {
             cluster: Some(cluster),
@@ -125,9 +128,9 @@ impl NodeReport {
             }
         }
         let facts = [
-            ("founder", self.supports.map(|node| node.to_string())),
+            ("founder", self.supports.as_ref().map(Host::to_string)),
             ("claim", self.claim.map(|claim| claim.word().to_owned())),
-            ("leader-ip", self.leader.map(|node| node.to_string())),
+            ("leader-ip", self.leader.as_ref().map(Host::to_string)),
         ];
         for (name, value) in facts {
             if let Some(value) = value {
@@ -140,7 +143,7 @@ impl NodeReport {
     /// Parses an announcement that came with a cluster's id, or without one.
     pub fn parse(announcement: &Announcement, cluster: Option<ClusterId>) -> NodeReport {
         let fact = |name| announcement.fact(name);
-        let node = |name| fact(name)?.parse().ok();
+        let node = |name| Host::parse(fact(name)?);
         NodeReport {
             state: match fact("standing") {
                 Some("nothing") => PeerState::Nothing,
@@ -161,7 +164,7 @@ impl NodeReport {
 
     /// Returns the sender's address, if the message contains it, and the sender's state. Returns `None` for messages
     /// that do not show the state.
-    pub fn from_message(message: &Message) -> Option<(Option<IpAddr>, NodeReport)> {
+    pub fn from_message(message: &Message) -> Option<(Option<Host>, NodeReport)> {
         let member = PeerState::member_without_report(message.head.cluster);
         let (address, state) = match &message.body {
             Body::HelloRequest(hello) => (Some(&hello.address), member),
@@ -175,14 +178,24 @@ impl NodeReport {
             }
             _ => return None,
         };
-        let ip =
-            address.and_then(|address| Some(address.parse::<Address>().ok()?.ip_and_port()?.0));
+        let host = address.and_then(|address| Host::of_address(address));
         let comment = message.head.comment.as_deref();
         let report = match comment.and_then(Announcement::parse) {
             Some(announcement) => NodeReport::parse(&announcement, message.head.cluster),
             None => NodeReport::of_ovsdb_server(state),
         };
-        Some((ip, report))
+        Some((host, report))
+    }
+
+    /// Returns the report with its nodes as the settings spell them.
+    pub(super) fn listed_in(mut self, nodes: &ClusterNodes) -> NodeReport {
+        for node in self.supports.iter_mut().chain(&mut self.leader) {
+            *node = nodes.listed(node);
+        }
+        if let PeerState::Member { connected, .. } = &mut self.state {
+            *connected = connected.iter().map(|node| nodes.listed(node)).collect();
+        }
+        self
     }
 
     /// Returns whether the node is a member of a cluster.
@@ -204,16 +217,16 @@ fn member(cluster: Option<ClusterId>, announcement: &Announcement) -> PeerState 
 /// The fact with the nodes of the connected members.
 const CONNECTED: &str = "connected";
 
-fn join(nodes: &BTreeSet<IpAddr>) -> String {
-    let nodes: Vec<String> = nodes.iter().map(IpAddr::to_string).collect();
+fn join(nodes: &BTreeSet<Host>) -> String {
+    let nodes: Vec<String> = nodes.iter().map(Host::to_string).collect();
     nodes.join(",")
 }
 
 /// Returns the nodes of the connected members in a member's announcement, or `None` if a quorum is missing or the
 /// member's version does not report them.
-pub fn connected_nodes(announcement: &Announcement) -> Option<BTreeSet<IpAddr>> {
+pub fn connected_nodes(announcement: &Announcement) -> Option<BTreeSet<Host>> {
     let nodes = announcement.fact(CONNECTED)?.split(',');
-    Some(nodes.filter_map(|node| node.parse().ok()).collect())
+    Some(nodes.filter_map(Host::parse).collect())
 }
 
 impl PeerState {
@@ -282,9 +295,9 @@ mod tests {
         let cluster = Uuid::from_u128(9);
         let plain = NodeReport {
             state: PeerState::Nothing,
-            supports: Some("fd00::1".parse().expect("an address")),
+            supports: Host::parse("fd00::1"),
             claim: Some(Claim::Called),
-            leader: Some("10.0.0.1".parse().expect("an address")),
+            leader: Host::parse("db1.test"),
             is_ovn_ic_db: true,
         };
         let states = [
@@ -297,8 +310,8 @@ mod tests {
             state,
             ..plain.clone()
         });
-        let node = |text: &str| text.parse::<IpAddr>().expect("an address");
-        let three = [node("fd00::1"), node("10.0.0.1"), node("10.0.0.2")];
+        let node = |text: &str| Host::parse(text).expect("an address");
+        let three = [node("fd00::1"), node("10.0.0.1"), node("db2.test")];
         let members = [
             (ClusterData::GeneratedSwitches, true, BTreeSet::from(three)),
             (ClusterData::Other, false, BTreeSet::new()),

@@ -1,26 +1,38 @@
 //! The nodes of a cluster, and the addresses of their members.
 
-use std::net::IpAddr;
-
 use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_net::names;
 
 /// The nodes of a cluster, as this node's settings name them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterNodes {
-    /// The address of this node, one of `all`.
-    pub own: IpAddr,
+    /// This node, one of `all`. If only one of both is a name, it is so after [`ClusterNodes::listed`].
+    pub own: Host,
     /// All nodes in the order of `NODE_IPS`, without duplicates.
-    pub all: Vec<IpAddr>,
+    pub all: Vec<Host>,
     /// The node that `LEADER_IP` names. It need not be one of `all`.
-    pub leader: Option<IpAddr>,
+    pub leader: Option<Host>,
 }
 
 impl ClusterNodes {
     /// Returns the nodes to connect to: all others, and the one that `LEADER_IP` names.
-    pub fn others(&self) -> Vec<IpAddr> {
-        let leader = self.leader.filter(|leader| !self.all.contains(leader));
-        let all = self.all.iter().copied().chain(leader);
-        all.filter(|node| *node != self.own).collect()
+    pub fn others(&self) -> Vec<Host> {
+        let leader = self.leader.iter().filter(|it| !self.all.contains(it));
+        let all = self.all.iter().chain(leader);
+        all.filter(|node| **node != self.own).cloned().collect()
+    }
+
+    /// Returns a host as the settings spell it, or unchanged if they do not have it. Files and other nodes may have a
+    /// name where the settings have its IP address, or the reverse. Decisions compare only hosts that have passed here.
+    pub fn listed(&self, host: &Host) -> Host {
+        let found = names::find_host(host, self.all.iter());
+        let found = found.or_else(|| names::find_host(host, self.leader.iter()));
+        found.unwrap_or(host).clone()
+    }
+
+    /// Returns the node of an address such as `tcp:HOST:PORT`, or `None` if the text is not one.
+    pub fn node_at(&self, address: &str) -> Option<Host> {
+        Some(self.listed(&Host::of_address(address)?))
     }
 }
 
@@ -34,12 +46,9 @@ pub struct MemberAddresses {
 }
 
 impl MemberAddresses {
-    /// Returns the address of a node's member: `tcp:IP:PORT` or `ssl:[IPv6]:PORT`.
-    pub fn of(self, node: IpAddr) -> String {
-        let host = match node {
-            IpAddr::V4(ip) => Host::V4(ip),
-            IpAddr::V6(ip) => Host::V6(ip, None),
-        };
+    /// Returns the address of a node's member: `tcp:HOST:PORT` or `ssl:[IPv6]:PORT`.
+    pub fn of(self, node: &Host) -> String {
+        let host = node.clone();
         let MemberAddresses { transport, port } = self;
         let address = Address::Network {
             transport,

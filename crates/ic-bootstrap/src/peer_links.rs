@@ -1,28 +1,29 @@
 //! Translates events of the connections into events of [`Bootstrap`](crate::Bootstrap).
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
-use ovsdb_raft::wire::Address;
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::transport::{self, CloseReason, ConnectionId, PeerRejection};
 
 use crate::decision::BootstrapEvent;
 use crate::node_report::NodeReport;
+use crate::nodes::ClusterNodes;
 
 /// Number of connections in a row that a node must close without a message before that is reported.
 const MIN_SILENT_CLOSES: u32 = 3;
 
 /// The peer nodes of the open connections.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct PeerLinks {
+    nodes: ClusterNodes,
     links: BTreeMap<ConnectionId, PeerLink>,
     /// For the nodes that this one has dialled: how many connections each has closed since its last message.
-    silent_closes: BTreeMap<IpAddr, u32>,
+    silent_closes: BTreeMap<Host, u32>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 struct PeerLink {
-    node: IpAddr,
+    node: Host,
     /// Whether this node made the connection.
     outgoing: bool,
     /// Whether no message has come on it.
@@ -30,6 +31,14 @@ struct PeerLink {
 }
 
 impl PeerLinks {
+    pub fn new(nodes: ClusterNodes) -> PeerLinks {
+        PeerLinks {
+            nodes,
+            links: BTreeMap::new(),
+            silent_closes: BTreeMap::new(),
+        }
+    }
+
     /// Translates an event, or returns `None` if it shows nothing about a cluster.
     pub fn translate(&mut self, event: &transport::ConnectionEvent) -> Option<BootstrapEvent> {
         match event {
@@ -39,11 +48,11 @@ impl PeerLinks {
                 dialled: outgoing,
                 ..
             } => {
-                let (node, outgoing) = (ip(address)?, *outgoing);
+                let (node, outgoing) = (self.nodes.node_at(address)?, *outgoing);
                 self.links.insert(
                     *link,
                     PeerLink {
-                        node,
+                        node: node.clone(),
                         outgoing,
                         is_silent: true,
                     },
@@ -57,19 +66,22 @@ impl PeerLinks {
                 self.silent_closes.remove(&link.node);
                 let Some((own_address, report)) = NodeReport::from_message(message) else {
                     return Some(BootstrapEvent::BehavesAsMember {
-                        node: link.node,
+                        node: link.node.clone(),
                         cluster: Some(message.head.cluster?),
                         connected: true,
                     });
                 };
+                // A name that is not listed may turn out to be a listed node once it has resolved. The source address
+                // stands in for it, so that the node is not counted twice.
                 if !link.outgoing
-                    && let Some(own_address) = own_address
+                    && let Some(own_address) = own_address.map(|it| self.nodes.listed(&it))
+                    && (!own_address.is_name() || self.nodes.others().contains(&own_address))
                 {
                     link.node = own_address;
                 }
                 Some(BootstrapEvent::Reported {
-                    node: link.node,
-                    report,
+                    node: link.node.clone(),
+                    report: report.listed_in(&self.nodes),
                     incoming: !link.outgoing,
                 })
             }
@@ -81,7 +93,7 @@ impl PeerLinks {
                 }
                 let by_peer = matches!(why, CloseReason::ByPeer | CloseReason::Failed(_));
                 if link.outgoing && link.is_silent && by_peer {
-                    let closes = self.silent_closes.entry(node).or_default();
+                    let closes = self.silent_closes.entry(node.clone()).or_default();
                     *closes = closes.saturating_add(1);
                     if *closes == MIN_SILENT_CLOSES {
                         return Some(BootstrapEvent::ClosesConnections(node));
@@ -101,25 +113,20 @@ impl PeerLinks {
                 refusal: PeerRejection::Tls(_) | PeerRejection::Misrouted(_),
                 ..
             } => Some(BootstrapEvent::BehavesAsMember {
-                node: ip(address)?,
+                node: self.nodes.node_at(address)?,
                 cluster: None,
                 connected: false,
             }),
             transport::ConnectionEvent::Unreachable {
                 address, refused, ..
             } => {
-                let (node, refused) = (ip(address)?, *refused);
+                let (node, refused) = (self.nodes.node_at(address)?, *refused);
                 self.silent_closes.remove(&node);
                 Some(BootstrapEvent::Unreachable { node, refused })
             }
             transport::ConnectionEvent::Refused { .. } => None,
         }
     }
-}
-
-fn ip(address: &str) -> Option<IpAddr> {
-    let (ip, _) = address.parse::<Address>().ok()?.ip_and_port()?;
-    Some(ip)
 }
 
 #[cfg(test)]
@@ -130,8 +137,16 @@ mod tests {
 
     use super::*;
 
-    fn node(last: u8) -> IpAddr {
-        IpAddr::from([10, 0, 0, last])
+    fn node(last: u8) -> Host {
+        Host::V4([10, 0, 0, last].into())
+    }
+
+    fn links() -> PeerLinks {
+        PeerLinks::new(ClusterNodes {
+            own: node(1),
+            all: vec![node(1), node(2)],
+            leader: None,
+        })
     }
 
     fn connected(link: u64, address: &str, dialled: bool) -> transport::ConnectionEvent {
@@ -176,7 +191,7 @@ mod tests {
             cluster: None,
             connected: false,
         });
-        let mut links = PeerLinks::default();
+        let mut links = links();
         let no_tls = unreachable("ssl:10.0.0.2:6647", true);
         assert_eq!(links.translate(&no_tls), member);
         let rejected = transport::ConnectionEvent::Refused {
@@ -206,7 +221,7 @@ mod tests {
 
     #[test]
     fn node_is_disconnected_with_its_last_connection() {
-        let mut links = PeerLinks::default();
+        let mut links = links();
         let dialled = connected(1, "tcp:10.0.0.2:6647", true);
         assert_eq!(
             links.translate(&dialled),
@@ -235,7 +250,7 @@ mod tests {
 
     #[test]
     fn node_that_keeps_closing_without_a_message_may_be_guarded() {
-        let mut links = PeerLinks::default();
+        let mut links = links();
         let closes = (1..=7).filter(|&link| {
             links.translate(&connected(link, "tcp:10.0.0.2:6647", true));
             if link == 3 {
@@ -248,7 +263,7 @@ mod tests {
 
     #[test]
     fn messages_between_members_show_a_cluster() {
-        let mut links = PeerLinks::default();
+        let mut links = links();
         let other = || Body::BecomeLeader(BecomeLeader { term: 1 });
         assert_eq!(links.translate(&received(7, Some(9), other())), None);
         links.translate(&connected(1, "tcp:10.0.0.2:6647", true));
@@ -276,7 +291,7 @@ mod tests {
 
     #[test]
     fn unreachable_nodes_are_identified_by_address() {
-        let mut links = PeerLinks::default();
+        let mut links = links();
         assert_eq!(
             links.translate(&unreachable("tcp:[10.0.0.2]:6647", false)),
             Some(BootstrapEvent::Unreachable {
@@ -284,6 +299,6 @@ mod tests {
                 refused: true
             })
         );
-        assert_eq!(links.translate(&unreachable("tcp:name:6647", false)), None);
+        assert_eq!(links.translate(&unreachable("unix:path", false)), None);
     }
 }

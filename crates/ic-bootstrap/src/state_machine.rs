@@ -6,9 +6,9 @@
 //! disconnected for a while. So two connected nodes never both create a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::time::Instant;
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
 use crate::claim::{Claim, rank};
@@ -25,31 +25,31 @@ const MAX_PEERS: usize = 64;
 /// The decision of one node about one database.
 #[derive(Debug, Clone)]
 pub struct Bootstrap {
-    own: IpAddr,
-    nodes: BTreeSet<IpAddr>,
+    own: Host,
+    nodes: BTreeSet<Host>,
     timeouts: UnreachableTimeouts,
     /// Whether this node is the first of `NODE_IPS`.
     is_first: bool,
-    leader: Option<IpAddr>,
+    leader: Option<Host>,
     /// The node that has to create the cluster by the settings.
-    expected: IpAddr,
+    expected: Host,
     file: LocalFileState,
-    peers: BTreeMap<IpAddr, Peer>,
+    peers: BTreeMap<Host, Peer>,
     /// Whether a peer expects this node to create the cluster.
     called: bool,
     /// The node that this one supports, which can be itself.
-    supported: Option<IpAddr>,
+    supported: Option<Host>,
     decision: Decision,
 }
 
 /// A node that is or was a member of a cluster.
 struct KnownMember {
-    node: IpAddr,
+    node: Host,
     is_connected: bool,
     cluster: Option<ClusterId>,
     data: ClusterData,
     has_leader: bool,
-    connected: BTreeSet<IpAddr>,
+    connected: BTreeSet<Host>,
 }
 
 /// The combined reports of one cluster's members.
@@ -57,7 +57,7 @@ struct KnownMember {
 struct Candidate {
     has_data: bool,
     has_leader: bool,
-    connected: BTreeSet<IpAddr>,
+    connected: BTreeSet<Host>,
 }
 
 impl Bootstrap {
@@ -66,27 +66,27 @@ impl Bootstrap {
     pub fn new(
         nodes: &ClusterNodes,
         file: LocalFileState,
-        remotes: &[IpAddr],
+        remotes: &[Host],
         now: Instant,
     ) -> Bootstrap {
-        let own = nodes.own;
-        let asked = nodes.others().into_iter().chain(remotes.iter().copied());
+        let own = &nodes.own;
+        let asked = nodes.others().into_iter().chain(remotes.iter().cloned());
         let timeouts = match file {
             LocalFileState::Standalone => UnreachableTimeouts::SHORT,
-            _ if nodes.leader == Some(own) => UnreachableTimeouts::SHORT,
+            _ if nodes.leader.as_ref() == Some(own) => UnreachableTimeouts::SHORT,
             _ => UnreachableTimeouts::LONG,
         };
         let peers = asked
-            .filter(|node| *node != own)
+            .filter(|node| node != own)
             .map(|node| (node, Peer::new(true, timeouts, now)));
-        let first = nodes.all.first().copied().unwrap_or(own);
+        let first = nodes.all.first().unwrap_or(own);
         let mut bootstrap = Bootstrap {
-            own,
-            nodes: nodes.all.iter().copied().collect(),
+            own: own.clone(),
+            nodes: nodes.all.iter().cloned().collect(),
             timeouts,
             is_first: first == own,
-            leader: nodes.leader,
-            expected: nodes.leader.unwrap_or(first),
+            leader: nodes.leader.clone(),
+            expected: nodes.leader.as_ref().unwrap_or(first).clone(),
             file,
             peers: peers.collect(),
             called: false,
@@ -116,9 +116,11 @@ impl Bootstrap {
         };
         NodeReport {
             state,
-            supports: self.supported,
-            claim: self.claim().filter(|_| self.supported == Some(self.own)),
-            leader: self.leader,
+            supports: self.supported.clone(),
+            claim: self
+                .claim()
+                .filter(|_| self.supported.as_ref() == Some(&self.own)),
+            leader: self.leader.clone(),
             is_ovn_ic_db: true,
         }
     }
@@ -150,10 +152,10 @@ impl Bootstrap {
     fn record(&mut self, event: BootstrapEvent, now: Instant) {
         match event {
             BootstrapEvent::Connected(node) => {
-                self.update_peer(node, |peer| peer.accepted_connection(now));
+                self.update_peer(&node, |peer| peer.accepted_connection(now));
             }
             BootstrapEvent::Unreachable { node, refused } => {
-                self.update_peer(node, |peer| peer.unreachable(refused, now));
+                self.update_peer(&node, |peer| peer.unreachable(refused, now));
             }
             BootstrapEvent::Reported {
                 node,
@@ -162,14 +164,14 @@ impl Bootstrap {
             } => {
                 // An ovsdb-server connects only to the server that it wants to join.
                 let names_us = match report.is_ovn_ic_db {
-                    true => report.leader == Some(self.own),
+                    true => report.leader.as_ref() == Some(&self.own),
                     false => incoming && !report.is_member(),
                 };
                 self.called |= names_us;
                 if names_us || report.is_member() {
-                    self.add(node, now);
+                    self.add(&node, now);
                 }
-                self.update_peer(node, |peer| peer.reported(report));
+                self.update_peer(&node, |peer| peer.reported(report));
             }
             BootstrapEvent::BehavesAsMember {
                 node,
@@ -177,33 +179,33 @@ impl Bootstrap {
                 connected,
             } => {
                 if connected {
-                    self.add(node, now);
+                    self.add(&node, now);
                 }
-                self.update_peer(node, |peer| peer.behaves_as_member(cluster, connected));
+                self.update_peer(&node, |peer| peer.behaves_as_member(cluster, connected));
             }
             BootstrapEvent::ClosesConnections(node) => {
-                self.update_peer(node, |peer| peer.closes_connections = true);
+                self.update_peer(&node, |peer| peer.closes_connections = true);
             }
             BootstrapEvent::Disconnected(node) => {
-                self.update_peer(node, |peer| peer.disconnected(now));
+                self.update_peer(&node, |peer| peer.disconnected(now));
                 self.peers.retain(|_, peer| peer.listed || peer.connected);
             }
             BootstrapEvent::Tick => {}
         }
     }
 
-    fn update_peer(&mut self, node: IpAddr, change: impl FnOnce(&mut Peer)) {
-        if let Some(peer) = self.peers.get_mut(&node) {
+    fn update_peer(&mut self, node: &Host, change: impl FnOnce(&mut Peer)) {
+        if let Some(peer) = self.peers.get_mut(node) {
             change(peer);
         }
     }
 
     /// Tracks a node that the settings do not name, while it is connected.
-    fn add(&mut self, node: IpAddr, now: Instant) {
-        if node != self.own && self.peers.len() < MAX_PEERS {
+    fn add(&mut self, node: &Host, now: Instant) {
+        if *node != self.own && self.peers.len() < MAX_PEERS {
             let timeouts = self.timeouts;
             self.peers
-                .entry(node)
+                .entry(node.clone())
                 .or_insert_with(|| Peer::new(false, timeouts, now));
         }
     }
@@ -219,7 +221,7 @@ impl Bootstrap {
                     has_leader,
                     connected,
                 } => Some(KnownMember {
-                    node: *node,
+                    node: node.clone(),
                     is_connected: peer.connected,
                     cluster: *cluster,
                     data: *data,
@@ -236,45 +238,47 @@ impl Bootstrap {
             LocalFileState::Missing | LocalFileState::Standalone | LocalFileState::Joining => {}
             _ => return None,
         }
-        match self.leader {
-            Some(leader) => (leader == self.own).then_some(Claim::LeaderIp),
+        match &self.leader {
+            Some(leader) => (*leader == self.own).then_some(Claim::LeaderIp),
             None if self.called => Some(Claim::Called),
             None => self.is_first.then_some(Claim::First),
         }
     }
 
     /// Returns the node that is to create the cluster: this one, or another one that is about to.
-    fn choose_supported(&self, now: Instant) -> Option<IpAddr> {
+    fn choose_supported(&self, now: Instant) -> Option<Host> {
         if self.members().next().is_some()
             || matches!(self.file, LocalFileState::Damaged | LocalFileState::Left)
         {
             return None;
         }
-        if let Some(supported) = self.supported
+        if let Some(supported) = &self.supported
             && self.consent_lasts(supported, now)
         {
-            return Some(supported);
+            return Some(supported.clone());
         }
         let others = self.peers.iter().filter_map(|(node, peer)| {
             let report = peer.current_report()?;
-            let claim = report.claim.filter(|_| report.supports == Some(*node))?;
-            Some((claim, *node))
+            let claim = report
+                .claim
+                .filter(|_| report.supports.as_ref() == Some(node))?;
+            Some((claim, node.clone()))
         });
-        let own = self.claim().map(|claim| (claim, self.own));
+        let own = self.claim().map(|claim| (claim, self.own.clone()));
         let best = others
             .chain(own)
-            .max_by_key(|(claim, node)| rank(*claim, *node));
+            .max_by_key(|(claim, node)| rank(*claim, node));
         best.map(|(_, node)| node)
     }
 
     /// Returns whether this node still supports another one. It supports itself only until a peer reports a stronger
     /// claim.
-    fn consent_lasts(&self, supported: IpAddr, now: Instant) -> bool {
-        let Some(peer) = self.peers.get(&supported) else {
+    fn consent_lasts(&self, supported: &Host, now: Instant) -> bool {
+        let Some(peer) = self.peers.get(supported) else {
             return false;
         };
         match peer.current_report() {
-            Some(report) => report.supports == Some(supported),
+            Some(report) => report.supports.as_ref() == Some(supported),
             None => !peer.has_timed_out(now),
         }
     }
@@ -286,13 +290,13 @@ impl Bootstrap {
         if let LocalFileState::Damaged | LocalFileState::Left = self.file {
             return Decision::Wait(WaitReason::UnusableLocalFile(self.file));
         }
-        match self.supported {
-            Some(node) if node == self.own => self.create(now),
-            Some(node) => Decision::Wait(WaitReason::BootstrapNode(node)),
+        match &self.supported {
+            Some(node) if *node == self.own => self.create(now),
+            Some(node) => Decision::Wait(WaitReason::BootstrapNode(node.clone())),
             None => {
                 let peer = self.peers.get(&self.expected);
                 Decision::Wait(WaitReason::Expected {
-                    node: self.expected,
+                    node: self.expected.clone(),
                     by_leader_ip: self.leader.is_some(),
                     reachability: peer.and_then(Peer::reachability),
                 })
@@ -325,7 +329,7 @@ impl Bootstrap {
         });
         let of_leader = self
             .members()
-            .find(|member| Some(member.node) == self.leader)
+            .find(|member| Some(&member.node) == self.leader.as_ref())
             .and_then(|member| member.cluster);
         let mut with_data = clusters
             .iter()
@@ -370,9 +374,9 @@ impl Bootstrap {
     /// Returns [`Decision::CreateCluster`], or the reason to wait if another node may have a cluster or has not
     /// consented.
     fn create(&self, now: Instant) -> Decision {
-        let nodes = |matches: &dyn Fn(&Peer) -> bool| -> Vec<IpAddr> {
+        let nodes = |matches: &dyn Fn(&Peer) -> bool| -> Vec<Host> {
             let peers = self.peers.iter().filter(|(_, peer)| matches(peer));
-            peers.map(|(node, _)| *node).collect()
+            peers.map(|(node, _)| node.clone()).collect()
         };
         fn state(peer: &Peer) -> Option<&PeerState> {
             peer.report.as_ref().map(|report| &report.state)
@@ -385,8 +389,8 @@ impl Bootstrap {
         // These are guarded members, or proxies without a backend. If the connected nodes are a majority, the others
         // cannot have a quorum, and the timeout decides.
         let closing = nodes(&|peer| peer.closes_connections);
-        let mut present: BTreeSet<IpAddr> = nodes(&|peer| peer.connected).into_iter().collect();
-        present.insert(self.own);
+        let mut present: BTreeSet<Host> = nodes(&|peer| peer.connected).into_iter().collect();
+        present.insert(self.own.clone());
         if !closing.is_empty() && !are_majority(&present, &self.nodes) {
             return Decision::Wait(WaitReason::ClosedOut(closing));
         }
@@ -399,16 +403,18 @@ impl Bootstrap {
         if !timed_out.is_empty() && (self.file == LocalFileState::Joining || !joining.is_empty()) {
             return Decision::Wait(WaitReason::MayHaveCluster {
                 nodes: timed_out,
-                reported_by: joining.first().copied(),
+                reported_by: joining.first().cloned(),
             });
         }
         let without_consent: Vec<_> = self
             .peers
             .iter()
             .filter(|(_, peer)| peer.listed)
-            .filter_map(|(node, peer)| Some((*node, peer.current_report()?)))
-            .filter(|(_, report)| report.is_ovn_ic_db && report.supports != Some(self.own))
-            .map(|(node, report)| (node, report.supports))
+            .filter_map(|(node, peer)| Some((node.clone(), peer.current_report()?)))
+            .filter(|(_, report)| {
+                report.is_ovn_ic_db && report.supports.as_ref() != Some(&self.own)
+            })
+            .map(|(node, report)| (node, report.supports.clone()))
             .collect();
         if !without_consent.is_empty() {
             return Decision::Wait(WaitReason::NoConsent(without_consent));

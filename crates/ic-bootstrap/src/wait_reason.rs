@@ -1,8 +1,8 @@
 //! Why a node waits, as the log and `status` show it.
 
 use std::fmt;
-use std::net::IpAddr;
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::ClusterId;
 
 use crate::LocalFileState;
@@ -11,35 +11,35 @@ use crate::LocalFileState;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WaitReason {
     /// These nodes have not reported yet whether they have a cluster.
-    NoReport(Vec<IpAddr>),
+    NoReport(Vec<Host>),
     /// These nodes close each connection at once, and the others are not a majority.
-    ClosedOut(Vec<IpAddr>),
+    ClosedOut(Vec<Host>),
     /// Each of these nodes supports another one, or none.
-    NoConsent(Vec<(IpAddr, Option<IpAddr>)>),
+    NoConsent(Vec<(Host, Option<Host>)>),
     /// These nodes are unreachable, and there is evidence of a cluster.
     MayHaveCluster {
         /// The nodes that can have the cluster.
-        nodes: Vec<IpAddr>,
+        nodes: Vec<Host>,
         /// The node that reports a cluster, or `None` if the local file does.
-        reported_by: Option<IpAddr>,
+        reported_by: Option<Host>,
     },
     /// These nodes have a cluster file that they cannot use.
-    UnusableFiles(Vec<IpAddr>),
+    UnusableFiles(Vec<Host>),
     /// The local file is of a former member, or damaged.
     UnusableLocalFile(LocalFileState),
     /// That node is about to create the cluster.
-    BootstrapNode(IpAddr),
+    BootstrapNode(Host),
     /// That node has to create the cluster by the settings.
     Expected {
         /// The node.
-        node: IpAddr,
+        node: Host,
         /// Whether `LEADER_IP` names it. Otherwise it is the first of `NODE_IPS`.
         by_leader_ip: bool,
         /// Why it does not report, or `None` if it does.
         reachability: Option<Reachability>,
     },
     /// There are several clusters with data.
-    Several(Vec<(ClusterId, Vec<IpAddr>)>),
+    Several(Vec<(ClusterId, Vec<Host>)>),
 }
 
 /// Why a node does not report its state.
@@ -142,7 +142,7 @@ impl fmt::Display for WaitReason {
 
 /// Nodes as text: `A`, `A and B`, `A, B and C`.
 #[derive(Debug)]
-pub struct NodeNames<'a>(pub &'a [IpAddr]);
+pub struct NodeNames<'a>(pub &'a [Host]);
 
 impl fmt::Display for NodeNames<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,6 +1,6 @@
 //! Tests [`Discovery`] on loopback addresses, between nodes and with `ovsdb-server`.
 
-use std::net::{IpAddr, TcpListener};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use ovn_ic_db_tests::process::require;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
-use ovsdb_net::address::Transport;
+use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 use ovsdb_raft::wire::{Announcement, transport};
 
@@ -35,14 +35,14 @@ impl Nodes {
         Ok(Nodes { network, port })
     }
 
-    fn ip(&self, node: u8) -> IpAddr {
-        [127, 0, self.network, node].into()
+    fn ip(&self, node: u8) -> Host {
+        Host::V4([127, 0, self.network, node].into())
     }
 
     fn address(&self, node: u8) -> String {
         let port = self.port;
         let transport = Transport::Tcp;
-        MemberAddresses { transport, port }.of(self.ip(node))
+        MemberAddresses { transport, port }.of(&self.ip(node))
     }
 
     fn start(&self, node: u8, leader: Option<u8>) -> Result<Discovery> {
@@ -53,6 +53,7 @@ impl Nodes {
                 all: (1..=3).map(|node| self.ip(node)).collect(),
                 leader: leader.map(|leader| self.ip(leader)),
             },
+            host: self.ip(node),
             addresses: MemberAddresses {
                 transport: Transport::Tcp,
                 port: self.port,

@@ -228,6 +228,26 @@ pub struct DatabaseReport {
     pub damage: Option<String>,
     /// The command that lets it continue with the readable part of a damaged file. `None` if there is none.
     pub repair: Option<String>,
+    /// Why it has not joined its cluster. `None` if it has, or if its file is damaged.
+    pub waiting: Option<JoinWait>,
+}
+
+/// What a server waits for before it is a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JoinWait {
+    /// For whom it waits and why, as a part of a sentence.
+    pub reason: String,
+    /// Whether its own name does not resolve to it, so that it neither listens nor connects.
+    pub lacks_address: bool,
+    /// The nodes whose Raft port it cannot connect to.
+    pub unreachable: Vec<String>,
+    /// The nodes whose names do not resolve.
+    pub unresolved: Vec<String>,
+    /// The nodes that close each of its connections at once.
+    pub closing: Vec<String>,
+    /// The nodes with which the TLS handshake fails.
+    pub untrusted: Vec<String>,
 }
 
 /// What a server knows of the schemas of its databases.

@@ -1,4 +1,5 @@
-//! Addresses at which members accept connections from other members: `tcp:IP:PORT` or `ssl:IP:PORT` (ovsdb-tool(1)).
+//! Addresses at which members accept connections from other members: `tcp:HOST:PORT` or `ssl:HOST:PORT`
+//! (ovsdb-tool(1)).
 //!
 //! Files and messages keep an address in its original spelling. As one address has several spellings (`tcp:IP:PORT`,
 //! `tcp:[IP]:PORT`), addresses are parsed before they are compared.
@@ -15,12 +16,13 @@ pub enum Transport {
     Ssl,
 }
 
+/// An IP address or a host name. [`crate::names`] knows whether two of them are the same machine.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Host {
     V4(Ipv4Addr),
     /// An IPv6 address, with its network interface if that is given.
     V6(Ipv6Addr, Option<String>),
-    /// A host name in lower case.
+    /// A host name in lower case, without a trailing dot.
     Name(String),
 }
 
@@ -52,22 +54,81 @@ impl Address {
     /// host name, which has to be resolved first.
     pub fn ip_and_port(&self) -> Option<(IpAddr, u16)> {
         match self {
-            Address::Network {
-                host: Host::V4(ip),
-                port,
-                ..
-            } => Some(((*ip).into(), *port)),
-            Address::Network {
-                host: Host::V6(ip, _),
-                port,
-                ..
-            } => Some(((*ip).into(), *port)),
-            _ => None,
+            Address::Network { host, port, .. } => Some((host.ip()?, *port)),
+            Address::Unix(_) => None,
+        }
+    }
+
+    /// Returns the host, or `None` for a Unix domain socket.
+    pub fn host(&self) -> Option<&Host> {
+        match self {
+            Address::Network { host, .. } => Some(host),
+            Address::Unix(_) => None,
         }
     }
 }
 
+impl From<IpAddr> for Host {
+    fn from(ip: IpAddr) -> Host {
+        match ip {
+            IpAddr::V4(ip) => Host::V4(ip),
+            IpAddr::V6(ip) => Host::V6(ip, None),
+        }
+    }
+}
+
+impl fmt::Display for Host {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.to_resolve())
+    }
+}
+
 impl Host {
+    /// Parses an IP address, with or without brackets, or a host name. Returns `None` for anything else, and for what
+    /// looks like a mistyped IPv4 address: nobody should wait for that to resolve.
+    pub fn parse(text: &str) -> Option<Host> {
+        let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+        if let Ok(ip) = bare.unwrap_or(text).parse::<IpAddr>() {
+            return Some(ip.into());
+        }
+        let name = text.strip_suffix('.').unwrap_or(text);
+        let labels: Vec<&str> = name.split('.').collect();
+        let is_label = |label: &&str| {
+            let is_allowed = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
+            (1..=63).contains(&label.len())
+                && !label.starts_with('-')
+                && label.bytes().all(is_allowed)
+        };
+        let is_number = |label: &&str| label.bytes().all(|b| b.is_ascii_digit());
+        let is_mistyped = labels.last().is_some_and(is_number)
+            || labels.len() == 4 && labels[..3].iter().all(is_number);
+        let is_name = name.len() <= 253 && labels.iter().all(is_label) && !is_mistyped;
+        is_name.then(|| Host::Name(name.to_ascii_lowercase()))
+    }
+
+    /// Returns the host in an address such as `tcp:HOST:PORT`, or `None` if the text is not one.
+    pub fn of_address(address: &str) -> Option<Host> {
+        address.parse::<Address>().ok()?.host().cloned()
+    }
+
+    /// Returns the IP address, or `None` for a name.
+    pub fn ip(&self) -> Option<IpAddr> {
+        match self {
+            Host::V4(ip) => Some((*ip).into()),
+            Host::V6(ip, _) => Some((*ip).into()),
+            Host::Name(_) => None,
+        }
+    }
+
+    /// Returns the host with an IPv4-mapped IPv6 address as an IPv4 address.
+    pub fn to_canonical(self) -> Host {
+        self.ip().map_or(self, |ip| ip.to_canonical().into())
+    }
+
+    pub fn is_name(&self) -> bool {
+        matches!(self, Host::Name(_))
+    }
+
     /// Returns the host without brackets, in the format that a resolver accepts.
     pub fn to_resolve(&self) -> String {
         match self {
@@ -129,6 +190,9 @@ fn host_and_port(text: &str) -> Option<(Host, u16)> {
         };
         Host::V6(ip.parse().ok()?, scope)
     } else {
+        let relative = host.strip_suffix('.');
+        let relative = relative.filter(|name| !name.is_empty() && !name.ends_with('.'));
+        let host = relative.unwrap_or(host);
         host.parse()
             .map_or_else(|_| Host::Name(host.to_ascii_lowercase()), Host::V4)
     };
@@ -171,6 +235,7 @@ mod tests {
             ("ssl:[fe80::1]:6648", "ssl:[FE80:0::0001]:6648"),
             ("tcp:[fe80::1%eth0]:1", "tcp:[fe80:0:0:0:0:0:0:1%eth0]:1"),
             ("tcp:Node-1:6647", "tcp:node-1:6647"),
+            ("tcp:db1.test.:6647", "tcp:DB1.test:6647"),
             ("what", "what"),
         ] {
             assert!(same_address(a, b), "{a} {b}");
@@ -183,6 +248,33 @@ mod tests {
             ("what", "else"),
         ] {
             assert!(!same_address(a, b), "{a} {b}");
+        }
+    }
+
+    #[test]
+    fn host_of_a_setting_is_an_address_or_a_plausible_name() {
+        let parse = |text| Host::parse(text).map(|host| host.to_string());
+        for (text, host) in [
+            ("[FD00:0::1]", "fd00::1"),
+            ("10.0.0.1", "10.0.0.1"),
+            ("DB1.Test.", "db1.test"),
+            ("3fa2_db-1", "3fa2_db-1"),
+        ] {
+            assert_eq!(parse(text).as_deref(), Some(host));
+        }
+        for text in [
+            "",
+            ".",
+            "10.0.0",
+            "10.0.0.256",
+            "10.0.0.l",
+            "db1:6647",
+            "a..b",
+            "-a",
+            "a/24",
+            "a;b",
+        ] {
+            assert_eq!(parse(text), None, "{text}");
         }
     }
 
@@ -224,10 +316,7 @@ mod tests {
         #[test]
         fn printed_addresses_read_back(ip: IpAddr, port: u16, ssl: bool) {
             let transport = if ssl { Transport::Ssl } else { Transport::Tcp };
-            let host = match ip {
-                IpAddr::V4(ip) => Host::V4(ip),
-                IpAddr::V6(ip) => Host::V6(ip, None),
-            };
+            let host = ip.into();
             let address = Address::Network { transport, host, port };
             prop_assert_eq!(address.ip_and_port(), Some((ip, port)));
             prop_assert_eq!(address.to_string().parse(), Ok(address));

@@ -8,13 +8,17 @@ use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tokio_rustls::client::TlsStream;
 
-use crate::address::{Address, Transport};
+use crate::address::{Address, Host, Transport};
 use crate::stream::Stream;
 use crate::tls::Tls;
-use crate::unix;
+use crate::{names, unix};
+
+/// Time after which the next address of a name is tried beside those that have not responded yet.
+const NEXT_ADDRESS_DELAY: Duration = Duration::from_millis(150);
 
 #[derive(Debug)]
 pub enum RawConnection {
@@ -74,13 +78,13 @@ pub async fn connect(
     connect_from(None, address, base_dir, tls, timeouts).await
 }
 
-/// Connects like [`connect`], from the address `source`. The system chooses the source instead if this host does not
-/// have that address, or if the destination is not an IP address that can be reached from it.
+/// Connects like [`connect`], from an address of `source`. The system chooses the source instead if this machine has
+/// none of them from which the destination can be reached.
 ///
 /// # Errors
 /// As for [`connect`].
 pub async fn connect_from(
-    source: Option<IpAddr>,
+    source: Option<&Host>,
     address: &Address,
     base_dir: &Path,
     tls: Option<&Arc<Tls>>,
@@ -96,17 +100,12 @@ pub async fn connect_from(
             port,
         } => (transport, host, port),
     };
-    let host = host.to_resolve();
-    let connect = async {
-        let ends = source.zip(host.parse().ok());
-        match ends.and_then(|(from, to)| Some((bound_socket(from, to)?, to))) {
-            Some((socket, to)) => socket.connect(SocketAddr::new(to, *port)).await,
-            None => TcpStream::connect((host.as_str(), *port)).await,
-        }
+    let timed_out = |_| match names::addresses(host).is_empty() {
+        true => names::unresolved(host),
+        false => io::ErrorKind::TimedOut.into(),
     };
-    let stream = timeout(timeouts.connect, connect)
-        .await
-        .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+    let stream = timeout(timeouts.connect, connect_tcp(source, host, *port));
+    let stream = stream.await.map_err(timed_out)??;
     // Without a listener, a socket can connect to itself if the port is in the range of ephemeral ports.
     if stream.local_addr()? == stream.peer_addr()? {
         return Err(io::Error::from(io::ErrorKind::ConnectionRefused).into());
@@ -119,12 +118,52 @@ pub async fn connect_from(
         let text = "no TLS keys configured";
         return Err(io::Error::new(io::ErrorKind::Unsupported, text).into());
     };
-    match tls.connect(&host, stream, timeouts.handshake).await {
+    match tls
+        .connect(&host.to_resolve(), stream, timeouts.handshake)
+        .await
+    {
         Ok(stream) => Ok(RawConnection::Tls(Box::new(stream))),
         Err(error) => Err(ConnectError {
             no_tls: true,
             error: error.into_io(),
         }),
+    }
+}
+
+/// Connects to the first address of a host that accepts.
+async fn connect_tcp(source: Option<&Host>, host: &Host, port: u16) -> io::Result<TcpStream> {
+    if let Host::V6(_, Some(_)) = host {
+        // Only the resolver knows the number of the network interface.
+        return TcpStream::connect((host.to_resolve(), port)).await;
+    }
+    let mut destinations = names::resolve(host).await?.into_iter();
+    // The connection may work without the source, so a name server that is slow to fail must not delay it.
+    if let Some(source) = source.filter(|source| names::addresses(source).is_empty()) {
+        let _ = timeout(NEXT_ADDRESS_DELAY, names::resolve(source)).await;
+    }
+    let sources = source.map(names::addresses).unwrap_or_default();
+    let mut attempts = JoinSet::new();
+    let mut error = names::unresolved(host);
+    loop {
+        if let Some(to) = destinations.next() {
+            let socket = sources.iter().find_map(|from| bound_socket(*from, to));
+            attempts.spawn(async move {
+                match socket {
+                    Some(socket) => socket.connect(SocketAddr::new(to, port)).await,
+                    None => TcpStream::connect((to, port)).await,
+                }
+            });
+        }
+        match timeout(NEXT_ADDRESS_DELAY, attempts.join_next()).await {
+            Ok(Some(attempt)) => match attempt? {
+                Ok(stream) => return Ok(stream),
+                // A refusal shows most: the host is up, and the server is not.
+                Err(_) if error.kind() == io::ErrorKind::ConnectionRefused => {}
+                Err(failure) => error = failure,
+            },
+            Ok(None) => return Err(error),
+            Err(_) => {}
+        }
     }
 }
 

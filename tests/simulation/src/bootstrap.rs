@@ -60,7 +60,7 @@ pub struct NodeSettings {
 
 /// Returns the address of a member.
 pub fn address(number: usize) -> String {
-    addresses().of(ip(number))
+    addresses().of(&ip(number).into())
 }
 
 /// Returns the file of a new cluster with one member.
@@ -164,7 +164,8 @@ impl NodeSettings {
     }
 
     fn discover(self, local: &LocalFile, settings: &NodeConfig) -> std::io::Result<Discovery> {
-        let leader = self.leader_ip.of(self.number).map(ip);
+        let host = |number| ovsdb_net::address::Host::from(ip(number));
+        let leader = self.leader_ip.of(self.number).map(host);
         let (server, file) = match local {
             LocalFile::Missing(_) => (Uuid::new_v4(), LocalFileState::Missing),
             LocalFile::Joining(file) => {
@@ -175,10 +176,11 @@ impl NodeSettings {
         Discovery::start(DiscoveryConfig {
             db: settings.db.clone(),
             nodes: ClusterNodes {
-                own: ip(self.number),
-                all: (0..self.nodes).map(ip).collect(),
+                own: host(self.number),
+                all: (0..self.nodes).map(host).collect(),
                 leader,
             },
+            host: host(self.number),
             addresses: addresses(),
             server,
             file,

@@ -17,8 +17,9 @@ const NODE: &str = "db1";
 /// Longer than any finding about zones waits before it counts.
 const GRACE: Duration = Duration::from_secs(31);
 /// Findings about the database itself, which a busy machine or the skipped time can cause.
-const ABOUT_MEMBERS: [&str; 6] = [
+const ABOUT_MEMBERS: [&str; 7] = [
     "no_quorum",
+    "member_joining",
     "member_gone",
     "member_behind",
     "clocks_differ",

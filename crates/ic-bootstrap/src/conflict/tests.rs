@@ -2,11 +2,11 @@ use uuid::Uuid;
 
 use super::*;
 
-fn node(last: u8) -> IpAddr {
-    IpAddr::from([10, 0, 0, last])
+fn node(last: u8) -> Host {
+    Host::V4([10, 0, 0, last].into())
 }
 
-fn nodes(last: &[u8]) -> BTreeSet<IpAddr> {
+fn nodes(last: &[u8]) -> BTreeSet<Host> {
     last.iter().copied().map(node).collect()
 }
 

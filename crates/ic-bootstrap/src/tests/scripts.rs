@@ -15,9 +15,9 @@
 //! The indented lines after an event are the new decision and, after `reports`, the new report. `REWRITE=1` replaces
 //! them by the node's present output.
 
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
+use ovsdb_net::address::Host;
 use ovsdb_raft::wire::Announcement;
 use uuid::Uuid;
 
@@ -80,8 +80,8 @@ fn start_node<'a>(words: impl Iterator<Item = &'a str>, now: Instant) -> Bootstr
     Bootstrap::new(&nodes, file, &[], now)
 }
 
-fn address(text: &str) -> IpAddr {
-    text.parse().expect("an address")
+fn address(text: &str) -> Host {
+    Host::parse(text).expect("an address")
 }
 
 fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
@@ -90,9 +90,12 @@ fn event<'a>(mut words: impl Iterator<Item = &'a str>) -> BootstrapEvent {
         return BootstrapEvent::Tick;
     }
     let node = address(words.next().expect("a node"));
-    let unreachable = |refused| BootstrapEvent::Unreachable { node, refused };
+    let unreachable = |refused| BootstrapEvent::Unreachable {
+        node: node.clone(),
+        refused,
+    };
     let reported = |report, incoming| BootstrapEvent::Reported {
-        node,
+        node: node.clone(),
         report,
         incoming,
     };

@@ -5,10 +5,12 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
 use uuid::Uuid;
+
+use ovsdb_net::address::Host;
 
 use crate::{
     Bootstrap, BootstrapEvent, ClusterData, ClusterNodes, Decision, LocalFileState, NodeReport,
@@ -77,8 +79,8 @@ pub(super) struct World {
     pub(super) creators: Vec<(usize, Time)>,
 }
 
-fn address(node: usize) -> IpAddr {
-    Ipv4Addr::new(10, 0, 0, node as u8 + 1).into()
+fn address(node: usize) -> Host {
+    Host::V4(Ipv4Addr::new(10, 0, 0, node as u8 + 1))
 }
 
 fn cluster_id(cluster: usize) -> Uuid {
@@ -282,9 +284,9 @@ impl World {
 
     fn handle(&mut self, node: usize, event: BootstrapEvent) {
         let now = self.instant();
-        let reconnect = match event {
+        let reconnect = match &event {
             BootstrapEvent::Disconnected(other) => {
-                (0..self.nodes.len()).find(|n| address(*n) == other)
+                (0..self.nodes.len()).find(|n| address(*n) == *other)
             }
             _ => None,
         };

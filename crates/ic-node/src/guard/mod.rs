@@ -16,7 +16,8 @@ use std::sync::{Arc, Weak};
 use ic_guard::judge::{Judge, RulesCache};
 use ic_guard::rules::{Mode, Rules};
 use ovsdb_engine::Version;
-use ovsdb_net::address::Address;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_raft::wire::extension::GUARD;
@@ -58,7 +59,7 @@ pub struct Guard {
     service: Weak<Service>,
     databases: Weak<Databases>,
     /// The addresses in `NODE_IPS`.
-    nodes: BTreeSet<IpAddr>,
+    nodes: Vec<Host>,
     /// The addresses of the present members and of the nodes that `cluster add` has added. It is a copy, as the writer
     /// asks for them and must not wait for Raft.
     members: Mutex<BTreeSet<IpAddr>>,
@@ -84,8 +85,7 @@ pub fn announcement() -> Announcement {
 }
 
 fn ip_of(address: &str) -> Option<IpAddr> {
-    let (ip, _) = address.parse::<Address>().ok()?.ip_and_port()?;
-    Some(ip.to_canonical())
+    Some(Host::of_address(address)?.ip()?.to_canonical())
 }
 
 impl Guard {
@@ -95,13 +95,13 @@ impl Guard {
         database: &'static str,
         service: &Arc<Service>,
         databases: &Arc<Databases>,
-        nodes: &[IpAddr],
+        nodes: &[Host],
     ) -> Arc<Guard> {
         let guard = Arc::new(Guard {
             database,
             service: Arc::downgrade(service),
             databases: Arc::downgrade(databases),
-            nodes: nodes.iter().map(IpAddr::to_canonical).collect(),
+            nodes: nodes.to_vec(),
             members: Mutex::default(),
             is_left_behind: AtomicBool::new(false),
             rules: Mutex::default(),
@@ -162,7 +162,8 @@ impl Guard {
 
     /// Returns whether an address is in `NODE_IPS`, or that of a present member or of an added node.
     fn is_node(&self, address: IpAddr) -> bool {
-        self.nodes.contains(&address) || self.members.lock().contains(&address)
+        let is_listed = |node| names::has_address(node, address);
+        self.nodes.iter().any(is_listed) || self.members.lock().contains(&address)
     }
 
     fn handle(&self) -> Option<DatabaseHandle> {

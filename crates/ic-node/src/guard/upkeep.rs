@@ -8,13 +8,15 @@ use std::time::Duration;
 
 use ic_guard::judge::CHECK_MARKS;
 use ic_guard::rules::{Mode, Rules};
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
 use ovsdb_server::service::Service;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{Guard, RefusalKind, ip_of};
+use super::{Guard, RefusalKind};
 use crate::member::added_nodes::AddedNodes;
 
 /// Time between two looks at the rules and the members. A session whose access has changed is closed that late at most.
@@ -96,7 +98,9 @@ impl Guard {
         let service = self.service.upgrade();
         let database = service.and_then(|it| it.database(self.database));
         let added = database.map(|it| AddedNodes::of(&it.committed().version));
-        let addresses = members.values().filter_map(|it| ip_of(it));
+        let hosts = members.values().filter_map(|it| Host::of_address(it));
+        let addresses = hosts.flat_map(|host| names::addresses(&host));
+        let addresses = addresses.map(|ip| ip.to_canonical());
         let addresses = addresses.chain(added.iter().flat_map(AddedNodes::addresses));
         let addresses: BTreeSet<IpAddr> = addresses.collect();
         // A node that was refused before it was added is no finding any more.

@@ -2,10 +2,10 @@
 //! number of failures that the cluster tolerates.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use ic_bootstrap::NodeNames;
+use ovsdb_net::address::Host;
 use ovsdb_raft::node::Node;
 
 use ic_schemas::IcDatabase;
@@ -31,10 +31,16 @@ impl MemberList {
         &mut self,
         database: IcDatabase,
         node: &Node,
-        nodes: &[IpAddr],
-        members: &BTreeSet<IpAddr>,
+        nodes: &[Host],
+        members: &BTreeSet<Host>,
         now: Instant,
     ) {
+        // A name that has not resolved may be any of the nodes.
+        let is_unresolved = |host| ovsdb_net::names::addresses(host).is_empty();
+        let is_unlisted = |member| !nodes.contains(member);
+        if members.iter().any(is_unlisted) && nodes.iter().chain(members).any(is_unresolved) {
+            return;
+        }
         let text = self.compare(nodes, members, now);
         if self.reported == text {
             return;
@@ -51,22 +57,22 @@ impl MemberList {
 
     fn compare(
         &mut self,
-        nodes: &[IpAddr],
-        members: &BTreeSet<IpAddr>,
+        nodes: &[Host],
+        members: &BTreeSet<Host>,
         now: Instant,
     ) -> Option<String> {
         // A server that has not joined yet knows no members.
         if members.is_empty() {
             return None;
         }
-        let unlisted: Vec<IpAddr> = members
+        let unlisted: Vec<Host> = members
             .iter()
-            .copied()
+            .cloned()
             .filter(|ip| !nodes.contains(ip))
             .collect();
-        let absent: Vec<IpAddr> = nodes
+        let absent: Vec<Host> = nodes
             .iter()
-            .copied()
+            .cloned()
             .filter(|ip| !members.contains(ip))
             .collect();
         let since = match absent.is_empty() {
@@ -98,12 +104,12 @@ mod tests {
 
     #[test]
     fn extra_member_is_reported_at_once_and_missing_one_after_a_minute() {
-        let ip = |last| IpAddr::from([10, 0, 0, last]);
+        let ip = |last| Host::V4([10, 0, 0, last].into());
         let nodes = [ip(1), ip(2), ip(3)];
         let start = Instant::now();
         let mut list = MemberList::default();
         let mut compare = |members: &[u8], second| {
-            let members = members.iter().copied().map(ip).collect();
+            let members = members.iter().cloned().map(ip).collect();
             list.compare(&nodes, &members, start + Duration::from_secs(second))
         };
         assert_eq!(compare(&[], 0), None);

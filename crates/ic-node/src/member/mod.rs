@@ -4,6 +4,7 @@
 //! `FILE.gave-way-DATE` if that cluster wins.
 
 pub mod added_nodes;
+mod connections;
 pub mod file;
 mod give_way;
 mod host;
@@ -12,26 +13,25 @@ mod member_list;
 pub mod membership_query;
 pub mod other_clusters;
 pub mod own_contents;
+pub(crate) mod own_name;
 pub mod pending_decisions;
 mod schema_upgrader;
 mod unjoined;
 
 use std::convert::Infallible;
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, bail};
-use ic_bootstrap::{Discovery, DiscoveryConfig, DiscoveryResult, LocalFileState};
+use anyhow::Context;
+use ic_bootstrap::{Discovery, DiscoveryResult, LocalFileState};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::server_commands::ServerContext;
-use ovsdb_net::address::Transport;
-use ovsdb_net::tls::{SharedTls, Tls};
-use ovsdb_raft::file::{Address, ClusterFile, FileMembership};
-use ovsdb_raft::node::{self, JoinConnections};
+use ovsdb_net::tls::Tls;
+use ovsdb_raft::file::{ClusterFile, FileMembership};
+use ovsdb_raft::node::JoinConnections;
+use ovsdb_raft::wire::Announcement;
 use ovsdb_raft::wire::extension::HAND_OVER;
-use ovsdb_raft::wire::{Announcement, transport};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
@@ -138,9 +138,32 @@ impl ClusterMember {
         mut self,
         local_file: LocalFile,
     ) -> anyhow::Result<impl Future<Output = anyhow::Error> + Send> {
-        let state = local_file.state();
         self.adopt_transport(&local_file)?;
-        let phase = match local_file {
+        // Names may take any time to resolve, and the other database must start meanwhile.
+        let phase = match self.has_names(&local_file) {
+            true => Err(local_file),
+            false => Ok(self.first_phase(local_file).await?),
+        };
+        Ok(async move {
+            let Err(error) = async {
+                let phase = match phase {
+                    Ok(phase) => phase,
+                    Err(local_file) => {
+                        self.wait_for_names(&local_file).await?;
+                        self.first_phase(local_file).await?
+                    }
+                };
+                self.run(phase).await
+            }
+            .await;
+            error.context(self.database.database())
+        })
+    }
+
+    /// Starts the member of the file, or else the discovery of a cluster.
+    async fn first_phase(&self, local_file: LocalFile) -> anyhow::Result<MemberPhase> {
+        let state = local_file.state();
+        Ok(match local_file {
             LocalFile::Damaged(damaged) if self.cluster.is_none() => return Err(damaged.error),
             LocalFile::Clustered(file)
                 if self.cluster.is_none() || state == LocalFileState::Member =>
@@ -152,75 +175,7 @@ impl ClusterMember {
                 let discovery = self.discover(cluster, &local_file)?;
                 MemberPhase::Discovery(Box::new(discovery), local_file)
             }
-        };
-        Ok(async move {
-            let Err(error) = self.run(phase).await;
-            error.context(self.database.database())
         })
-    }
-
-    /// Uses the transport that the addresses of an existing cluster name. The settings only apply to new clusters.
-    fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
-        let LocalFile::Clustered(file) = local_file else {
-            return Ok(());
-        };
-        let address = &file.replayed().header.identity.local_address;
-        let Ok(Address::Network { transport, .. }) = address.parse() else {
-            return Ok(());
-        };
-        match (transport, &self.tls) {
-            (Transport::Ssl, None) if self.keys().current().is_none() => bail!(
-                "{}: the members of its cluster use TLS ({address}); set ENABLE_SSL=true, with the keys in /var/run/tls or where --private-key, --certificate and --ca-cert say",
-                file.path().display()
-            ),
-            (Transport::Tcp, Some(_)) => tracing::warn!(
-                db = self.database.short(),
-                "{}: cluster traffic NOT encrypted ({address}); ENABLE_SSL is for clients",
-                file.path().display()
-            ),
-            _ => {}
-        }
-        self.cluster = self
-            .cluster
-            .take()
-            .map(|cluster| cluster.with_transport(transport));
-        Ok(())
-    }
-
-    /// Returns the keys of the settings, or else those of the row `SSL`.
-    fn keys(&self) -> SharedTls {
-        self.context.remote_reconciler.remotes().keys().clone()
-    }
-
-    /// Returns the limits, timeouts and keys for connections between members. `own` is this member's address.
-    fn transport_config(&self, own: IpAddr) -> transport::TransportConfig {
-        // Without `LOCAL_IP` only the file has the address by which the guards of other members know this one.
-        ovsdb_net::client::source::share(own);
-        let guard = self.context.service.policy().cloned();
-        transport::TransportConfig {
-            keys: self.keys(),
-            network: self.host.member_network(),
-            source: Some(own),
-            admission: guard.map(|guard| guard as _),
-            ..transport::TransportConfig::default()
-        }
-    }
-
-    fn discover(
-        &self,
-        cluster: &ClusterSettings,
-        local_file: &LocalFile,
-    ) -> anyhow::Result<Discovery> {
-        Ok(Discovery::start(DiscoveryConfig {
-            db: self.database.short().to_owned(),
-            nodes: cluster.nodes.clone(),
-            addresses: cluster.member_addresses(self.database),
-            server: local_file.candidate_id(),
-            file: local_file.state(),
-            remotes: local_file.remotes(),
-            announcement: self.schemas.announce(self.features.clone()),
-            transport: self.transport_config(cluster.nodes.own),
-        })?)
     }
 
     /// Runs the member until an error occurs. If its file is renamed to a backup, a new member follows.
@@ -296,7 +251,7 @@ impl ClusterMember {
             _ => None,
         };
         let damage = damaged.as_ref().map(DamagedMember::report);
-        let unjoined = Arc::new(UnjoinedMember::new(database, server, &cluster, damage));
+        let unjoined = Arc::new(UnjoinedMember::new(database, &discovery, &cluster, damage));
         unjoined.register(&self.context);
         let may_continue = async {
             match &damaged {
@@ -341,7 +296,7 @@ impl ClusterMember {
         {
             let conflicts = self.conflict_context();
             let replies = conflicts.find_foreign_members(cluster).await;
-            let foreign = replies.iter().map(|(ip, _)| *ip).collect();
+            let foreign = replies.iter().map(|(node, _)| node.clone()).collect();
             settings.wire.avoided = conflicts.members_at(&foreign);
             *self.replies.lock() = replies;
         }
@@ -367,26 +322,6 @@ impl ClusterMember {
             self.context.fixed_remotes().join(", ")
         );
         Ok(member)
-    }
-
-    fn node_settings(&self, local_address: &str) -> anyhow::Result<node::NodeConfig> {
-        let (ip, port) = match &self.cluster {
-            Some(cluster) => (cluster.nodes.own, cluster.raft_port(self.database)),
-            None => {
-                let address: Address = local_address.parse()?;
-                match address.ip_and_port() {
-                    Some(address) => address,
-                    None => bail!("{local_address}: a member's address must be an IP address"),
-                }
-            }
-        };
-        Ok(node::NodeConfig {
-            db: self.database.short().to_owned(),
-            listen: vec![SocketAddr::new(ip, port).into()],
-            wire: self.transport_config(ip),
-            log: ovsdb_file::Options::default(),
-            announcement: self.schemas.announce(self.features.clone()),
-        })
     }
 
     /// Maintains the transit switches while this member leads the northbound database. Never returns.

@@ -1,14 +1,16 @@
 //! The status of a server that has not joined a cluster yet.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use ic_bootstrap::Decision;
+use ic_bootstrap::{Decision, Discovery, Obstacles};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::failure_test::FailureTest;
 use ovsdb_raft::status::{FileDamage, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
+use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use crate::settings::ClusterSettings;
 use ic_schemas::IcDatabase;
@@ -16,19 +18,29 @@ use ic_schemas::IcDatabase;
 /// Stands in for the Raft member until there is one.
 #[derive(Debug)]
 pub struct UnjoinedMember {
-    status: Mutex<MemberStatus>,
+    status: MemberStatus,
     database: IcDatabase,
     server: ServerId,
+    /// The state of the discovery, or `None` if it has not begun.
+    search: Option<Search>,
+}
+
+#[derive(Debug)]
+struct Search {
+    decision: Mutex<Decision>,
+    obstacles: watch::Receiver<Obstacles>,
+    raft_port: u16,
 }
 
 impl UnjoinedMember {
     /// Creates the status of a server that starts to look for its cluster.
     pub fn new(
         database: IcDatabase,
-        server: ServerId,
+        discovery: &Discovery,
         cluster: &ClusterSettings,
         damage: Option<FileDamage>,
     ) -> UnjoinedMember {
+        let server = discovery.server();
         let status = MemberStatus {
             damage,
             remotes: cluster.other_addresses(database),
@@ -36,9 +48,29 @@ impl UnjoinedMember {
             ..MemberStatus::joining(database.database(), server, cluster.local_address(database))
         };
         UnjoinedMember {
-            status: Mutex::new(status),
+            status,
             database,
             server,
+            search: Some(Search {
+                decision: Mutex::new(discovery.decision().clone()),
+                obstacles: discovery.obstacles(),
+                raft_port: cluster.raft_port(database),
+            }),
+        }
+    }
+
+    /// Creates the status of a server that cannot use its address yet, because of a host name. It has the nil ID.
+    pub fn without_address(database: IcDatabase, address: &str, reason: &str) -> UnjoinedMember {
+        let server = ServerId::nil();
+        let status = MemberStatus {
+            troubles: vec![reason.to_owned()],
+            ..MemberStatus::joining(database.database(), server, address.to_owned())
+        };
+        UnjoinedMember {
+            status,
+            database,
+            server,
+            search: None,
         }
     }
 
@@ -65,14 +97,9 @@ impl UnjoinedMember {
 
     /// Sets what `cluster/status` reports as the reason for waiting.
     pub fn set_decision(&self, decision: &Decision) {
-        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
-        let text = decision.to_string();
-        status.decision = decision.needs_person().then(|| text.clone());
-        let damage = status.damage.iter().map(|damage| match &damage.command {
-            Some(command) => format!("{}; without a quorum, run `{command}`", damage.error),
-            None => damage.error.clone(),
-        });
-        status.troubles = [text].into_iter().chain(damage).collect();
+        if let Some(search) = &self.search {
+            *search.decision.lock() = decision.clone();
+        }
     }
 }
 
@@ -82,8 +109,23 @@ fn not_joined() -> AdminError {
 
 impl MemberAdmin for UnjoinedMember {
     fn status(&self) -> MemberStatus {
-        let status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
-        status.clone()
+        let mut status = self.status.clone();
+        let Some(search) = &self.search else {
+            return status;
+        };
+        let (decision, obstacles) = (search.decision.lock(), search.obstacles.borrow());
+        status.decision = decision.needs_person().then(|| decision.to_string());
+        let damage = status.damage.iter().map(|damage| match &damage.command {
+            Some(command) => format!("{}; without a quorum, run `{command}`", damage.error),
+            None => damage.error.clone(),
+        });
+        let reason = obstacles.explain(&decision, search.raft_port);
+        status.troubles = [reason].into_iter().chain(damage).collect();
+        let obstacles = obstacles.0.iter();
+        status.obstacles = obstacles
+            .map(|(node, it)| (node.to_string(), *it))
+            .collect();
+        status
     }
 
     fn remove(&self, _: ServerId) -> Result<(), AdminError> {

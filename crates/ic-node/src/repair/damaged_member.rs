@@ -4,12 +4,13 @@
 //! the readable part, once `ovn-ic-db repair` has requested it and [`turn`] allows it.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use ovsdb_net::address::Host;
 use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_net::names;
 use ovsdb_raft::file::{Address, FileMembership, Replayed};
 use ovsdb_raft::status::{FileDamage, MemberState, ReadableLog};
 use ovsdb_raft::wire::ClusterId;
@@ -48,6 +49,8 @@ pub struct DamagedMember {
     offset: Option<u64>,
     /// The end of the readable log, or `None` if the member cannot continue with it.
     readable: Option<ReadableLog>,
+    /// The hosts of the members in the readable log.
+    members: Vec<Host>,
 }
 
 impl DamagedMember {
@@ -63,6 +66,11 @@ impl DamagedMember {
         let read = path.clone();
         let log = tokio::task::spawn_blocking(move || readable_log(&read).ok()).await?;
         let (log, offset) = log.unzip();
+        let servers = log.iter().filter_map(Replayed::servers);
+        let addresses = servers.flat_map(|servers| servers.values());
+        let members: Vec<Host> = addresses.filter_map(|it| Host::of_address(it)).collect();
+        let nodes = context.cluster.iter().flat_map(|it| &it.nodes.all);
+        names::resolve_all(Vec::from_iter(members.iter().chain(nodes)), REPLY_TIMEOUT).await;
         let readable = log
             .zip(context.cluster.as_ref())
             .and_then(|(log, cluster)| usable_end(&log, cluster));
@@ -72,6 +80,7 @@ impl DamagedMember {
             error: file.error.to_string(),
             offset: offset.flatten(),
             readable,
+            members,
         };
         // If the files of all nodes are damaged, no node creates a cluster. Only this line explains why.
         tracing::error!(
@@ -143,13 +152,23 @@ impl DamagedMember {
     }
 
     async fn turn(&self, cluster: &ClusterSettings, log: ReadableLog) -> Turn {
-        let ask = async |node| (node, self.ask(node, log.cluster_id).await);
+        let ask = async |node: Host| {
+            let file = self.ask(&node, log.cluster_id).await;
+            (node, file)
+        };
         let others = join_all(cluster.nodes.others().into_iter().map(ask)).await;
-        turn::decide(cluster.nodes.own, (log.term, log.index), &others)
+        // Equal logs are ranked by their nodes, which all must spell alike, whatever their settings have.
+        let as_member = |node: &Host| {
+            let member = names::find_host(node, self.members.iter());
+            member.unwrap_or(node).clone()
+        };
+        let others = others.iter().map(|(node, file)| (as_member(node), *file));
+        let own = as_member(&cluster.nodes.own);
+        turn::decide(&own, (log.term, log.index), &Vec::from_iter(others))
     }
 
     /// Asks a node at its client port what it has.
-    async fn ask(&self, node: IpAddr, cluster: ClusterId) -> NodeFile {
+    async fn ask(&self, node: &Host, cluster: ClusterId) -> NodeFile {
         let name = self.context.database.database();
         for tls in [true, false]
             .into_iter()
@@ -198,17 +217,17 @@ async fn query(remote: &Address, database: &str, cluster: ClusterId) -> anyhow::
 /// Returns the end of a readable log if this node can continue with it: it must be this node's, and its members must be
 /// the configured nodes. With an earlier, shorter list of members, the server could elect itself.
 fn usable_end(log: &Replayed, cluster: &ClusterSettings) -> Option<ReadableLog> {
-    let node_of = |address: &String| Some(address.parse::<Address>().ok()?.ip_and_port()?.0);
+    let node_of = |address: &String| cluster.nodes.node_at(address);
     let (identity, servers) = (&log.header.identity, log.servers()?);
-    let members: BTreeSet<IpAddr> = servers.values().filter_map(node_of).collect();
-    let nodes: BTreeSet<IpAddr> = cluster
+    let members: BTreeSet<Host> = servers.values().filter_map(node_of).collect();
+    let nodes: BTreeSet<Host> = cluster
         .nodes
         .others()
         .into_iter()
-        .chain([cluster.nodes.own])
+        .chain([cluster.nodes.own.clone()])
         .collect();
     let is_usable = log.membership() == FileMembership::Member
-        && node_of(&identity.local_address) == Some(cluster.nodes.own)
+        && node_of(&identity.local_address) == Some(cluster.nodes.own.clone())
         && servers.len() == nodes.len()
         && members == nodes;
     let last = log.entries.last();

@@ -11,9 +11,9 @@
 
 use std::cmp::Reverse;
 use std::fmt;
-use std::net::IpAddr;
 
 use ic_bootstrap::NodeNames;
+use ovsdb_net::address::Host;
 use ovsdb_raft::entry::{Index, Term};
 
 /// What another node has.
@@ -35,40 +35,40 @@ pub enum Turn {
     /// It continues with the readable part.
     Continue,
     /// It waits until these nodes answer.
-    WaitForNodes(Vec<IpAddr>),
+    WaitForNodes(Vec<Host>),
     /// It waits until the intact members and these damaged ones have a quorum.
-    WaitForQuorum(Vec<IpAddr>),
+    WaitForQuorum(Vec<Host>),
     /// Too few files are readable for a quorum.
     Impossible,
 }
 
 /// Decides for the member on the node `own`, whose log is readable up to `last`.
-pub fn decide(own: IpAddr, last: (Term, Index), others: &[(IpAddr, NodeFile)]) -> Turn {
+pub fn decide(own: &Host, last: (Term, Index), others: &[(Host, NodeFile)]) -> Turn {
     let with = |wanted| {
         others
             .iter()
             .filter(move |(_, file)| *file == wanted)
-            .map(|(node, _)| *node)
+            .map(|(node, _)| node.clone())
     };
     let members = others.len() + 1;
     let quorum = members / 2 + 1;
     let lacking = quorum.saturating_sub(with(NodeFile::Intact).count());
-    let unknown: Vec<IpAddr> = with(NodeFile::Unknown).collect();
+    let unknown: Vec<Host> = with(NodeFile::Unknown).collect();
     if lacking > 0 && !unknown.is_empty() {
         return Turn::WaitForNodes(unknown);
     }
     let readable = others.iter().filter_map(|(node, file)| match file {
-        NodeFile::Readable(term, index) => Some((Reverse((*term, *index)), *node)),
+        NodeFile::Readable(term, index) => Some((Reverse((*term, *index)), node)),
         _ => None,
     });
     let mut ranking: Vec<_> = readable.chain([(Reverse(last), own)]).collect();
     ranking.sort_unstable();
-    let chosen: Vec<IpAddr> = ranking
+    let chosen: Vec<Host> = ranking
         .iter()
         .take(lacking)
-        .map(|(_, node)| *node)
+        .map(|(_, node)| (*node).clone())
         .collect();
-    match chosen.contains(&own) {
+    match chosen.contains(own) {
         _ if chosen.len() < lacking => Turn::Impossible,
         true => Turn::Continue,
         false => Turn::WaitForQuorum(chosen),
@@ -108,7 +108,7 @@ mod tests {
 
     /// Lets the damaged members decide one after the other, repeatedly. Returns the positions of those that continue.
     fn continuing(files: &[NodeFile]) -> Vec<u8> {
-        let node = |position: u8| IpAddr::from([10, 0, 0, position]);
+        let node = |position: u8| Host::V4([10, 0, 0, position].into());
         let mut files: Vec<(u8, NodeFile)> = (0..).zip(files.iter().copied()).collect();
         let mut continued = Vec::new();
         for turn in (0..files.len()).rev().cycle().take(3 * files.len()) {
@@ -119,7 +119,7 @@ mod tests {
             let others: Vec<_> = others
                 .map(|(position, file)| (node(*position), *file))
                 .collect();
-            if decide(node(own), (term, index), &others) == Turn::Continue {
+            if decide(&node(own), (term, index), &others) == Turn::Continue {
                 files[turn].1 = Intact;
                 continued.push(own);
             }

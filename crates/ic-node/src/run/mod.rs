@@ -1,5 +1,6 @@
 //! `ovn-ic-db run`: serves both interconnection databases in one process.
 
+mod listen_name;
 mod loading;
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -45,7 +46,7 @@ const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
 /// # Errors
 /// If a database cannot be served.
 pub async fn run(
-    settings: Settings,
+    mut settings: Settings,
     directories: Directories,
     logging: Logging,
     tls: Option<Arc<Tls>>,
@@ -62,7 +63,15 @@ pub async fn run(
     }
     if let Some(cluster) = &settings.cluster {
         // The guards of the other nodes know this one by that address.
-        source::share(cluster.nodes.own);
+        source::share(cluster.nodes.own.clone());
+    }
+    if let Some(name) = settings.listen_name.clone() {
+        let waiting = listen_name::resolve(&name, &settings, &directories, &logging, &stop, &tls);
+        let Some(addresses) = waiting.await? else {
+            tracing::info!("stopped");
+            return Ok(());
+        };
+        (settings.listen, settings.listen_name) = (addresses, None);
     }
     let mut running = RunningServers::default();
     let outcome = tokio::select! {
@@ -108,7 +117,8 @@ impl RunningServers {
     }
 }
 
-/// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error.
+/// Opens a server for each database, loads the databases, and accepts clients. Returns only with an error, or when
+/// the name has resolved that the client ports wait for.
 async fn serve(
     settings: &Settings,
     directories: &Directories,
@@ -203,6 +213,10 @@ async fn serve(
         let databases = databases.map(Arc::clone);
         *labels = PodLabels::start(pod, settings.leader_probe_interval, databases);
     }
+    if let Some(name) = &settings.listen_name {
+        listen_name::report(name, settings, servers).await;
+        return Ok(());
+    }
     let (failed, mut failures) = mpsc::channel(1);
     loading::load(
         settings,
@@ -244,7 +258,10 @@ fn open_resources(
         addresses => addresses,
     };
     let port = settings.port(database);
-    let listeners = Listener::open_all(addresses, port);
+    let listeners = match settings.listen_name {
+        Some(_) => Ok(Vec::new()),
+        None => Listener::open_all(addresses, port),
+    };
     let mut listeners = listeners.map_err(|error| hints::with_port_hint(error, database, port))?;
     if let (Some(tls), Some(rules)) = (tls, &settings.tls) {
         let admission = Arc::new(Admission::new(Arc::clone(tls).into(), rules.plaintext));
@@ -302,7 +319,7 @@ fn observe(
         database.database(),
         &context.service,
         &context.databases,
-        &nodes.copied().collect::<Vec<_>>(),
+        &nodes.cloned().collect::<Vec<_>>(),
     );
     tokio::spawn(Arc::clone(&guard).keep_up());
     Arc::new(ObservedServer {

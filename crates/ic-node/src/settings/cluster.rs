@@ -4,17 +4,16 @@
 //! node a member of a cluster. `POD_IP` is the default of `LOCAL_IP`, and `LEADER_IP` names the node to join. If only
 //! one of `NODE_IPS` and `LOCAL_IP` is set, the scripts start a server that cannot work. Here it is an error.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_bootstrap::{ClusterNodes, MemberAddresses};
-use ovsdb_net::address::Transport;
+use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::file::create::ELECTION_TIMER_RANGE;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 
 use crate::settings::RunFlags;
 use ic_schemas::IcDatabase;
-use ovsdb_daemon::settings::{Given, SettingError, Sources, addresses, own_address};
+use ovsdb_daemon::settings::{Given, SettingError, Sources, addresses, hosts, own_address};
 
 /// The cluster settings of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,7 +31,7 @@ pub struct ClusterSettings {
 }
 
 /// An address and the name of the variable that contains it.
-type SourcedAddress = (&'static str, IpAddr);
+type SourcedAddress = (&'static str, Host);
 
 impl ClusterSettings {
     /// Reads the flags and variables, and adds warnings. Returns `None` for a standalone server.
@@ -49,7 +48,7 @@ impl ClusterSettings {
         let bind_local = sources.boolean("ENABLE_BIND_LOCAL_IP")?;
         let pod = sources.variable("POD_IP")?;
         let leader = sources.variable("LEADER_IP")?;
-        let pod_address = pod.as_ref().map(address).transpose()?;
+        let pod_address = pod.as_ref().map(pod_address).transpose()?;
         let leader_address = leader.as_ref().map(address).transpose()?;
         let local = match sources.variable("LOCAL_IP")? {
             Some(given) => Some(given),
@@ -80,14 +79,16 @@ impl ClusterSettings {
         };
         let local_address = address(&local)?;
         let node_addresses = node_addresses(&nodes)?;
-        if !node_addresses.contains(&local_address) {
+        // Names are compared when they have resolved.
+        let has_names = local_address.is_name() || node_addresses.iter().any(Host::is_name);
+        if !has_names && !node_addresses.contains(&local_address) {
             let reason = format!("is not one of NODE_IPS={}", nodes.value);
             return Err(local.reject(reason));
         }
-        warn(&nodes, &node_addresses, leader_address, warnings);
+        warn(&nodes, &node_addresses, leader_address.as_ref(), warnings);
         let pod = pod_address.map(|address| ("POD_IP", address));
         let listen = match bind_local {
-            Some(true) => Some(pod.unwrap_or((local.source, local_address))),
+            Some(true) => Some(pod.unwrap_or((local.source, local_address.clone()))),
             Some(false) => None,
             None => pod,
         };
@@ -110,7 +111,9 @@ impl ClusterSettings {
     /// # Errors
     /// If it does not, as the member could not listen on it.
     pub(super) fn check_local_address(&self) -> Result<(), SettingError> {
-        own_address(self.local_source, self.nodes.own)
+        // A name is waited for instead.
+        let ip = self.nodes.own.ip();
+        ip.map_or(Ok(()), |ip| own_address(self.local_source, ip))
     }
 
     /// Returns the Raft port of a database.
@@ -140,13 +143,13 @@ impl ClusterSettings {
 
     /// Returns the address of this node's member.
     pub fn local_address(&self, database: IcDatabase) -> String {
-        self.member_addresses(database).of(self.nodes.own)
+        self.member_addresses(database).of(&self.nodes.own)
     }
 
     /// Returns the addresses of the other nodes' members.
     pub fn other_addresses(&self, database: IcDatabase) -> Vec<String> {
         let (addresses, others) = (self.member_addresses(database), self.nodes.others());
-        others.into_iter().map(|node| addresses.of(node)).collect()
+        others.iter().map(|node| addresses.of(node)).collect()
     }
 }
 
@@ -210,31 +213,38 @@ fn election_timer(flags: &RunFlags, sources: &Sources<'_>) -> Result<Duration, S
 }
 
 /// Returns the address of a node.
-fn address(given: &Given) -> Result<IpAddr, SettingError> {
-    match addresses(given)?.as_slice() {
-        [one] => check_node(given, *one),
-        _ => Err(given.reject("must be one IP address")),
+fn address(given: &Given) -> Result<Host, SettingError> {
+    match hosts(given)?.as_slice() {
+        [one] => check_node(given, one.clone()),
+        _ => Err(given.reject("must be one IP address or host name")),
     }
 }
 
-fn node_addresses(given: &Given) -> Result<Vec<IpAddr>, SettingError> {
+/// Returns the address of a pod, which is never a name.
+fn pod_address(given: &Given) -> Result<Host, SettingError> {
+    addresses(given)?;
+    address(given)
+}
+
+fn node_addresses(given: &Given) -> Result<Vec<Host>, SettingError> {
     let mut nodes = Vec::new();
-    for node in addresses(given)? {
-        if !nodes.contains(&check_node(given, node)?) {
+    for node in hosts(given)? {
+        let node = check_node(given, node)?;
+        if !nodes.contains(&node) {
             nodes.push(node);
         }
     }
     Ok(nodes)
 }
 
-fn check_node(given: &Given, address: IpAddr) -> Result<IpAddr, SettingError> {
-    if address.is_unspecified() || address.is_multicast() {
+fn check_node(given: &Given, address: Host) -> Result<Host, SettingError> {
+    if (address.ip()).is_some_and(|ip| ip.is_unspecified() || ip.is_multicast()) {
         return Err(given.reject(format!("{address} is not the address of a node")));
     }
     Ok(address)
 }
 
-fn warn(given: &Given, nodes: &[IpAddr], leader: Option<IpAddr>, warnings: &mut Vec<String>) {
+fn warn(given: &Given, nodes: &[Host], leader: Option<&Host>, warnings: &mut Vec<String>) {
     let value = &given.value;
     if nodes.len().is_multiple_of(2) {
         warnings.push(format!(
@@ -243,7 +253,8 @@ fn warn(given: &Given, nodes: &[IpAddr], leader: Option<IpAddr>, warnings: &mut 
             nodes.len() - 1
         ));
     }
-    if let Some(leader) = leader.filter(|leader| !nodes.contains(leader)) {
+    let has_names = nodes.iter().chain(leader).any(Host::is_name);
+    if let Some(leader) = leader.filter(|leader| !has_names && !nodes.contains(leader)) {
         warnings.push(format!(
             "LEADER_IP={leader}: is not one of NODE_IPS={value}; querying it for the cluster anyway"
         ));

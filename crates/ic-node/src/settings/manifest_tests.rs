@@ -61,7 +61,7 @@ fn manifest_configures_a_cluster_of_three_nodes() {
     let cluster = settings.cluster.expect("a cluster");
     assert_eq!(cluster.nodes.all.len(), 3);
     assert_eq!(cluster.nodes.own.to_string(), "192.168.65.4");
-    assert_eq!(settings.listen, [cluster.nodes.own]);
+    assert_eq!(settings.listen, Vec::from_iter(cluster.nodes.own.ip()));
     let http = settings.http.map(|place| place.to_string());
     assert_eq!(http.as_deref(), Some("192.168.65.4:6649"));
     assert!(settings.tls.is_none());

@@ -15,7 +15,7 @@ use ovsdb_daemon::settings::{
     Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
 };
 use ovsdb_file::SyncPolicy;
-use ovsdb_net::address::Transport;
+use ovsdb_net::address::{Host, Transport};
 use tracing::level_filters::LevelFilter;
 
 use crate::directories::DirectorySettings;
@@ -51,6 +51,8 @@ pub struct Settings {
     pub sb_port: u16,
     /// The addresses on which clients are accepted. Empty for all IPv6 and IPv4 addresses.
     pub listen: Vec<IpAddr>,
+    /// The host name on whose addresses clients are accepted instead, until `run` has resolved it into `listen`.
+    pub listen_name: Option<Host>,
     /// The name of the flag or variable that sets `listen`.
     listen_source: &'static str,
     /// The cluster settings, or `None` for a standalone server.
@@ -122,10 +124,13 @@ impl Settings {
             return Err(given.reject("the northbound database uses this port already"));
         }
         let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
-        let (listen_source, listen) = match (listen, only_address.flatten()) {
-            (Some(given), _) => (given.source, addresses(&given)?),
-            (None, Some((source, address))) => (source, vec![address]),
-            (None, None) => ("OVN_IC_DB_LISTEN", Vec::new()),
+        let (listen_source, listen, listen_name) = match (listen, only_address.flatten()) {
+            (Some(given), _) => (given.source, addresses(&given)?, None),
+            (None, Some((source, host))) => match host.ip() {
+                Some(ip) => (source, vec![ip], None),
+                None => (source, Vec::new(), Some(host)),
+            },
+            (None, None) => ("OVN_IC_DB_LISTEN", Vec::new(), None),
         };
         let durability = sources.either("--durable", &flags.durable, "OVN_IC_DB_DURABLE")?;
         let probe_interval = sources.either(
@@ -155,6 +160,7 @@ impl Settings {
             nb_port,
             sb_port,
             listen,
+            listen_name,
             listen_source,
             cluster,
             hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,

@@ -8,6 +8,8 @@ use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 use ic_schemas::IcDatabase;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_util::text::shell_word;
 
 use crate::directories::Directories;
@@ -18,7 +20,7 @@ use crate::settings::Settings;
 #[derive(Debug)]
 pub struct StartScreen {
     /// The addresses for the zones: of all nodes if they are known, otherwise of this one.
-    hosts: Vec<IpAddr>,
+    hosts: Vec<Host>,
     /// The client ports of the northbound and of the southbound database.
     ports: [u16; 2],
     is_clustered: bool,
@@ -44,13 +46,14 @@ impl StartScreen {
         let listen = listen.unwrap_or(Ipv6Addr::UNSPECIFIED.into());
         // With a separate network for clients, the other nodes' addresses in it are not known.
         let cluster = settings.cluster.as_ref().filter(|cluster| {
-            listen.is_unspecified() || settings.listen.contains(&cluster.nodes.own)
+            let is_own = |ip: &IpAddr| names::has_address(&cluster.nodes.own, *ip);
+            listen.is_unspecified() || settings.listen.iter().any(is_own)
         });
         let file = directories.database(IcDatabase::Northbound);
         StartScreen {
             hosts: match cluster {
                 Some(cluster) => cluster.nodes.all.clone(),
-                None => vec![host_address::for_clients(listen)],
+                None => vec![host_address::for_clients(listen).into()],
             },
             ports,
             is_clustered: settings.cluster.is_some() || file::is_clustered(&file),
@@ -86,7 +89,10 @@ impl StartScreen {
     fn remotes(&self, port: u16) -> String {
         let has_tls = self.has_tls || ovsdb_net::client::keys::of_port(port).is_some();
         let method = if has_tls { "ssl" } else { "tcp" };
-        let remote = |host: &IpAddr| format!("{method}:{}", SocketAddr::new(*host, port));
+        let remote = |host: &Host| match host.ip() {
+            Some(ip) => format!("{method}:{}", SocketAddr::new(ip, port)),
+            None => format!("{method}:{host}:{port}"),
+        };
         self.hosts.iter().map(remote).collect::<Vec<_>>().join(",")
     }
 
@@ -109,7 +115,7 @@ impl StartScreen {
                 "Add the addresses of the other nodes, separated by commas."
             )?;
         }
-        if self.hosts.iter().all(IpAddr::is_loopback) {
+        if (self.hosts.iter()).all(|host| host.ip().is_some_and(|ip| ip.is_loopback())) {
             writeln!(
                 out,
                 "Only zones on this machine can reach a loopback address."
@@ -150,7 +156,7 @@ mod tests {
 
     fn standalone() -> StartScreen {
         StartScreen {
-            hosts: vec![[192, 168, 65, 3].into()],
+            hosts: vec![Host::V4([192, 168, 65, 3].into())],
             ports: [6645, 6646],
             is_clustered: false,
             has_tls: false,
@@ -171,7 +177,9 @@ mod tests {
     #[test]
     fn cluster_of_three_fits_80_columns() {
         let screen = StartScreen {
-            hosts: [3, 4, 5].map(|last| [192, 168, 65, last].into()).to_vec(),
+            hosts: [3, 4, 5]
+                .map(|last| Host::V4([192, 168, 65, last].into()))
+                .to_vec(),
             is_clustered: true,
             ..standalone()
         };
@@ -186,10 +194,17 @@ mod tests {
     #[test]
     fn remotes_follow_tls_and_address_family() {
         let screen = StartScreen {
-            hosts: vec![Ipv6Addr::LOCALHOST.into(), [10, 0, 0, 1].into()],
+            hosts: vec![
+                Host::V6(Ipv6Addr::LOCALHOST, None),
+                Host::V4([10, 0, 0, 1].into()),
+                Host::Name("db1".into()),
+            ],
             has_tls: true,
             ..standalone()
         };
-        assert_eq!(screen.remotes(6645), "ssl:[::1]:6645,ssl:10.0.0.1:6645");
+        assert_eq!(
+            screen.remotes(6645),
+            "ssl:[::1]:6645,ssl:10.0.0.1:6645,ssl:db1:6645"
+        );
     }
 }

@@ -10,7 +10,6 @@ mod demand;
 pub mod key_list;
 mod log;
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Once};
 use std::time::Duration;
@@ -21,10 +20,11 @@ use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::logging;
 use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_engine::Version;
+use ovsdb_net::address::Host;
 use ovsdb_net::client::keys;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::entry::Index;
-use ovsdb_raft::file::{Address, FileMembership, Replayed};
+use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::remotes::{ColumnPath, DefaultOptions, RowAdmission, ServedPort};
@@ -52,7 +52,7 @@ pub(crate) struct TlsRows {
     context: Arc<ServerContext>,
     port: Arc<ServedPort>,
     /// This node's address in its cluster, or `None` for a standalone server.
-    member_address: Option<IpAddr>,
+    member_address: Option<Host>,
     key_list: PathBuf,
     /// Whether the port follows the rows.
     is_decided: watch::Sender<bool>,
@@ -75,15 +75,12 @@ impl TlsRows {
         context: Arc<ServerContext>,
         file: &LocalFile,
     ) -> anyhow::Result<Arc<TlsRows>> {
-        let mut member_address = settings.cluster.as_ref().map(|it| it.nodes.own);
+        let own = settings.cluster.as_ref().map(|it| it.nodes.own.clone());
+        let member_address = file.host().or(own);
         let version = match file {
             LocalFile::Standalone(file) => Some(file.version().clone()),
             LocalFile::Clustered(file) => {
-                let replayed = file.replayed();
-                let address = replayed.header.identity.local_address.parse::<Address>();
-                let recorded = address.ok().and_then(|address| address.ip_and_port());
-                member_address = member_address.or(recorded.map(|(ip, _)| ip));
-                run_blocking(|| log::version_with_tls_rows(replayed))
+                run_blocking(|| log::version_with_tls_rows(file.replayed()))
             }
             LocalFile::Missing(_) | LocalFile::Damaged(_) => None,
         };
@@ -256,7 +253,7 @@ impl TlsRows {
         let rules = RowAdmission {
             keys: shared.clone(),
             plaintext,
-            member_address: self.member_address,
+            member_address: self.member_address.clone(),
         };
         self.port.follow_rows(rules, &self.context.service);
         self.is_decided.send_replace(true);

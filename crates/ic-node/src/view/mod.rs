@@ -12,6 +12,7 @@ mod files;
 mod follow;
 mod guard;
 mod handle;
+mod join_wait;
 mod methods;
 mod own_report;
 mod peers;
@@ -20,6 +21,7 @@ mod remembered;
 mod rows;
 mod schedule;
 mod sessions;
+mod spellings;
 #[cfg(test)]
 mod testing;
 
@@ -28,11 +30,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use self::spellings::Spellings;
 use ic_schemas::IcDatabase;
 use ic_view::clock_step::ClockStep;
 use ic_view::input::{Commit, MemberReport};
 use ic_view::observer::Observer;
 use ic_view::view::{Event, Timestamp};
+use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
 use ovsdb_server::service::client_host;
 use ovsdb_util::LogRateLimiter;
@@ -141,6 +145,8 @@ struct Driver {
     /// Whether clients that are not known yet may write soon: the last look found a new one, or no commit.
     expects_writers: bool,
     nodes: BTreeSet<String>,
+    /// The spellings of the nodes at the last report.
+    spellings: Spellings,
     peers: Peers,
     files: Files,
     step: ClockStep,
@@ -187,6 +193,7 @@ impl Driver {
             writers: BTreeSet::new(),
             expects_writers: false,
             nodes: nodes.unwrap_or_default(),
+            spellings: Spellings::default(),
             peers: Peers::new(ClientPorts {
                 northbound,
                 southbound,
@@ -245,7 +252,10 @@ impl Driver {
         }
         for (host, answer) in answers {
             match answer {
-                PeerAnswer::Report(report) => observer.report(now, *report),
+                PeerAnswer::Report(mut report) => {
+                    self.spellings.apply(&mut report);
+                    observer.report(now, *report);
+                }
                 PeerAnswer::Lost(why) => observer.member_lost(now, &host, &why),
             }
         }
@@ -299,13 +309,16 @@ impl Driver {
         self.leaders = leaders;
         let mut ports = self.client_ports.to_vec();
         self.reported = now;
-        let mut hosts = self.nodes.clone();
+        let mut hosts = vec![self.host.clone()];
         for member in self.reporter.members() {
             let port = member.address.rsplit(':').next();
             ports.extend(port.and_then(|port| port.parse::<u16>().ok()));
             let servers = member.servers.iter().chain(&member.changes);
             hosts.extend(servers.map(|server| client_host(&server.address)));
         }
+        hosts.extend(self.nodes.iter().cloned());
+        self.spellings = Spellings(hosts.iter().filter_map(|it| Host::parse(it)).collect());
+        let mut hosts: BTreeSet<String> = hosts.iter().map(|it| self.spellings.of(it)).collect();
         hosts.remove(&self.host);
         // Until the files are read, it is not known whether the other members take only TLS.
         let mut accepts = self.servers.iter().map(|(_, server)| &server.accepts);
@@ -319,6 +332,7 @@ impl Driver {
         report.schemas = Some(self.schemas.report());
         report.nodes = self.nodes.iter().cloned().collect();
         report.unreachable.extend(self.peers.unreachable());
+        self.spellings.apply(&mut report);
         Some(report)
     }
 

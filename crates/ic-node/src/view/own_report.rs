@@ -9,6 +9,7 @@ use ic_view::guard::GuardReport;
 use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftMember, RaftReport};
 use ic_view::view::{Role, Timestamp};
 use ovsdb::Tag;
+use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{
@@ -68,15 +69,11 @@ impl OwnReporter {
 
     /// Returns the server's address in its cluster, or the host name of a standalone server.
     pub fn host(&self) -> String {
-        if let Some(address) = &self.address {
-            return address.clone();
-        }
-        // The file of a member names its address, too.
-        let member = self.members().next();
-        member.map_or_else(
-            || self.host_name.clone(),
-            |member| client_host(&member.address),
-        )
+        // The other members know this one as its file spells it.
+        let member = self.members().find_map(|it| Host::of_address(&it.address));
+        let member = member.map(|host| host.to_string());
+        let address = member.or_else(|| self.address.clone());
+        address.unwrap_or_else(|| self.host_name.clone())
     }
 
     /// Returns the status of this server's cluster members.
@@ -186,6 +183,7 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
         raft: member.as_ref().map(|member| raft_report(member, is_busy)),
+        waiting: member.as_ref().and_then(super::join_wait::join_wait),
         decision: member.and_then(|member| member.decision),
     }
 }

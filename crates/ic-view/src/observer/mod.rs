@@ -423,6 +423,11 @@ impl Observer {
             self.contents.reach(),
             &view.findings,
         );
+        if view.databases.iter().any(|database| !database.served)
+            && let Some(text) = self.members.joining_verdict()
+        {
+            view.verdict.text = text;
+        }
         reservations::qualify_verdict(view)
     }
 

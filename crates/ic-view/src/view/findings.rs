@@ -171,6 +171,8 @@ pub enum FindingKind {
     MemberMissing,
     /// The `NODE_IPS` of a member are not the members.
     NodeListOutdated,
+    /// This node waits to join its cluster.
+    MemberJoining,
     /// This node was removed from its cluster.
     MemberRemoved,
     /// A member is behind the leader.
@@ -206,7 +208,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 45] = [
+    pub const ALL: [FindingKind; 46] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -241,6 +243,7 @@ impl FindingKind {
         FindingKind::NoQuorum,
         FindingKind::MemberGone,
         FindingKind::MemberMissing,
+        FindingKind::MemberJoining,
         FindingKind::NodeListOutdated,
         FindingKind::MemberRemoved,
         FindingKind::MemberBehind,

@@ -1,17 +1,15 @@
 //! The servers of all nodes of a cluster, as the environment of a container and this machine's member name them.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use ic_node::settings;
 use ic_node::settings::Environment;
 use ovsdb_daemon::program;
-use ovsdb_daemon::settings::{Given, Sources, addresses};
+use ovsdb_daemon::settings::{Given, Sources, hosts};
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_net::client::{Client, quoted, source};
 use ovsdb_raft::status::MemberStatus;
 use ovsdb_server::report::{self, DatabaseStatus};
-use ovsdb_server::service::client_host;
 
 use super::ServerAddresses;
 use super::remotes::RemotesError;
@@ -42,9 +40,9 @@ impl ServerAddresses {
         environment: &Environment<'_>,
     ) -> Result<ServerAddresses, RemotesError> {
         let sources = Sources { environment };
-        let list = |variable| -> Result<Vec<IpAddr>, RemotesError> {
+        let list = |variable| -> Result<Vec<Host>, RemotesError> {
             let given: Option<Given> = sources.variable(variable)?;
-            let read = given.map(|given| addresses(&given)).transpose()?;
+            let read = given.map(|given| hosts(&given)).transpose()?;
             Ok(read.unwrap_or_default())
         };
         let mut own = list("LOCAL_IP")?;
@@ -53,7 +51,7 @@ impl ServerAddresses {
         }
         // The guard admits a member only from the address that it has in the cluster.
         if let Some(address) = own.first() {
-            source::share(*address);
+            source::share(address.clone());
         }
         let transport = match settings::tls_enabled(environment)? {
             true => Transport::Ssl,
@@ -71,8 +69,9 @@ impl ServerAddresses {
         if !nodes.is_empty()
             && let Some(member) = self.local_member()
         {
-            let hosts = member.servers.iter().map(|it| client_host(&it.address));
-            let members: Vec<IpAddr> = hosts.filter_map(|it| it.parse().ok()).collect();
+            let addresses = member.servers.iter().map(|it| &it.address);
+            let members = Vec::from_iter(addresses.filter_map(|it| Host::of_address(it)));
+            own.extend(Host::of_address(&member.address));
             let is_current = member.leader.is_some() && !members.is_empty();
             nodes.retain(|node| !is_current || members.contains(node));
             nodes.extend(members);
@@ -85,10 +84,7 @@ impl ServerAddresses {
             }
             let [northbound, southbound] = ports.map(|port| Address::Network {
                 transport,
-                host: match node {
-                    IpAddr::V4(ip) => Host::V4(ip),
-                    IpAddr::V6(ip) => Host::V6(ip, None),
-                },
+                host: node.clone(),
                 port,
             });
             if !self.southbound.contains(&southbound) {
@@ -143,7 +139,7 @@ mod tests {
         );
         let free_port = [nodes, ("OVN_IC_DB_SB_PORT", "0")];
         assert_eq!(southbound(&free_port).as_deref(), Ok("unix:s"));
-        let wrong = southbound(&[("NODE_IPS", "10.0.0.1,x")]).expect_err("wrong");
+        let wrong = southbound(&[("NODE_IPS", "10.0.0.1,10.0.2")]).expect_err("wrong");
         assert!(wrong.starts_with("NODE_IPS="), "{wrong}");
     }
 }

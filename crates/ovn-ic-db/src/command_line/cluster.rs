@@ -1,11 +1,11 @@
 //! The flags of `cluster`.
 
 use std::ffi::OsString;
-use std::net::IpAddr;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use ic_guard::rules::unquoted;
+use ovsdb_net::address::Host;
 
 use super::{DatabaseFilter, OutputFormat, QueryFlags};
 
@@ -72,19 +72,9 @@ pub struct AddNodeFlags {
 
 /// Parses the host of a node. Returns an address in its usual spelling, and a name in lower case.
 fn parse_node(text: &str) -> Result<String, &'static str> {
-    let text = unquoted(text);
-    let bare = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
-    if let Ok(address) = bare.unwrap_or(text).parse::<IpAddr>() {
-        return Ok(address.to_canonical().to_string());
-    }
-    let is_label = |label: &str| {
-        let is_allowed = |c: char| c.is_ascii_alphanumeric() || c == '-';
-        (1..64).contains(&label.len()) && label.chars().all(is_allowed)
-    };
-    let last = text.rsplit('.').next().unwrap_or_default();
-    match text.split('.').all(is_label) && !last.starts_with(|c: char| c.is_ascii_digit()) {
-        true => Ok(text.to_ascii_lowercase()),
-        false => Err("must be one IP address or host name, without a port or a prefix length"),
+    match Host::parse(unquoted(text)) {
+        Some(host) => Ok(host.to_canonical().to_string()),
+        None => Err("must be one IP address or host name, without a port or a prefix length"),
     }
 }
 

@@ -4,6 +4,7 @@ mod check;
 mod client_hosts;
 mod cluster_add;
 mod cluster_commands;
+mod cluster_names;
 mod clustered;
 mod connections;
 mod console;

@@ -337,7 +337,7 @@ impl Program {
     }
 }
 
-fn must_be_root() -> Result<()> {
+pub fn must_be_root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
         "this test becomes other users and mounts file systems: run it as root"

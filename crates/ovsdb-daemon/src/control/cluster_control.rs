@@ -170,6 +170,7 @@ mod tests {
                 troubles: Vec::new(),
                 decision: None,
                 damage: None,
+                obstacles: Vec::new(),
             }
         }
 

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
 use ovsdb_file::SyncPolicy;
+use ovsdb_net::address::Host;
 use tracing::level_filters::LevelFilter;
 
 use super::environment::Environment;
@@ -221,6 +222,16 @@ pub fn addresses(given: &Given) -> Result<Vec<IpAddr>, SettingError> {
                 .map_err(|_| given.reject(format!("{part} is not an IP address")))
         })
         .collect()
+}
+
+/// Reads a list of IP addresses and host names, separated by commas or white space.
+pub fn hosts(given: &Given) -> Result<Vec<Host>, SettingError> {
+    let parts = given.value.split(|c: char| c == ',' || c.is_whitespace());
+    let host = |part| {
+        let reject = || given.reject(format!("{part} is not an IP address or a host name"));
+        Host::parse(part).ok_or_else(reject)
+    };
+    parts.filter(|part| !part.is_empty()).map(host).collect()
 }
 
 /// Checks that a socket can be bound to an address: it is one of this machine's, or stands for all of them.

@@ -25,6 +25,7 @@ use openraft::EntryPayload;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use ovsdb_net::address::Address;
+use ovsdb_net::names::is_same_socket;
 
 use super::core::membership::{
     AddDecision, ReconfigureError, decide_add_request, members_without, predecessor,
@@ -186,7 +187,8 @@ impl RunningMember {
             return Ok(());
         }
         let own_id = self.identity.server_id;
-        if let Some(old) = replaced_member(&members, address, own_id, |old| self.is_alive(old))? {
+        let known = known_spelling(address, &members, server);
+        if let Some(old) = replaced_member(&members, known, own_id, |old| self.is_alive(old))? {
             tracing::info!(
                 db = self.db(),
                 "replacing server {old} at {address} by {server}"
@@ -330,6 +332,7 @@ impl RunningMember {
     pub(super) async fn remove_predecessor(&self, instance: &RaftInstance) {
         let own_address = &self.identity.local_address;
         let (members, own_id) = (instance.members(), self.identity.server_id);
+        let own_address = known_spelling(own_address, &members, own_id);
         let old = predecessor(&members, own_id, own_address, |old| self.is_alive(old));
         let Some(old) = old else {
             return;
@@ -397,4 +400,16 @@ impl Node {
         let request = Body::RemoveServerRequest(RemoveServerRequest { server_id: server });
         leader.is_some_and(|leader| member.wire.peers.send(leader, &request, None).is_ok())
     }
+}
+
+/// Returns the address of `server` as another member at the same socket has it, if there is one. A node that has lost
+/// its disk may return under its IP address instead of its name, or the reverse.
+fn known_spelling<'a>(address: &'a str, members: &'a Servers, server: ServerId) -> &'a str {
+    let is_same = |known: &&String| match (known.parse(), address.parse()) {
+        (Ok(known), Ok(address)) => is_same_socket(&known, &address),
+        _ => false,
+    };
+    let others = members.iter().filter(|(id, _)| **id != server);
+    let found = others.map(|(_, known)| known).find(is_same);
+    found.map_or(address, String::as_str)
 }

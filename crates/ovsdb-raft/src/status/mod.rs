@@ -59,6 +59,24 @@ pub struct MemberStatus {
     /// Damage that keeps the server from using its file. `None` if there is none.
     #[serde(default)]
     pub damage: Option<FileDamage>,
+    /// The hosts that a server without a cluster cannot ask, and why. Empty for all other servers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub obstacles: Vec<(String, JoinObstacle)>,
+}
+
+/// Why a server cannot ask another one to be added.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum JoinObstacle {
+    /// Its name does not resolve.
+    Unresolved,
+    /// It closes each connection without a message.
+    Closing,
+    /// The TLS handshake fails.
+    Tls,
+    /// Connection attempts fail.
+    #[serde(other)]
+    Unreachable,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -238,6 +256,7 @@ impl MemberStatus {
             troubles: Vec::new(),
             decision: None,
             damage: None,
+            obstacles: Vec::new(),
         }
     }
 

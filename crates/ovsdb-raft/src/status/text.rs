@@ -254,6 +254,7 @@ mod tests {
             troubles: vec!["not shown".to_owned()],
             decision: Some("not shown".to_owned()),
             damage: None,
+            obstacles: Vec::new(),
         }
     }
 

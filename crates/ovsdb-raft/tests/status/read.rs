@@ -222,6 +222,7 @@ pub fn read(text: &str, ids: &BTreeMap<String, ServerId>) -> MemberStatus {
         servers,
         decision: None,
         damage: None,
+        obstacles: Vec::new(),
         troubles: Vec::new(),
     }
 }

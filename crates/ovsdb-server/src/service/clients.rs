@@ -1,8 +1,9 @@
 //! What the program around a service can ask about its clients.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+
+use ovsdb_net::address::Host;
 
 use super::Service;
 use crate::locks::SessionId;
@@ -32,9 +33,8 @@ pub fn client_host(peer: &str) -> String {
         .strip_prefix('[')
         .and_then(|host| host.strip_suffix(']'));
     let host = bare.unwrap_or(host);
-    // An IPv6 address has several forms.
-    let ip = host.parse::<IpAddr>().ok();
-    ip.map_or_else(|| host.to_owned(), |ip| ip.to_string())
+    // IPv6 addresses and names have several spellings.
+    Host::parse(host).map_or_else(|| host.to_owned(), |host| host.to_string())
 }
 
 impl Service {

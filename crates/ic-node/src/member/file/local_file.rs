@@ -1,6 +1,5 @@
 //! The database file that a node of a cluster finds at start.
 
-use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,8 +7,10 @@ use anyhow::{Context, bail};
 use ic_bootstrap::LocalFileState;
 use ovsdb::Uuid;
 use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_raft::entry::ServerId;
-use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, same_address};
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart};
 use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 use ovsdb_util::text::shell_word;
@@ -134,7 +135,7 @@ impl LocalFile {
     }
 
     /// Returns the addresses of the members that the file of a joining server names. Empty for all other files.
-    pub fn remotes(&self) -> Vec<IpAddr> {
+    pub fn remotes(&self) -> Vec<Host> {
         let LocalFile::Clustered(file) = self else {
             return Vec::new();
         };
@@ -142,12 +143,27 @@ impl LocalFile {
             return Vec::new();
         };
         let addresses = remote_addresses.iter();
-        let ip = |address: &String| Some(address.parse::<Address>().ok()?.ip_and_port()?.0);
-        addresses.filter_map(ip).collect()
+        addresses.filter_map(|it| Host::of_address(it)).collect()
     }
 
-    /// Checks that the file belongs to `database` and to the address of this node.
-    fn check(&self, database: IcDatabase, cluster: Option<&ClusterSettings>) -> anyhow::Result<()> {
+    /// Returns the host in the address of the file's server. Returns `None` if the file is not clustered, or its server
+    /// has left.
+    pub fn host(&self) -> Option<Host> {
+        match self {
+            LocalFile::Clustered(file) if self.state() != LocalFileState::Left => {
+                Host::of_address(&file.replayed().header.identity.local_address)
+            }
+            _ => None,
+        }
+    }
+
+    /// Checks that the file belongs to `database` and to the address of this node. A name that has not resolved yet passes,
+    /// so the check is repeated when it has.
+    pub(in crate::member) fn check(
+        &self,
+        database: IcDatabase,
+        cluster: Option<&ClusterSettings>,
+    ) -> anyhow::Result<()> {
         let (path, name) = match self {
             LocalFile::Missing(_) | LocalFile::Damaged(_) => return Ok(()),
             LocalFile::Standalone(file) => (file.path(), &*file.version().schema().name),
@@ -169,7 +185,7 @@ impl LocalFile {
                 _ => cluster.local_address(database),
             };
             // The file of a server that has left its cluster is renamed to a backup, whatever its address is.
-            if self.state() != LocalFileState::Left && !same_address(recorded, &expected) {
+            if self.state() != LocalFileState::Left && !may_be_same(recorded, &expected) {
                 let hint = moved_file_hint(database, file, &expected);
                 bail!(
                     "{path}: is the file of the member at {recorded}, but this node's address is {expected}; {hint}"
@@ -178,6 +194,15 @@ impl LocalFile {
         }
         Ok(())
     }
+}
+
+/// Returns whether two addresses lead to the same socket, or have a name that has yet to resolve.
+fn may_be_same(a: &str, b: &str) -> bool {
+    let (Ok(a), Ok(b)) = (a.parse::<Address>(), b.parse::<Address>()) else {
+        return false;
+    };
+    let mut hosts = [&a, &b].into_iter().filter_map(Address::host);
+    hosts.any(|host| names::addresses(host).is_empty()) || names::is_same_socket(&a, &b)
 }
 
 /// Returns the hint for a member's file whose address is not that of this host. Either the volume was moved to another

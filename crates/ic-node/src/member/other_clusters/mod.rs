@@ -6,7 +6,6 @@ mod queries;
 mod reports;
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +13,8 @@ use std::time::{Duration, Instant};
 use ic_bootstrap::conflict::{ClusterSummary, ConflictAction, ConflictDetector};
 use ic_bootstrap::{ClusterData, connected_nodes};
 use ic_schemas::IcDatabase;
-use ovsdb_net::address::Address;
+use ovsdb_net::address::{Address, Host};
+use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -25,7 +25,6 @@ use tokio::task::JoinSet;
 pub use self::queries::MembershipReply;
 use self::reports::ReportedState;
 use crate::inspection::inspect_on;
-use crate::member::Host;
 use crate::member::added_nodes::AddedNodes;
 use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
@@ -65,7 +64,7 @@ pub struct ConflictContext {
     pub run_directory: PathBuf,
     /// The replies of members of other clusters from before the member was started.
     pub replies: Vec<MembershipReply>,
-    pub host: Arc<dyn Host>,
+    pub host: Arc<dyn super::Host>,
 }
 
 /// The data in the database file of this member.
@@ -85,7 +84,7 @@ impl ConflictContext {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut reported = ReportedState {
             // `ClusterMember` has started the node with these addresses avoided.
-            avoided: self.replies.iter().map(|(ip, _)| *ip).collect(),
+            avoided: self.replies.iter().map(|(node, _)| node.clone()).collect(),
             ..ReportedState::default()
         };
         let mut member_list = MemberList::default();
@@ -122,43 +121,46 @@ impl ConflictContext {
             };
             last_committed = Some((sequence, data));
             let members = node.members();
+            let connected = node.connected_members().unwrap_or_default();
             let own = ClusterSummary {
                 id,
-                members: ips(members.values()),
-                connected: ips(&node.connected_members().unwrap_or_default()),
+                members: self.nodes_at(members.values()),
+                connected: self.nodes_at(&connected),
                 data: match &file_data {
                     Some(file_data) if file_data.data == ClusterData::Other => ClusterData::Other,
                     _ => data,
                 },
             };
             let now = Instant::now();
-            self.announce_cluster(node, member, &own, &mut reported);
+            self.announce_cluster(node, member, &own, &connected, &mut reported);
             if let Some(cluster) = &self.cluster {
                 // A member that an operator has added is not a stale one.
                 let added = AddedNodes::of(version);
-                let added = added.addresses().filter(|it| own.members.contains(it));
-                let nodes = Vec::from_iter(cluster.nodes.all.iter().copied().chain(added));
+                let is_added = |it: &&Host| added.addresses().any(|ip| names::has_address(it, ip));
+                let added = own.members.iter().filter(is_added);
+                let nodes = Vec::from_iter(cluster.nodes.all.iter().chain(added).cloned());
                 member_list.check(self.database, node, &nodes, &own.members, now);
             }
             let Some(conflicts) = self.conflicts(&mut conflicts, node) else {
                 continue;
             };
             for foreign in node.foreign_members() {
-                if let Some(ip) = ip(&foreign.address) {
+                if let Some(host) = Host::of_address(&foreign.address) {
                     let nodes = foreign.announcement.as_ref().and_then(connected_nodes);
-                    conflicts.reported(ip, foreign.cluster, nodes, foreign.at);
+                    let nodes = nodes.map(|it| it.iter().map(|it| self.listed(it)).collect());
+                    conflicts.reported(self.listed(&host), foreign.cluster, nodes, foreign.at);
                 }
             }
             while let Some(reply) = queries.try_join_next() {
-                if let Ok(Some((ip, membership))) = reply {
+                if let Ok(Some((host, membership))) = reply {
                     let Membership { cluster, connected } = membership;
-                    conflicts.replied(ip, cluster, connected, now);
+                    conflicts.replied(host, cluster, connected, now);
                 }
             }
             if self.cluster.is_some() && next_query <= now {
                 next_query = now + QUERY_INTERVAL;
-                for ip in conflicts.nodes_to_ask(&own, now) {
-                    queries.spawn(self.query(ip));
+                for host in conflicts.nodes_to_ask(&own, now) {
+                    queries.spawn(self.query(host));
                 }
             }
             let action = conflicts.decide(&own, now);
@@ -200,21 +202,35 @@ impl ConflictContext {
         }
     }
 
+    /// Returns a host as the settings spell it.
+    fn listed(&self, host: &Host) -> Host {
+        match &self.cluster {
+            Some(cluster) => cluster.nodes.listed(host),
+            None => host.clone(),
+        }
+    }
+
+    /// Returns the nodes of Raft addresses.
+    fn nodes_at<'a>(&self, addresses: impl IntoIterator<Item = &'a String>) -> BTreeSet<Host> {
+        let hosts = addresses.into_iter().filter_map(|it| Host::of_address(it));
+        hosts.map(|host| self.listed(&host)).collect()
+    }
+
     /// Returns the Raft addresses of the members on `nodes`.
-    pub fn members_at(&self, nodes: &BTreeSet<IpAddr>) -> BTreeSet<Address> {
+    pub fn members_at(&self, nodes: &BTreeSet<Host>) -> BTreeSet<Address> {
         let Some(cluster) = &self.cluster else {
             return BTreeSet::new();
         };
         let addresses = nodes
             .iter()
-            .map(|ip| cluster.member_addresses(self.database).of(*ip));
+            .map(|host| cluster.member_addresses(self.database).of(host));
         addresses
             .filter_map(|address| address.parse().ok())
             .collect()
     }
 
-    /// Returns the detector, and creates it first if necessary. Returns `None` if the address of this member is not an
-    /// IP address.
+    /// Returns the detector, and creates it first if necessary. Returns `None` if the address of this member is a
+    /// Unix socket.
     fn conflicts<'a>(
         &self,
         conflicts: &'a mut Option<ConflictDetector>,
@@ -223,15 +239,15 @@ impl ConflictContext {
         if conflicts.is_none() {
             let (own, nodes) = match &self.cluster {
                 Some(cluster) => {
-                    let nodes = cluster.nodes.all.iter().copied().collect();
-                    (cluster.nodes.own, Some(nodes))
+                    let nodes = cluster.nodes.all.iter().cloned().collect();
+                    (cluster.nodes.own.clone(), Some(nodes))
                 }
-                None => (ip(&node.identity().local_address)?, None),
+                None => (Host::of_address(&node.identity().local_address)?, None),
             };
             let mut new = ConflictDetector::new(own, nodes);
-            for (ip, membership) in &self.replies {
+            for (host, membership) in &self.replies {
                 new.replied(
-                    *ip,
+                    host.clone(),
                     membership.cluster,
                     membership.connected,
                     Instant::now(),
@@ -259,15 +275,4 @@ impl ConflictContext {
         };
         read.await.ok().flatten().unwrap_or_else(unreadable)
     }
-}
-
-fn ip(address: &str) -> Option<IpAddr> {
-    Some(address.parse::<Address>().ok()?.ip_and_port()?.0)
-}
-
-fn ips<'a>(addresses: impl IntoIterator<Item = &'a String>) -> BTreeSet<IpAddr> {
-    addresses
-        .into_iter()
-        .filter_map(|address| ip(address))
-        .collect()
 }

@@ -1,6 +1,5 @@
 //! Asks other nodes at their client ports which cluster they belong to. An `ovsdb-server` answers that, too.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 const MAX_START_DELAY: Duration = Duration::from_secs(1);
 
 /// The address of a node, and the cluster that its server belongs to.
-pub type MembershipReply = (IpAddr, Membership);
+pub type MembershipReply = (Host, Membership);
 
 impl ConflictContext {
     /// Queries all nodes before a member is started, and returns those with members of other clusters. The new member
@@ -31,11 +30,11 @@ impl ConflictContext {
                 .nodes
                 .all
                 .iter()
-                .filter(|ip| **ip != cluster.nodes.own);
-            others.copied()
+                .filter(|node| **node != cluster.nodes.own);
+            others.cloned()
         });
         let mut queries: JoinSet<Option<MembershipReply>> =
-            nodes.map(|ip| self.query(ip)).collect();
+            nodes.map(|node| self.query(node)).collect();
         let mut foreign = Vec::new();
         let deadline = tokio::time::Instant::now() + MAX_START_DELAY;
         while let Ok(Some(reply)) = tokio::time::timeout_at(deadline, queries.join_next()).await {
@@ -51,7 +50,7 @@ impl ConflictContext {
     /// Asks the server on a node which cluster it belongs to. Returns `None` if it does not reply or has no cluster.
     pub(super) fn query(
         &self,
-        ip: IpAddr,
+        node: Host,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
         // If the rows of this node ask for TLS, the others probably log each connection without it.
         let remotes = match keys::of_port(self.client_port) {
@@ -59,14 +58,14 @@ impl ConflictContext {
             None => [Some(false), self.tls.then_some(true)],
         };
         let remotes = remotes.into_iter().flatten();
-        let remotes: Vec<Address> = remotes.map(|tls| self.server(ip, tls)).collect();
+        let remotes: Vec<Address> = remotes.map(|tls| self.server(&node, tls)).collect();
         let (database, host) = (self.database.database(), Arc::clone(&self.host));
         async move {
             for remote in remotes {
                 let query =
                     async { query_membership(host.connect(&remote).await?, database).await };
                 if let Ok(Ok(membership)) = tokio::time::timeout(REPLY_TIMEOUT, query).await {
-                    return membership.map(|membership| (ip, membership));
+                    return membership.map(|membership| (node, membership));
                 }
             }
             None
@@ -79,16 +78,13 @@ impl ConflictContext {
     }
 
     /// Returns the client address of the server on a node.
-    pub fn server(&self, ip: IpAddr, tls: bool) -> Address {
+    pub fn server(&self, node: &Host, tls: bool) -> Address {
         Address::Network {
             transport: match tls {
                 true => Transport::Ssl,
                 false => Transport::Tcp,
             },
-            host: match ip {
-                IpAddr::V4(ip) => Host::V4(ip),
-                IpAddr::V6(ip) => Host::V6(ip, None),
-            },
+            host: node.clone(),
             port: self.client_port,
         }
     }

@@ -1,12 +1,12 @@
 //! Tells other nodes about a member's cluster, and clients and the administrator about a conflict.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 use ic_bootstrap::conflict::{
     ClusterConflict, ClusterSummary, ConflictAction, ConflictDetector, are_majority,
 };
 use ic_bootstrap::{ClusterData, NodeReport};
+use ovsdb_net::address::Host;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::clustered::ClusteredDatabase;
@@ -25,7 +25,7 @@ pub(super) struct ReportedState {
     /// Whether this member connects to all configured nodes, members or not.
     pub(super) dials: bool,
     /// The nodes that this member does not connect to.
-    pub(super) avoided: BTreeSet<IpAddr>,
+    pub(super) avoided: BTreeSet<Host>,
     /// Whether clients are told to use other servers.
     pub(super) suspended: bool,
     pub(super) conflict: Option<ClusterConflict>,
@@ -41,6 +41,7 @@ impl ConflictContext {
         node: &Node,
         member: &ClusteredDatabase,
         own: &ClusterSummary,
+        connected: &[String],
         reported: &mut ReportedState,
     ) {
         let leadership = member.leadership().borrow().clone();
@@ -48,14 +49,16 @@ impl ConflictContext {
         let has_leader = !own.connected.is_empty()
             && (leadership.leading.is_some() || leadership.leader.is_some());
         let nodes = self.cluster.as_ref().map(|cluster| &cluster.nodes.all);
-        let nodes = nodes.map(|nodes| nodes.iter().copied().collect());
+        let nodes = nodes.map(|nodes| nodes.iter().cloned().collect());
         let has_majority = are_majority(&own.connected, nodes.as_ref().unwrap_or(&own.members));
         let data = match has_majority {
             // Older versions join the cluster that has data, and discard their own for it.
             true => ClusterData::Other,
             false => own.data,
         };
-        let report = NodeReport::member(own.id, data, has_leader, own.connected.clone());
+        // All members know these spellings, whatever their settings have.
+        let connected = connected.iter().filter_map(|it| Host::of_address(it));
+        let report = NodeReport::member(own.id, data, has_leader, connected.collect());
         let announcement = report.announce(self.features.clone());
         let announcement = self.schemas.announce(announcement);
         if reported.announcement.as_ref() != Some(&announcement) {
@@ -141,7 +144,7 @@ impl ConflictContext {
                     file: self.path.clone(),
                     servers: nodes
                         .into_iter()
-                        .map(|ip| self.server(ip, self.has_keys()))
+                        .map(|node| self.server(&node, self.has_keys()))
                         .collect(),
                     join: join_other.clone(),
                 },

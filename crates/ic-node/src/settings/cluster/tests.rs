@@ -19,8 +19,8 @@ fn cluster(variables: &[(&str, &str)]) -> (ClusterSettings, Settings) {
     (settings.cluster.clone().expect("a cluster"), settings)
 }
 
-fn ip(text: &str) -> IpAddr {
-    text.parse().expect("an address")
+fn ip(text: &str) -> Host {
+    Host::parse(text).expect("an address")
 }
 
 #[test]
@@ -34,8 +34,8 @@ fn node_lists_are_parsed_in_all_formats() {
     ] {
         let (cluster, settings) = cluster(&[("LOCAL_IP", "10.0.0.2"), ("NODE_IPS", list)]);
         assert_eq!(
-            (cluster.nodes.own, &cluster.nodes.all[..]),
-            (nodes[1], &nodes[..])
+            (&cluster.nodes.own, &cluster.nodes.all[..]),
+            (&nodes[1], &nodes[..])
         );
         assert_eq!(cluster.nodes.leader, None);
         assert!(settings.warnings.is_empty() && settings.listen.is_empty());
@@ -58,6 +58,26 @@ fn node_lists_are_parsed_in_all_formats() {
 }
 
 #[test]
+fn host_names_are_taken_in_any_spelling() {
+    let (cluster, settings) = cluster(&[
+        ("LOCAL_IP", "DB1.test."),
+        ("NODE_IPS", "db1.test, Db2.Test.,10.0.0.3,db2.test"),
+        ("LEADER_IP", "db3.test"),
+        ("ENABLE_BIND_LOCAL_IP", "true"),
+    ]);
+    assert_eq!(
+        cluster.nodes.all,
+        ["db1.test", "db2.test", "10.0.0.3"].map(ip)
+    );
+    assert_eq!(
+        cluster.local_address(IcDatabase::Northbound),
+        "tcp:db1.test:6647"
+    );
+    assert_eq!(settings.listen_name, Some(ip("db1.test")));
+    assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
+}
+
+#[test]
 fn listen_address_follows_variables() {
     let nodes = ("NODE_IPS", "10.0.0.1");
     let (local, pod) = (("LOCAL_IP", "10.0.0.1"), ("POD_IP", "10.0.0.1"));
@@ -66,7 +86,7 @@ fn listen_address_follows_variables() {
         ("ENABLE_BIND_LOCAL_IP", "true"),
         ("ENABLE_BIND_LOCAL_IP", "false"),
     );
-    let alone = |address: &str| vec![ip(address)];
+    let alone = |address: &str| Vec::from_iter(ip(address).ip());
     for (variables, listen) in [
         (vec![local], vec![]),
         (vec![local, yes], alone("10.0.0.1")),
@@ -124,8 +144,8 @@ fn errors_name_the_variable() {
             "LOCAL_IP=10.0.0.4: is not one of NODE_IPS=10.0.0.1,",
         ),
         (
-            vec![local, ("NODE_IPS", "10.0.0.1,node-2")],
-            "NODE_IPS=10.0.0.1,node-2: node-2 is not an IP address",
+            vec![local, ("NODE_IPS", "10.0.0.1,10.0.0.256")],
+            "NODE_IPS=10.0.0.1,10.0.0.256: 10.0.0.256 is not an IP address",
         ),
         (
             vec![("LOCAL_IP", "0.0.0.0"), ("NODE_IPS", "0.0.0.0")],
@@ -136,8 +156,8 @@ fn errors_name_the_variable() {
             "LEADER_IP=10.0.0.1,10.0.0.2: must be one IP address",
         ),
         (
-            vec![local, nodes, ("LEADER_IP", "leader")],
-            "LEADER_IP=leader: leader is not an IP address",
+            vec![local, nodes, ("LEADER_IP", "db1:6647")],
+            "LEADER_IP=db1:6647: db1:6647 is not an IP address or a host name",
         ),
         (
             vec![("OVN_IC_DB_NB_RAFT_PORT", "0")],

@@ -24,7 +24,7 @@ const LARGE_LAG: u64 = 100_000;
 pub const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
 
 /// How long an election or a restart may take, in milliseconds.
-const ELECTION_TIME: u64 = 10_000;
+pub(super) const ELECTION_TIME: u64 = 10_000;
 
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
@@ -36,7 +36,8 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     let unserved = databases.iter().find(|database| !database.served);
     let mut issues = Vec::new();
     if let Some(database) = unserved {
-        issues.push(no_quorum(members, now, database, &list));
+        let joining = super::joining::own(members, now, database);
+        issues.push(joining.unwrap_or_else(|| no_quorum(members, now, database, &list)));
     } else {
         issues.extend(membership::differences(members, now, &databases));
     }
@@ -217,6 +218,10 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     issue.commands = members.service_commands(host, "start");
     let remove = format!("ovn-ic-db cluster remove {host}");
     issue.commands.push(Command::new("", remove));
+    if failure.is_some_and(|failure| failure.ends_with("does not resolve")) {
+        issue.remedy = Text::from("Make its name resolve, or remove it from the cluster.");
+        issue.commands.retain(|command| command.at.is_empty());
+    }
     issue.grace = RESTART_TIME;
     issue
 }

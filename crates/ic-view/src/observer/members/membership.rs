@@ -120,6 +120,10 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
         issue.effect = what_is_left(databases);
         issue.evidence = Text::new().code("NODE_IPS").plain(" names it.");
         issue.commands = members.service_commands(host, "restart");
+        if let Some(wait) = members.wait_of_node(now, host) {
+            members.advise_joining(now, host, wait, &mut issue);
+            issue.evidence = super::joining::evidence(wait);
+        }
         issue.grace = RESTART_TIME;
         Some(issue)
     });

@@ -7,6 +7,7 @@ mod database;
 mod differences;
 mod files;
 mod issues;
+mod joining;
 mod membership;
 pub mod schemas;
 mod stalls;
@@ -17,7 +18,7 @@ use super::wording;
 use crate::clock_step::ClockStep;
 use crate::contents::compare_names;
 use crate::format::sentence_list;
-use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use crate::input::{DatabaseReport, JoinWait, MemberReport, RaftMember, RaftReport};
 use crate::view::{Database, Member, Role, Timestamp};
 
 pub use checks::checks;
@@ -52,6 +53,8 @@ pub struct Members {
     /// Since when each database has had no leader or no quorum, by name.
     unserved_since: BTreeMap<String, Timestamp>,
     backlogs: stalls::Backlogs,
+    /// What the nodes that wait to join have last reported, and when. They are not among the members.
+    joining: BTreeMap<String, (Timestamp, JoinWait)>,
 }
 
 /// What is known of a server.
@@ -88,6 +91,12 @@ impl Members {
         if self.servers.len() >= MAX_MEMBERS && !self.servers.contains_key(&report.host) {
             return;
         }
+        match joining::wait_of(&report) {
+            Some(wait) => self
+                .joining
+                .insert(report.host.clone(), (now, wait.clone())),
+            None => self.joining.remove(&report.host),
+        };
         let server = self.servers.entry(report.host.clone()).or_default();
         let signed = |time| i64::try_from(time).unwrap_or(i64::MAX);
         server.clock_difference = signed(report.time).saturating_sub(signed(now));
@@ -104,6 +113,7 @@ impl Members {
         if self.servers.len() >= MAX_MEMBERS && !self.servers.contains_key(host) {
             return;
         }
+        self.joining.remove(host);
         let server = self.servers.entry(host.to_owned()).or_default();
         let mut why = why.to_owned();
         wording::shorten(&mut why, 100);
@@ -115,6 +125,7 @@ impl Members {
     pub fn tick(&mut self, now: Timestamp) {
         let members: BTreeSet<String> = self.raft_hosts();
         let is_clustered = !members.is_empty();
+        (self.joining).retain(|_, (reported, _)| now.saturating_sub(*reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())

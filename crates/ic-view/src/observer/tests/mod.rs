@@ -2,6 +2,7 @@
 //! servers report then. With `UPDATE_TESTDATA=1`, the files are written instead of compared.
 
 mod client_script;
+mod joining;
 mod operator;
 mod script;
 mod world;

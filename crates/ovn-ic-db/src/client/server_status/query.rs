@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use ovsdb::{Schema, Uuid};
-use ovsdb_net::address::Address;
+use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_net::names;
 use ovsdb_server::report;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -54,6 +55,12 @@ async fn query(remote: Address, database: &'static str, limit: Duration) -> Serv
             (ReplyContent::Error(why), None)
         }
     };
+    if let ReplyContent::Report(report) = &content {
+        // The summary finds the members among the queried servers by their addresses.
+        let servers = report.member.iter().flat_map(|member| &member.servers);
+        let hosts = Vec::from_iter(servers.filter_map(|it| Host::of_address(&it.address)));
+        names::resolve_all(hosts.iter().collect(), limit).await;
+    }
     ServerReply {
         remote: remote.to_string(),
         content,
@@ -67,13 +74,8 @@ async fn resolve(remote: &Address) -> Vec<SocketAddr> {
     let Address::Network { host, port, .. } = remote else {
         return Vec::new();
     };
-    match remote.ip_and_port() {
-        Some(address) => vec![address.into()],
-        None => {
-            let found = tokio::net::lookup_host((host.to_resolve(), *port)).await;
-            found.map(Iterator::collect).unwrap_or_default()
-        }
-    }
+    let found = names::resolve(host).await.unwrap_or_default();
+    found.into_iter().map(|ip| (ip, *port).into()).collect()
 }
 
 /// Queries a server without a timeout. Also returns the UUID of the database's row in `_Server`.

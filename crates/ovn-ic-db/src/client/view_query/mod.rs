@@ -14,7 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use ic_node::settings::Environment;
 use ic_node::view::{INTERCONNECTION, MAX_TEXT, RECORD, STOPPED};
 use ic_schemas::IcDatabase;
-use ic_view::view::{View, is_starting};
+use ic_view::view::{FindingKind, View, is_starting};
 use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
@@ -191,12 +191,14 @@ impl ViewQuery {
         }
         // Of equal views, the one of the first server counts.
         views.sort_by_key(|(position, ..)| *position);
-        // The good view of the others must not hide from an operator that this machine's server was removed.
-        let is_removed_here = |(_, server, view): &(usize, Address, View)| {
-            matches!(server, Address::Unix(_)) && view.is_removed()
+        // The good view of the others must not hide from an operator that this machine's server was removed, or
+        // cannot join.
+        let is_outside_here = |(_, server, view): &(usize, Address, View)| {
+            let waits = (view.findings.iter()).any(|it| it.kind == FindingKind::MemberJoining);
+            matches!(server, Address::Unix(_)) && (view.is_removed() || waits)
         };
-        if views.iter().any(is_removed_here) {
-            views.retain(is_removed_here);
+        if views.iter().any(is_outside_here) {
+            views.retain(is_outside_here);
         }
         let views = views
             .into_iter()

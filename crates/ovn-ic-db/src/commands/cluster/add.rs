@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
-use super::local_members::{LocalMembers, Standalone};
+use super::local_members::{LocalMembers, Standalone, find_member};
 use super::permissions::Permissions;
 use super::{print_step, run_change};
 use crate::command_line::AddNodeFlags;
@@ -31,6 +31,10 @@ async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value
         ),
         false => error,
     })?;
+    // A member must not be listed twice, by its name and by its address.
+    local.resolve(host, &all).await;
+    let member = all.iter().find_map(|(_, it)| find_member(it, host).ok());
+    let host = &member.map_or_else(|| host.clone(), |it| client_host(&it.address));
     let (mut members, mut is_member) = (Vec::new(), true);
     for (database, status) in &all {
         ensure!(

@@ -1,6 +1,5 @@
 //! The members of both databases in this machine's server: their status, and commands on their control sockets.
 
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -13,7 +12,9 @@ use ic_node::settings::{Environment, SettingError, Settings};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Member, View, Zone};
 use ovsdb_net::address::Address;
+use ovsdb_net::address::Host;
 use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_net::names;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
 use ovsdb_server::service::client_host;
@@ -93,6 +94,14 @@ impl LocalMembers {
             all.push((database, status.context(database.database())?));
         }
         Ok(all)
+    }
+
+    /// Looks up a host and the hosts of the members, as far as they are names.
+    pub async fn resolve(&self, host: &str, members: &[(IcDatabase, MemberStatus)]) {
+        let servers = members.iter().flat_map(|(_, status)| &status.servers);
+        let hosts = servers.filter_map(|server| Host::of_address(&server.address));
+        let hosts: Vec<Host> = hosts.chain(Host::parse(&canonical(host))).collect();
+        names::resolve_all(hosts.iter().collect(), self.limit).await;
     }
 
     /// Returns the status of a database's member.
@@ -188,14 +197,20 @@ impl LocalMembers {
     }
 }
 
-/// Returns the member on a host.
+/// Returns the member on a host. After [`LocalMembers::resolve`], a name and its IP address find the same one.
 ///
 /// # Errors
 /// If there is none. The text contains the hosts of all members.
 pub fn find_member<'a>(status: &'a MemberStatus, host: &str) -> anyhow::Result<&'a ServerStatus> {
     let wanted = canonical(host);
     let mut servers = status.servers.iter();
-    let found = servers.find(|server| canonical(&client_host(&server.address)) == wanted);
+    let found = servers.find(|server| client_host(&server.address) == wanted);
+    let found = found.or_else(|| {
+        let (wanted, mut servers) = (Host::parse(&wanted)?, status.servers.iter());
+        servers.find(|it| {
+            Host::of_address(&it.address).is_some_and(|at| names::is_same_host(&at, &wanted))
+        })
+    });
     found.ok_or_else(|| {
         let hosts: Vec<String> = status
             .servers
@@ -212,11 +227,7 @@ pub fn find_member<'a>(status: &'a MemberStatus, host: &str) -> anyhow::Result<&
 /// Returns an IP address in its usual spelling without brackets, and a name in lower case.
 pub fn canonical(host: &str) -> String {
     let host = unquoted(host);
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    match bare.parse::<IpAddr>() {
-        Ok(ip) => ip.to_canonical().to_string(),
-        Err(_) => host.to_lowercase(),
-    }
+    Host::parse(host).map_or_else(|| host.to_lowercase(), |it| it.to_canonical().to_string())
 }
 
 /// Returns the host of the leader.

@@ -6,6 +6,8 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use ic_node::member::added_nodes::{self, AddedNodes};
 use ic_schemas::IcDatabase;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
@@ -104,9 +106,9 @@ impl Permissions {
     }
 
     fn keys_of(&self, host: &str) -> Vec<String> {
-        let address = host.parse::<IpAddr>().ok();
+        let own = Host::parse(host).map_or_else(Vec::new, |host| names::addresses(&host));
         let nodes = self.nodes.0.iter().filter(|(name, addresses)| {
-            *name == host || address.is_some_and(|it| addresses.contains(&it))
+            *name == host || own.iter().any(|it| addresses.contains(it))
         });
         nodes.map(|(name, _)| added_nodes::key(name)).collect()
     }

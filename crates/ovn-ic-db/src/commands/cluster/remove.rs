@@ -9,6 +9,7 @@ use ic_schemas::IcDatabase;
 use ic_view::view::{Writer, Zone};
 use ovsdb_daemon::program;
 use ovsdb_raft::status::{MemberState, MemberStatus};
+use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
@@ -61,6 +62,7 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
         .iter()
         .map(|removal| removal.database.database())
         .collect();
+    let removed: Vec<String> = found.iter().map(|it| client_host(&it.address)).collect();
     for removal in found {
         let name = removal.database.database();
         was_added |= remove_and_revoke(local, &removal, host)
@@ -87,7 +89,9 @@ async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Resu
     let host = canonical(host);
     local
         .announce(&event, |view| {
-            view.members.iter().all(|member| member.host != host)
+            view.members
+                .iter()
+                .all(|member| !removed.contains(&member.host))
         })
         .await;
     Ok(json!({"removed": host, "databases": names}))
@@ -183,7 +187,9 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
 async fn plan(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Vec<Removal>> {
     let reports = local.reports().await;
     let mut found = Vec::new();
-    for (database, status) in local.all(flags.local.only).await? {
+    let members = local.all(flags.local.only).await?;
+    local.resolve(&flags.host, &members).await;
+    for (database, status) in members {
         let Ok(member) = find_member(&status, &flags.host) else {
             continue;
         };

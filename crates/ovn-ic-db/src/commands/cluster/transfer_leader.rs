@@ -7,9 +7,10 @@ use ic_node::member::leadership_transfer::TRANSFER_LEADERSHIP;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Member, View};
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
+use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
-use super::local_members::{LocalMembers, canonical, find_member, leader_host};
+use super::local_members::{LocalMembers, find_member, leader_host};
 use super::{print_step, quorum, run_change};
 use crate::command_line::TransferLeaderFlags;
 
@@ -29,6 +30,9 @@ pub fn main(flags: &TransferLeaderFlags) -> ExitCode {
 
 async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
     let members = local.all(flags.local.only).await?;
+    if let Some(host) = &flags.host {
+        local.resolve(host, &members).await;
+    }
     let reports = local.reports().await;
     let plans = members.iter().map(|(database, status)| {
         let plan = plan(status, &reports, flags.host.as_deref()).context(database.database())?;
@@ -45,8 +49,8 @@ async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::
             Transfer::To(address) => {
                 let leader = transfer_one(local, database, address.as_deref()).await;
                 let leader = leader.context(name)?;
-                if let Some(wanted) = flags.host.as_deref().map(canonical)
-                    && canonical(&leader) != wanted
+                if let Some(wanted) = flags.host.as_ref().and(address.as_deref()).map(client_host)
+                    && leader != wanted
                 {
                     bail!("{name}: the leader is {leader}, not {wanted}");
                 }

@@ -1,6 +1,7 @@
 //! Judges the health of a server by the status of its two databases.
 
 use ic_view::view::Role;
+use ovsdb_raft::status::MemberState;
 
 use crate::client::server_status::Summary;
 use crate::client::server_status::summary::compaction_failure;
@@ -71,6 +72,12 @@ fn describe(database: &Summary) -> String {
     let decision = server.member().and_then(|member| member.decision.as_ref());
     if let (false, Some(decision)) = (server.healthy, decision) {
         return decision.clone();
+    }
+    let joining = server
+        .member()
+        .filter(|it| it.state == MemberState::Joining);
+    if let Some(reason) = joining.and_then(|member| member.troubles.first()) {
+        return format!("no leader ({state}): {reason}");
     }
     match (database.served, server.healthy, role) {
         (true, true, Role::Standalone) => "serving".to_owned(),

@@ -2,10 +2,11 @@
 
 use std::fmt;
 
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_net::peer::Peer;
 
 use super::shared::Shared;
-use crate::wire::Address;
 
 /// Decides about hosts that are not those of members.
 pub trait PeerAdmission: fmt::Debug + Send + Sync {
@@ -25,10 +26,8 @@ impl Shared {
         is_member || admission.admits_server(peer, is_new)
     }
 
-    /// Returns whether a member's address is on the host of a peer.
+    /// Returns whether a member's address has the IP address of a peer, or a name that resolves to it.
     pub(super) fn is_at(&self, address: &str, peer: &Peer) -> bool {
-        let address = address.parse::<Address>().ok();
-        let address = address.and_then(|address| address.ip_and_port());
-        address.is_some_and(|(ip, _)| ip.to_canonical() == peer.address)
+        Host::of_address(address).is_some_and(|host| names::has_address(&host, peer.address))
     }
 }

@@ -1,12 +1,12 @@
 //! Limits and timeouts of the transport.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::jsonrpc::limits::{MAX_FIRST_PEER_MESSAGE, MAX_PEER_MESSAGE};
+use ovsdb_net::address::Host;
 use ovsdb_net::tls::SharedTls;
 
 use super::admission::PeerAdmission;
@@ -49,7 +49,7 @@ pub struct TransportConfig {
     /// Network for the connections, or `None` for the operating system's.
     pub network: Option<Arc<dyn Network>>,
     /// Source address of the connections that this server opens, or `None` to let the system choose.
-    pub source: Option<IpAddr>,
+    pub source: Option<Host>,
     /// Rules for incoming connections from hosts without a member, or `None` to accept all.
     pub admission: Option<Arc<dyn PeerAdmission>>,
     /// Delay before the first retry of a connection. It doubles with each failure.

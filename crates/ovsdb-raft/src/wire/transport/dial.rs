@@ -97,7 +97,7 @@ pub(super) async fn connect(
     };
     let tls = config.keys.current();
     let connected = connect::connect_from(
-        config.source,
+        config.source.as_ref(),
         address,
         &config.base_dir,
         tls.as_ref(),

@@ -41,6 +41,8 @@ impl Listener {
         }
         let opened = match at {
             ListenAddress::Tcp(address) => open_tcp(*address).map(Listener::Tcp),
+            // `NamedListeners` opens each address of a name.
+            ListenAddress::Name(..) => Err(io::ErrorKind::InvalidInput.into()),
             ListenAddress::Unix(path) => {
                 let opened = unix::listen(path, LISTEN_BACKLOG);
                 opened.map(|(listener, _file)| Listener::Unix { listener, _file })

@@ -21,6 +21,7 @@ mod hand_over;
 mod identity;
 mod listen;
 mod message_reader;
+mod named_listeners;
 mod network;
 mod peer_connections;
 mod progress;

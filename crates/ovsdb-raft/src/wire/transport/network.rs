@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
 
-use ovsdb_net::address::Address;
+use ovsdb_net::address::{Address, Host};
 use ovsdb_net::stream::Stream;
 use tokio::sync::mpsc;
 
@@ -14,8 +14,19 @@ use tokio::sync::mpsc;
 pub enum ListenAddress {
     /// TCP address. An IPv6 address does not accept IPv4 connections.
     Tcp(SocketAddr),
+    /// The addresses of a host name that this machine has, and a port. The name must have resolved.
+    Name(Host, u16),
     /// Path of a Unix socket. An existing socket is replaced if no server is listening on it.
     Unix(PathBuf),
+}
+
+impl ListenAddress {
+    pub fn new(host: &Host, port: u16) -> ListenAddress {
+        match host.ip() {
+            Some(ip) => SocketAddr::new(ip, port).into(),
+            None => ListenAddress::Name(host.clone(), port),
+        }
+    }
 }
 
 impl From<SocketAddr> for ListenAddress {
@@ -28,6 +39,7 @@ impl fmt::Display for ListenAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ListenAddress::Tcp(address) => fmt::Display::fmt(address, f),
+            ListenAddress::Name(host, port) => write!(f, "{host}:{port}"),
             ListenAddress::Unix(path) => fmt::Display::fmt(&path.display(), f),
         }
     }

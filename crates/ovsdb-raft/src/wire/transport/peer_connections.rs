@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_net::address::Transport;
+use ovsdb_net::names::is_same_socket;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 use tokio_util::sync::DropGuard;
@@ -18,6 +19,7 @@ use super::dial;
 use super::event::{ConnectionEvent, ConnectionId};
 use super::identity::LocalMember;
 use super::listen::Listener;
+use super::named_listeners::NamedListeners;
 use super::network::ListenAddress;
 use super::progress::Progress;
 use super::route::{SendRoute, route};
@@ -91,15 +93,25 @@ impl PeerConnections {
     ) -> io::Result<PeerConnections> {
         let use_tls = is_tls(&local.address);
         let network = config.network.as_deref();
-        let listeners = listen.iter().map(|at| Listener::open(at, network));
+        let is_name = |at: &&ListenAddress| matches!(at, ListenAddress::Name(..));
+        let listeners = listen
+            .iter()
+            .filter(|at| !is_name(at))
+            .map(|at| Listener::open(at, network));
         let listeners = listeners.collect::<io::Result<Vec<_>>>()?;
         let shared = Arc::new(Shared::new(local, config, events));
+        let stop = shared.stop.clone().drop_guard();
+        for at in listen {
+            if let ListenAddress::Name(host, port) = at {
+                NamedListeners::start(&shared, host, *port, use_tls)?;
+            }
+        }
         for listener in listeners {
             let accept = accept::accept_all(shared.clone(), listener, use_tls);
             shared.tasks.spawn(accept);
         }
         let peers = PeerConnections {
-            _stop: shared.stop.clone().drop_guard(),
+            _stop: stop,
             shared,
         };
         peers.set_members(members, &[]);
@@ -381,7 +393,6 @@ fn dial_targets(
         .iter()
         .filter(|(server, _)| **server != local.server)
         .map(|(server, address)| (address, Some(*server)));
-    // Members come last, so that their IDs replace `None` for the same address.
     let all = unknown.iter().map(|address| (address, None)).chain(known);
     all.filter_map(|(text, server)| match text.parse::<Address>() {
         Ok(address) => Some((address, server)),
@@ -390,6 +401,12 @@ fn dial_targets(
             None
         }
     })
-    .filter(|(address, _)| Some(address) != own.as_ref() && !state.avoided.contains(address))
+    .filter(|(address, server)| {
+        let is_at = |other: &Address| is_same_socket(address, other);
+        // The settings may have the IP address of a member whose address has a name, or the reverse.
+        let mut of_members = members.values().filter_map(|text| text.parse().ok());
+        let is_repeated = server.is_none() && of_members.any(|known| is_at(&known));
+        !is_repeated && !own.iter().chain(&state.avoided).any(is_at)
+    })
     .collect()
 }

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::SharedTls;
 use parking_lot::Mutex;
@@ -56,7 +58,7 @@ pub struct RowAdmission {
     /// With `Allow`, all clients are admitted. With `Refuse`, only those that a remote describes.
     pub plaintext: Plaintext,
     /// The address at which the other nodes of a cluster query this one. TLS is accepted there without a remote.
-    pub member_address: Option<IpAddr>,
+    pub member_address: Option<Host>,
 }
 
 /// A TCP or TLS remote in a database.
@@ -129,7 +131,8 @@ impl State {
         };
         let is_tls_address = || {
             self.tls_remotes.is_empty()
-                || rules.member_address == Some(endpoint.address)
+                || (rules.member_address.iter())
+                    .any(|own| names::has_address(own, endpoint.address))
                 || best_match(&self.tls_remotes, endpoint).is_some()
         };
         rules.plaintext == Plaintext::Allow

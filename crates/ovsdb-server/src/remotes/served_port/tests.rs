@@ -109,7 +109,7 @@ fn following(rows: &[&str], plaintext: Plaintext) -> ServedPort {
     let rules = RowAdmission {
         keys: SharedTls::none(),
         plaintext,
-        member_address: "10.0.0.9".parse().ok(),
+        member_address: Host::parse("10.0.0.9"),
     };
     port.follow_rows(rules, &service);
     let rows = rows.iter().map(|row| {

@@ -1,7 +1,5 @@
 //! What a node makes of the file that it finds.
 
-use std::net::IpAddr;
-
 use super::*;
 
 #[test]
@@ -75,8 +73,8 @@ fn address_in_file_of_ovsdb_server_may_have_brackets() -> Result<()> {
         )?;
         let local_file = node.open()?;
         assert_eq!(local_file.state(), LocalFileState::Joining);
-        let asked: Vec<IpAddr> = local_file.remotes();
-        assert_eq!(asked, ["10.0.0.2".parse::<IpAddr>()?]);
+        let asked = local_file.remotes();
+        assert_eq!(asked, [ovsdb_net::address::Host::V4([10, 0, 0, 2].into())]);
     }
     Ok(())
 }

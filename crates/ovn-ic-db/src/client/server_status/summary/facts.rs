@@ -2,7 +2,8 @@
 
 use ic_view::view;
 use ovsdb::Uuid;
-use ovsdb_net::address::{Address, Host};
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_raft::status::{MemberState, MemberStatus, Role};
 use ovsdb_server::report::DatabaseStatus;
 
@@ -79,15 +80,11 @@ pub fn by_usefulness<S: Clone>(replies: &[ServerReply], servers: &[S]) -> Vec<S>
 
 /// Whether a member's Raft address belongs to the host that was queried.
 pub fn is_on_host(reply: &ServerReply, member: &str) -> bool {
-    let host = |text: &str| match text.parse() {
-        Ok(Address::Network { host, .. }) => Some(host),
-        _ => None,
+    let Some(member) = Host::of_address(member) else {
+        return false;
     };
-    let (queried, member_host): (Option<Host>, Option<Host>) = (host(&reply.remote), host(member));
-    let ip = member.parse::<Address>().ok();
-    let ip = ip.as_ref().and_then(Address::ip_and_port);
-    let has_same_ip = ip.is_some_and(|(ip, _)| reply.addresses.iter().any(|at| at.ip() == ip));
-    has_same_ip || queried.is_some() && queried == member_host
+    let has_same_ip = (reply.addresses.iter()).any(|at| names::has_address(&member, at.ip()));
+    has_same_ip || Host::of_address(&reply.remote) == Some(member)
 }
 
 /// Returns the number of standalone servers that replied.

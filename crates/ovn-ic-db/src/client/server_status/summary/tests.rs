@@ -84,6 +84,7 @@ pub(crate) fn member(n: u8, applied: u64) -> MemberStatus {
         troubles: Vec::new(),
         decision: None,
         damage: None,
+        obstacles: Vec::new(),
     }
 }
 

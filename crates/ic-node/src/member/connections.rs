@@ -1,0 +1,96 @@
+//! The addresses, keys and limits with which a member, or the discovery before it, connects to other nodes.
+
+use anyhow::bail;
+use ic_bootstrap::{Discovery, DiscoveryConfig};
+use ovsdb_net::address::{Address, Host, Transport};
+use ovsdb_net::tls::SharedTls;
+use ovsdb_raft::node;
+use ovsdb_raft::wire::transport::{self, ListenAddress};
+
+use super::ClusterMember;
+use super::file::LocalFile;
+use crate::settings::ClusterSettings;
+
+impl ClusterMember {
+    /// Uses the transport that the addresses of an existing cluster name. The settings only apply to new clusters.
+    pub(super) fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
+        let LocalFile::Clustered(file) = local_file else {
+            return Ok(());
+        };
+        let address = &file.replayed().header.identity.local_address;
+        let Ok(Address::Network { transport, .. }) = address.parse() else {
+            return Ok(());
+        };
+        match (transport, &self.tls) {
+            (Transport::Ssl, None) if self.keys().current().is_none() => bail!(
+                "{}: the members of its cluster use TLS ({address}); set ENABLE_SSL=true, with the keys in /var/run/tls or where --private-key, --certificate and --ca-cert say",
+                file.path().display()
+            ),
+            (Transport::Tcp, Some(_)) => tracing::warn!(
+                db = self.database.short(),
+                "{}: cluster traffic NOT encrypted ({address}); ENABLE_SSL is for clients",
+                file.path().display()
+            ),
+            _ => {}
+        }
+        self.cluster = self
+            .cluster
+            .take()
+            .map(|cluster| cluster.with_transport(transport));
+        Ok(())
+    }
+
+    /// Returns the keys of the settings, or else those of the row `SSL`.
+    fn keys(&self) -> SharedTls {
+        self.context.remote_reconciler.remotes().keys().clone()
+    }
+
+    /// Returns the limits, timeouts and keys for connections between members. `own` is this member's address.
+    fn transport_config(&self, own: Host) -> transport::TransportConfig {
+        // Without `LOCAL_IP` only the file has the address by which the guards of other members know this one.
+        ovsdb_net::client::source::share(own.clone());
+        let guard = self.context.service.policy().cloned();
+        transport::TransportConfig {
+            keys: self.keys(),
+            network: self.host.member_network(),
+            source: Some(own),
+            admission: guard.map(|guard| guard as _),
+            ..transport::TransportConfig::default()
+        }
+    }
+
+    pub(super) fn discover(
+        &self,
+        cluster: &ClusterSettings,
+        local_file: &LocalFile,
+    ) -> anyhow::Result<Discovery> {
+        let nodes = cluster.nodes.clone();
+        let own = local_file.host().unwrap_or_else(|| nodes.own.clone());
+        Ok(Discovery::start(DiscoveryConfig {
+            db: self.database.short().to_owned(),
+            nodes,
+            host: own.clone(),
+            addresses: cluster.member_addresses(self.database),
+            server: local_file.candidate_id(),
+            file: local_file.state(),
+            remotes: local_file.remotes(),
+            announcement: self.schemas.announce(self.features.clone()),
+            transport: self.transport_config(own),
+        })?)
+    }
+
+    /// Returns the configuration of the member whose file has this address. The other members know it by that address,
+    /// however the settings spell it.
+    pub(super) fn node_settings(&self, local_address: &str) -> anyhow::Result<node::NodeConfig> {
+        let Address::Network { host, port, .. } = local_address.parse()? else {
+            bail!("{local_address}: a member's address must have an IP address or a host name");
+        };
+        Ok(node::NodeConfig {
+            db: self.database.short().to_owned(),
+            listen: vec![ListenAddress::new(&host, port)],
+            wire: self.transport_config(host),
+            log: ovsdb_file::Options::default(),
+            announcement: self.schemas.announce(self.features.clone()),
+        })
+    }
+}

@@ -1,0 +1,38 @@
+//! Why this server has not joined its cluster, for its report.
+
+use ic_view::format::sentence_list;
+use ic_view::input::JoinWait;
+use ovsdb_raft::status::{JoinObstacle, MemberState, MemberStatus};
+use ovsdb_server::service::client_host;
+
+/// Returns what a server waits for, or `None` if it has joined. A damaged file has a finding of its own.
+pub fn join_wait(member: &MemberStatus) -> Option<JoinWait> {
+    if member.state != MemberState::Joining || member.damage.is_some() {
+        return None;
+    }
+    let with = |wanted| {
+        let hosts = member.obstacles.iter().filter(|(_, it)| *it == wanted);
+        Vec::from_iter(hosts.map(|(host, _)| host.clone()))
+    };
+    // A server that runs from the file of `ovsdb-tool join-cluster` has connections instead of obstacles.
+    let lost = member.connections.iter().filter(|link| !link.connected);
+    let mut unreachable = with(JoinObstacle::Unreachable);
+    unreachable.extend(lost.map(|link| client_host(&link.address)));
+    let remotes = Vec::from_iter(member.remotes.iter().map(|it| client_host(it)));
+    let reason = match (member.troubles.is_empty(), remotes.is_empty()) {
+        (false, _) => member.troubles.join("; "),
+        (true, true) => "waiting for the leader to add it".to_owned(),
+        (true, false) => format!(
+            "waiting for the cluster of {} to add it",
+            sentence_list(&remotes)
+        ),
+    };
+    Some(JoinWait {
+        reason,
+        lacks_address: member.server_id.is_nil(),
+        unreachable,
+        unresolved: with(JoinObstacle::Unresolved),
+        closing: with(JoinObstacle::Closing),
+        untrusted: with(JoinObstacle::Tls),
+    })
+}

@@ -1,0 +1,41 @@
+//! One spelling for each node in the view. The settings, the members of the two databases and the reports of other
+//! nodes may each have a node's name or its IP address.
+
+use ic_view::input::MemberReport;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
+
+/// The known hosts. The first spelling of a node is the one that is shown.
+#[derive(Debug, Default)]
+pub struct Spellings(pub Vec<Host>);
+
+impl Spellings {
+    /// Returns the spelling of a host that is shown.
+    pub fn of(&self, text: &str) -> String {
+        let first = |host: Host| self.0.iter().find(|it| names::is_same_host(it, &host));
+        let first = Host::parse(text).and_then(first);
+        first.map_or_else(|| text.to_owned(), Host::to_string)
+    }
+
+    /// Changes the nodes in a report to the spellings that are shown.
+    pub fn apply(&self, report: &mut MemberReport) {
+        let waits = report
+            .databases
+            .iter_mut()
+            .filter_map(|it| it.waiting.as_mut());
+        for host in waits.flat_map(|wait| &mut wait.unreachable) {
+            *host = self.of(host);
+        }
+        let clusters = report
+            .databases
+            .iter_mut()
+            .filter_map(|it| it.raft.as_mut());
+        let members = clusters.flat_map(|raft| {
+            let members = raft.members.iter_mut().map(|member| &mut member.host);
+            members.chain(&mut raft.leader)
+        });
+        for host in members.chain(&mut report.nodes) {
+            *host = self.of(host);
+        }
+    }
+}

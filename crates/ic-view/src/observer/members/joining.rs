@@ -1,0 +1,122 @@
+//! Nodes that run, and wait to join their cluster.
+
+use super::issues::{ELECTION_TIME, addresses, issue};
+use super::{MAX_REPORT_AGE, Members};
+use crate::finding::{Issue, shell_argument};
+use crate::format::sentence_list;
+use crate::input::{JoinWait, MemberReport};
+use crate::text::Text;
+use crate::view::{Command, Database, FindingKind, Severity, Timestamp};
+
+/// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
+pub(super) fn wait_of(report: &MemberReport) -> Option<&JoinWait> {
+    report.databases.iter().find_map(|it| it.waiting.as_ref())
+}
+
+impl Members {
+    /// Returns the verdict if this node waits to join. It then knows nothing about the quorum of its cluster.
+    pub fn joining_verdict(&self) -> Option<Text> {
+        let wait = wait_of(self.own_report()?)?;
+        let state = match wait.lacks_address {
+            true => "waits for its own address",
+            false => "has not joined its cluster yet",
+        };
+        Some(Text::new().plain(format!("This node {state}: {}.", wait.reason)))
+    }
+
+    /// Returns why another node has not joined, if it has reported that recently.
+    pub(super) fn wait_of_node(&self, now: Timestamp, host: &str) -> Option<&JoinWait> {
+        let (reported, wait) = self.joining.get(host)?;
+        (now.saturating_sub(*reported) <= MAX_REPORT_AGE).then_some(wait)
+    }
+
+    /// Returns whether a node answers clients, and should be listening for members, too.
+    fn should_listen(&self, now: Timestamp, host: &str) -> bool {
+        let Some(report) = self.fresh(now, host) else {
+            return (self.wait_of_node(now, host)).is_some_and(|wait| !wait.lacks_address);
+        };
+        let mut clusters = report.databases.iter().map(|it| it.raft.as_ref());
+        clusters.all(|raft| raft.is_some_and(|raft| !raft.has_left))
+            && wait_of(report).is_none_or(|wait| !wait.lacks_address)
+    }
+
+    /// Returns the ports for members, such as `6647 and 6648`.
+    fn raft_ports(&self) -> String {
+        // The two client ports come first.
+        let ports = self
+            .own_report()
+            .into_iter()
+            .flat_map(|it| it.ports.iter().skip(2));
+        sentence_list(&Vec::from_iter(ports.map(u16::to_string)))
+    }
+
+    /// Sets the remedy and the commands of an issue about a node that waits.
+    pub(super) fn advise_joining(
+        &self,
+        now: Timestamp,
+        host: &str,
+        wait: &JoinWait,
+        issue: &mut Issue,
+    ) {
+        let unreachable = wait.unreachable.iter().map(String::as_str);
+        let (blocked, silent): (Vec<&str>, Vec<&str>) =
+            unreachable.partition(|other| self.should_listen(now, other));
+        issue.commands = Vec::new();
+        issue.remedy = if wait.lacks_address {
+            let text =
+                Text::from("Make its name resolve to its own address, which must be one of ");
+            text.code("NODE_IPS")
+                .plain("; then it continues by itself.")
+        } else if let Some(member) = wait.closing.first() {
+            let add = format!("ovn-ic-db cluster add {}", shell_argument(host));
+            issue.commands.push(Command::new(member, add.clone()));
+            let text = Text::from("If the guard is enforcing, type ").code(add);
+            text.plain(" on a member; then it joins by itself.")
+        } else if !wait.untrusted.is_empty() {
+            let text = Text::from("Give all nodes the same ").code("ENABLE_SSL");
+            text.plain(", and certificates of the same CA. The log has the error.")
+        } else if !blocked.is_empty() {
+            let ports = self.raft_ports();
+            let text = format!(
+                "Let the firewall pass the Raft ports {ports} between all nodes: only the client ports of "
+            );
+            addresses(Text::new().plain(text), &blocked, "and").plain(" answer.")
+        } else if !wait.unresolved.is_empty() {
+            let names = Vec::from_iter(wait.unresolved.iter().map(String::as_str));
+            addresses(Text::from("Make "), &names, "and")
+                .plain(" resolve on it; then it continues by itself.")
+        } else if !silent.is_empty() {
+            let start = |other: &&str| self.service_commands(other, "start");
+            issue.commands = silent.iter().flat_map(start).collect();
+            addresses(Text::from("Start ovn-ic-db on "), &silent, "and").plain(format!(
+                ". If it runs there, let the firewall pass ports {} between all nodes.",
+                self.ports()
+            ))
+        } else {
+            Text::from("See ")
+                .code("ovn-ic-db doctor")
+                .plain(" on the other nodes: a leader must add it.")
+        };
+    }
+}
+
+/// Returns an issue if this node waits to join. `database` is not served.
+pub fn own(members: &Members, now: Timestamp, database: &Database) -> Option<Issue> {
+    let (host, wait) = (&members.own, wait_of(members.own_report()?)?);
+    let what = Text::from("Node ")
+        .address(host)
+        .plain(" waits to join its cluster");
+    let (kind, severity) = (FindingKind::MemberJoining, Severity::Critical);
+    let mut issue = issue(kind, severity, "joining", host, what, Text::new());
+    members.advise_joining(now, host, wait, &mut issue);
+    issue.effect =
+        Text::from("It serves no zone, and does not know whether the members have a quorum.");
+    issue.evidence = evidence(wait);
+    issue.grace = ELECTION_TIME;
+    issue.since = database.leaderless_since;
+    Some(issue)
+}
+
+pub(super) fn evidence(wait: &JoinWait) -> Text {
+    Text::new().plain(format!("It runs, and reports: {}.", wait.reason))
+}
