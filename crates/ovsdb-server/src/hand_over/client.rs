@@ -96,7 +96,27 @@ impl VouchedClient {
 
 #[cfg(test)]
 mod tests {
+    use ovsdb_net::in_memory_stream::InMemoryStream;
+
     use super::*;
+
+    #[test]
+    fn limits_of_the_remote_reach_the_leader() {
+        let options = SessionOptions {
+            read_only: true,
+            role: Some("zone".to_owned()),
+            probe_interval: Some(Duration::from_secs(7)),
+            watch_hosts: true,
+            ..SessionOptions::default()
+        };
+        let stream = Stream::InMemory(InMemoryStream::pair().0);
+        let sent = VouchedClient::of(&stream, "tcp:10.0.0.1:1", &options).expect("an address");
+        let received = VouchedClient::parse(&sent.to_json()).expect("a client");
+        assert_eq!(
+            (received.options(), &*received.name()),
+            (options, "tcp:10.0.0.1:1")
+        );
+    }
 
     #[test]
     fn client_without_a_valid_address_is_not_a_local_one() {

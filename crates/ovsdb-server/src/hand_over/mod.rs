@@ -9,7 +9,7 @@
 mod client;
 pub(crate) mod copy;
 mod leader;
-pub(crate) mod opening;
+pub mod opening;
 mod route;
 
 use std::io;

@@ -42,7 +42,7 @@ impl Opening {
 
 /// What follows the request for the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Continuation {
+pub enum Continuation {
     /// The library's monitor.
     Library,
     /// A request for a lock, behind which the monitor may yet arrive.
@@ -51,8 +51,8 @@ pub(crate) enum Continuation {
     Other,
 }
 
-/// Reads the bytes that a session in [`Opening::SchemaRead`] has not handled.
-pub(crate) fn continuation(input: &[u8]) -> Continuation {
+/// Reads the bytes that a session has not handled, after the request for the schema.
+pub fn continuation(input: &[u8]) -> Continuation {
     let mut messages = Framer::default();
     messages.push(&input[..input.len().min(MAX_OPENING)]);
     let mut so_far = Continuation::Other;

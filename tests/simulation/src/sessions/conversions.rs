@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::stream::Stream;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::io::Interest;
@@ -38,7 +39,7 @@ impl Conversions {
     /// Requests a conversion to a schema with this number of unused columns, from a new client of a member.
     pub fn convert(&self, process: &Process, member: usize, columns: usize, trace: &Trace) {
         let (stream, far) = InMemoryStream::pair();
-        serve(&process.service, far, CLIENT);
+        serve(&process.service, Stream::InMemory(far), CLIENT);
         let (conversions, lifetime) = (self.clone(), process.lifetime.clone());
         let trace = trace.clone();
         let schema_version = format!("1.{}.0", self.all.lock().len() + 1);

@@ -9,7 +9,6 @@ use ovn_ic_db_tests::client::{Client, Received};
 use ovn_ic_db_tests::cluster::far_sites::FAR;
 use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::node::Variables;
-use ovn_ic_db_tests::cluster::stranger::memory;
 use ovn_ic_db_tests::cluster::{Kind, Options, Wiring, run};
 use ovn_ic_db_tests::process::wait_for;
 use serde_json::json;
@@ -74,26 +73,26 @@ fn leader_probes_the_client_through_the_follower() -> Result<()> {
 }
 
 #[test]
-fn client_that_does_not_read_costs_the_follower_no_memory() -> Result<()> {
+fn client_that_does_not_read_slows_the_leader() -> Result<()> {
     run(&three(), |cluster| {
-        let [_, follower, _] = roles(cluster)?;
+        let [leader, follower, _] = roles(cluster)?;
         let mut client = at_leader(unix(cluster, follower)?)?;
-        commit(&mut client, &[zone(&"x".repeat(1 << 20))])?;
-        cluster.wait_until_even()?;
-        let pid = cluster.node(follower).pids()[0];
-        let (_, before) = memory(pid)?;
-        let select = json!([DATABASE, {"op": "select", "table": "Availability_Zone", "where": []}]);
-        let ids = (0..64).map(|_| client.request("transact", select.clone()));
+        let row = json!({"external_ids": ["map", [["large", "x".repeat(1 << 20)]]]});
+        commit(
+            &mut client,
+            &[json!({"op": "insert", "table": "IC_SB_Global", "row": row})],
+        )?;
+        // The replies are more than the kernel's buffers hold.
+        let select = json!([DATABASE, {"op": "select", "table": "IC_SB_Global", "where": []}]);
+        let ids = (0..48).map(|_| client.request("transact", select.clone()));
         let ids = ids.collect::<Result<Vec<_>, _>>()?;
-        let mut largest = 0;
+        let write = client.request("transact", json!([DATABASE, zone("last")]))?;
+        std::thread::sleep(Duration::from_secs(2));
+        assert_eq!(zone_names(&mut unix(cluster, leader)?)?, json!([]));
         for id in ids {
             ensure!(client.reply(&id)?["result"][0]["rows"][0].is_object());
-            largest = largest.max(memory(pid)?.1);
         }
-        ensure!(
-            largest < before + (16 << 20),
-            "{before} bytes, then {largest}"
-        );
+        ensure!(client.reply(&write)?["result"][0]["uuid"].is_array());
         Ok(())
     })
 }

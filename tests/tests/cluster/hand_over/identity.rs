@@ -5,9 +5,7 @@ use std::net::IpAddr;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::cluster::harness::TIMEOUT;
-use ovn_ic_db_tests::cluster::status::error_in;
 use ovn_ic_db_tests::cluster::stranger::Target;
 use ovn_ic_db_tests::cluster::{Cluster, Options, run};
 use ovn_ic_db_tests::keys::{Authority, Keys};
@@ -17,8 +15,7 @@ use serde_json::{Value, json};
 
 use super::{address, at_leader, roles, sbctl, three, unix, zone};
 use crate::enforcement::zones::{
-    DATABASE, Routes, SIDE, commit, connect, connect_from, delete, host, insert, register, route,
-    set_rule, wait_for_row,
+    DATABASE, Routes, SIDE, commit, connect, connect_from, delete, host, register, route, set_rule,
 };
 
 #[test]
@@ -107,38 +104,6 @@ fn view_names_the_client_and_the_member_in_between() -> Result<()> {
             "{output:?}"
         );
         Ok(())
-    })
-}
-
-#[test]
-fn options_of_the_followers_remote_hold_at_the_leader() -> Result<()> {
-    run(&three(), |cluster| {
-        let [leader, follower, _] = roles(cluster)?;
-        let remote = address(cluster, follower);
-        let target = format!("ptcp:{}:{}", remote.port(), remote.ip());
-        let connection = insert(
-            "Connection",
-            "c",
-            json!({"target": target, "read_only": true}),
-        );
-        let global = json!({"op": "insert", "table": "IC_SB_Global", "row": {"connections": ["uuid", connection["uuid"]]}});
-        commit(&mut unix(cluster, leader)?, &[connection, global])?;
-        wait_for_row(cluster, SIDE, "Connection", json!([]))?;
-        // The row's options take effect soon after its commit, and end the sessions from before.
-        let mut names = (0..).map(|number| format!("az{number}"));
-        wait_for("a read-only session", TIMEOUT, || {
-            let write = zone(&names.next().unwrap_or_default());
-            let results =
-                at_leader(Client::tcp(remote)?).and_then(|mut it| it.transact(DATABASE, &[write]));
-            Ok(results
-                .is_ok_and(|it| error_in(&it) == Some("not allowed"))
-                .then_some(()))
-        })?;
-        commit(
-            &mut at_leader(Client::tcp(address(cluster, leader))?)?,
-            &[zone("direct")],
-        )
-        .map(drop)
     })
 }
 
@@ -257,7 +222,8 @@ fn certificate_of_a_client_reaches_the_leader_but_cannot_vouch() -> Result<()> {
             set_rule(cluster, SIDE, "mode", "enforce")?;
             let remote = format!("ssl:{}", address(cluster, follower));
             let add = |name: &str| {
-                let words = ["availability-zone-add".to_owned(), name.to_owned()];
+                let words =
+                    ["create", "Availability_Zone", &format!("name={name}")].map(str::to_owned);
                 sbctl(&remote, &[&of_zone.options()[..], &words].concat())
             };
             assert_eq!(add("az1")?, "");
