@@ -106,13 +106,13 @@ SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
 SOAK_SEED ?= $${CARGO_TARGET_DIR:-target}/soak-seed
 
-# First the guard with real packets, in the combinations that `make test` leaves out, and the whole catalogue.
+# First the guard and changes of hosts with real packets, in the combinations that `make test` leaves out, and the whole catalogue.
 # Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters, ten minutes of random faults
 # in a cluster with writers and monitors, a large snapshot, and pairs of the catalogue. The first failure ends it. The next
 # soak begins with the round that failed or was stopped.
 soak: packages
 	$(CARGO) build --release -p ovn-ic-db
-	$(CARGO) test --release -p ovn-ic-db-tests --test packets guard:: -- --ignored
+	$(CARGO) test --release -p ovn-ic-db-tests --test packets -- --ignored --test-threads=1 guard:: hand_over:: hosts::
 	@end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue || exit 1; \
 	while [ "$$(date +%s)" -lt "$$end" ]; do \

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 /// A command, and where it is typed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
-    /// `A` to `D`, or [`ANYWHERE`].
+    /// `A` to `F`, or `$` for any machine.
     pub machine: char,
     /// What is typed.
     pub command: String,
@@ -30,12 +30,22 @@ pub struct Section {
     pub steps: Vec<Step>,
 }
 
-/// The sections of docs/user/operations.md in which something is typed.
+/// The sections of docs/user/operations.md and replace-a-node.md in which something is typed.
 ///
 /// # Errors
 /// If it cannot be read, or a block is not as its first lines say.
 pub fn read() -> Result<Vec<Section>> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/user/operations.md");
+    Ok([read_page("operations.md")?, read_page("replace-a-node.md")?].concat())
+}
+
+/// The sections of a page in docs/user in which something is typed.
+///
+/// # Errors
+/// If it cannot be read, or a block is not as its first lines say.
+pub fn read_page(name: &str) -> Result<Vec<Section>> {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../docs/user")
+        .join(name);
     let text = fs::read_to_string(&path).with_context(|| path.display().to_string())?;
     parse(&text)
 }
@@ -84,7 +94,7 @@ fn prompt(line: &str) -> Option<(&str, &str)> {
         return Some(("$", command));
     }
     let (machines, command) = line.split_once("# ")?;
-    let right = !machines.is_empty() && machines.chars().all(|name| ('A'..='D').contains(&name));
+    let right = !machines.is_empty() && machines.chars().all(|name| ('A'..='F').contains(&name));
     right.then_some((machines, command))
 }
 

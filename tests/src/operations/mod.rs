@@ -9,4 +9,6 @@ mod machine;
 mod output;
 mod site;
 
+pub use document::{Section, Step, read_page};
+pub use output::missing;
 pub use site::{Old, Site, headings};

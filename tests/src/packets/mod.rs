@@ -3,6 +3,7 @@
 //! A [`World`] consists of named hosts, and a test types command lines at them. `steps.sh` has the functions that those
 //! lines may call. `docs/dev/packets.md` has the hosts and their addresses.
 
+mod pages;
 mod pings;
 mod programs;
 mod sandbox;
@@ -15,6 +16,7 @@ use serde_json::Value;
 
 use crate::process::{Program, executable};
 
+pub use pages::VIRTUAL_ADDRESS;
 pub use pings::Pings;
 pub use programs::{Ovn, libfaketime};
 pub use sandbox::{Output, Sandbox};

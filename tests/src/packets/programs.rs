@@ -10,7 +10,8 @@ use crate::process::require;
 use crate::world::newer_ovn;
 
 /// Programs with their Debian packages.
-const TOOLS: [(&str, &str); 3] = [
+const TOOLS: [(&str, &str); 4] = [
+    ("arping", "iputils-arping"),
     ("ip", "iproute2"),
     ("ping", "iputils-ping"),
     ("mount", "mount"),

@@ -59,6 +59,7 @@ fn one_node_is_replaced_under_writers() -> Result<()> {
     writers.wait_until_all_write()?;
     site.lose('C')?;
     site.follow(OTHER_ADDRESS)?;
+    site.follow(END_WARNING)?;
     wait_for_members(&site, "ABD")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&site.places("ABD"))?;

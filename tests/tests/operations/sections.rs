@@ -26,11 +26,12 @@ sections! {
     RESTORE = "Restore";
     ALL_LOST = "All nodes are lost";
     MAJORITY_LOST = "A majority is lost";
-    LOST_DISK = "Replace a node: lost disk";
-    OTHER_ADDRESS = "Replace a node: other address";
     TLS_ON = "TLS: turn it on";
     TLS_EXCHANGE = "TLS: exchange certificates";
     TLS_ONLY = "TLS: reject plain connections";
+    LOST_DISK = "With the same address";
+    OTHER_ADDRESS = "With another address";
+    END_WARNING = "With another address / End the warning";
 }
 
 /// The tests, which name the sections that they follow.

@@ -3,5 +3,8 @@
 mod catalogue;
 mod entry;
 mod guard;
+mod hand_over;
+mod hosts;
 mod judge;
 mod stories;
+mod traffic;
