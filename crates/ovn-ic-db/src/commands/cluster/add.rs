@@ -1,14 +1,15 @@
 //! `ovn-ic-db cluster add`: lets a node join the clusters of both databases, and prints its settings.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow, bail, ensure};
+use anyhow::{anyhow, bail, ensure};
 use ic_node::member::added_nodes::AddedNodes;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
-use tokio::net::lookup_host;
-use tokio::time::timeout;
 
 use super::local_members::{LocalMembers, Standalone, find_member};
 use super::permissions::Permissions;
@@ -48,7 +49,7 @@ async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value
         is_member &= hosts.contains(host);
         members.extend(hosts);
     }
-    let addresses = resolve(local, host).await?;
+    let addresses = addresses_of(host)?;
     check_addresses(host, &addresses, &members)?;
     let (mut added, mut has_changed) = (AddedNodes::default(), false);
     for (database, _) in &all {
@@ -71,16 +72,15 @@ async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value
     }))
 }
 
-/// Returns the addresses of a host, sorted.
-async fn resolve(local: &LocalMembers, host: &str) -> anyhow::Result<Vec<IpAddr>> {
-    let found = timeout(local.limit(), lookup_host((host, 0))).await;
-    let found = found.map_err(std::io::Error::from).flatten();
-    let found =
-        found.with_context(|| format!("{host} was not added: the name does not resolve"))?;
-    let mut addresses: Vec<IpAddr> = found.map(|it| it.ip().to_canonical()).collect();
-    addresses.sort();
-    addresses.dedup();
-    Ok(addresses)
+/// Returns the addresses of a host that was looked up, sorted.
+fn addresses_of(host: &str) -> anyhow::Result<Vec<IpAddr>> {
+    let found = Host::parse(host).map_or_else(Vec::new, |host| names::addresses(&host));
+    ensure!(
+        !found.is_empty(),
+        "{host} was not added: the name does not resolve"
+    );
+    let addresses = BTreeSet::from_iter(found.iter().map(IpAddr::to_canonical));
+    Ok(Vec::from_iter(addresses))
 }
 
 /// Checks that the members can connect to a node with these addresses.
