@@ -85,7 +85,7 @@ start_database() {
 }
 
 start_ic() {
-    daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB"
+    daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB" ${IC_KEYS-}
 }
 
 is_running() {

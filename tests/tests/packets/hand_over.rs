@@ -1,7 +1,10 @@
 //! Each zone knows one member only, and a different one. Followers hand its sessions over to the leader.
 
+use std::path::Path;
+
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::packets::{Options, World, ZONES};
+use ovn_ic_db_tests::keys::{Authority, Keys};
+use ovn_ic_db_tests::packets::{Options, World, ZONES, eventually, host_address};
 
 use crate::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
 
@@ -31,13 +34,32 @@ fn check_lock_has_one_owner(world: &World) -> Result<()> {
     Ok(())
 }
 
-fn play(guard: Guard) -> Result<()> {
-    let options = Options {
+/// Returns the options of three nodes. With keys they use TLS, also between each other.
+fn three_nodes(keys: Option<&Keys>) -> Options {
+    let variables = keys.into_iter().flat_map(|keys| {
+        let path = |path: &Path| path.display().to_string();
+        [
+            ("ENABLE_SSL", "true".to_owned()),
+            ("OVN_IC_DB_PRIVATE_KEY", path(&keys.key)),
+            ("OVN_IC_DB_CERTIFICATE", path(&keys.certificate)),
+            ("OVN_IC_DB_CA_CERT", path(&keys.authority)),
+        ]
+    });
+    Options {
         nodes: 3,
+        variables: variables.collect(),
         ..Options::default()
-    };
-    World::start(&options)?.with_logs(|world| {
+    }
+}
+
+fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
+    let of_nodes = authority.map(|it| it.issue("node")).transpose()?;
+    World::start(&three_nodes(of_nodes.as_ref()))?.with_logs(|world| {
         for zone in ZONES {
+            if let Some(authority) = authority {
+                let keys = authority.issue(&format!("az{zone}"))?.options().join(" ");
+                world.run(&format!("az{zone}"), &format!("remember IC_KEYS='{keys}'"))?;
+            }
             connect_zone(world, zone, &nodes(&[zone]))?;
         }
         let mut traffic = Traffic::start(world, guard)?;
@@ -45,6 +67,12 @@ fn play(guard: Guard) -> Result<()> {
             make_leader(world, node)?;
             traffic.check(&format!("db{node} has become the leader"))?;
         }
+        let method = if authority.is_some() { "ssl" } else { "tcp" };
+        let (zone, member) = (host_address(1), host_address(101));
+        world.run(
+            "db3",
+            &format!("grep '{method}:{zone}:[0-9]*: connected through {member}' *-sb.log"),
+        )?;
         check_lock_has_one_owner(world)?;
         // `az3` has no server then, and keeps its routes.
         world.run("db3", "stop database KILL")?;
@@ -54,12 +82,34 @@ fn play(guard: Guard) -> Result<()> {
 }
 
 #[test]
-fn each_zone_knows_another_member_under_the_guard() -> Result<()> {
-    play(Guard::Enforcing)
+fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    play(Guard::Enforcing, Some(&Authority::new(directory.path())?))
 }
 
 #[test]
 #[ignore = "repeats the test above: make soak"]
-fn each_zone_knows_another_member_without_the_guard() -> Result<()> {
-    play(Guard::Off)
+fn each_zone_knows_another_member_without_tls_and_the_guard() -> Result<()> {
+    play(Guard::Off, None)
+}
+
+/// Replaces the program of a node by two `ovsdb-server`s, on the same files and ports.
+const START_OVSDB_SERVERS: &str = r#"
+stop database
+for side in nb:6645 sb:6646; do
+    name=ovn_ic_${side%:*}_db
+    daemon $name ovsdb-server --remote=ptcp:${side#*:} --unixctl="$HOME/$name.ctl" $name.db
+done"#;
+
+#[test]
+fn zones_with_all_addresses_find_a_leader_that_is_an_ovsdb_server() -> Result<()> {
+    World::start(&three_nodes(None))?.with_logs(|world| {
+        let mut traffic = Traffic::start(world, Guard::Off)?;
+        world.run("db1", START_OVSDB_SERVERS)?;
+        let transfer = format!("ovn-ic-db cluster transfer-leader {}", host_address(101));
+        eventually(|| world.run("db2", &transfer))?;
+        // The zones try one member after the other, with their pauses.
+        traffic.learn_subnet()?;
+        traffic.check("an ovsdb-server has become the leader")
+    })
 }

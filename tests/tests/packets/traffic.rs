@@ -20,12 +20,13 @@ pub fn nodes(numbers: &[u8]) -> Vec<String> {
     numbers.iter().map(|it| host_address(100 + it)).collect()
 }
 
-/// Restarts the `ovn-ic` of a zone with other addresses.
+/// Restarts the `ovn-ic` of a zone with other addresses. It uses TLS if its host has `IC_KEYS`.
 pub fn connect_zone(world: &World, zone: u8, addresses: &[String]) -> Result<()> {
-    let remotes = |port| Vec::from_iter(addresses.iter().map(|it| format!("tcp:{it}:{port}")));
+    let remotes = |port| Vec::from_iter(addresses.iter().map(|it| format!("$method:{it}:{port}")));
     let (northbound, southbound) = (remotes(6645).join(","), remotes(6646).join(","));
     let line = format!(
-        "remember OVN_IC_NB_DB={northbound} OVN_IC_SB_DB={southbound}; stop ovn-ic; start_ic"
+        "method=${{IC_KEYS:+ssl}}; method=${{method:-tcp}}
+        remember OVN_IC_NB_DB={northbound} OVN_IC_SB_DB={southbound}; stop ovn-ic; start_ic"
     );
     world.run(&format!("az{zone}"), &line).map(drop)
 }
