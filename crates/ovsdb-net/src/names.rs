@@ -117,7 +117,8 @@ pub async fn resolve(host: &Host) -> io::Result<Vec<IpAddr>> {
 /// Waits until all hosts are looked up, for `limit` at most.
 pub async fn resolve_all(hosts: Vec<&Host>, limit: Duration) {
     let mut lookups = tokio::task::JoinSet::new();
-    for host in hosts.into_iter().filter(|host| host.is_name()).cloned() {
+    for host in hosts.into_iter().filter(|host| host.is_name()) {
+        let host = host.clone();
         lookups.spawn(async move { resolve(&host).await });
     }
     let _ = tokio::time::timeout(limit, lookups.join_all()).await;

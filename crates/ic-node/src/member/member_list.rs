@@ -67,13 +67,13 @@ impl MemberList {
         }
         let unlisted: Vec<Host> = members
             .iter()
+            .filter(|host| !nodes.contains(host))
             .cloned()
-            .filter(|ip| !nodes.contains(ip))
             .collect();
         let absent: Vec<Host> = nodes
             .iter()
+            .filter(|host| !members.contains(host))
             .cloned()
-            .filter(|ip| !members.contains(ip))
             .collect();
         let since = match absent.is_empty() {
             true => None,

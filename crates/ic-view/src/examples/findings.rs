@@ -120,6 +120,8 @@ fn two_clusters(mut zone: Zone) -> Zone {
     }
     zone.writers.push(Writer {
         host: "192.168.75.10".to_owned(),
+        via: None,
+        members: Default::default(),
         since: Some(at("18T13:51:27")),
         connected: true,
         gateways: vec![gateway("lab-worker1", 75, 1)],
