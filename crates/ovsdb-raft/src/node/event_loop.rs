@@ -52,6 +52,7 @@ pub(super) async fn run(member: Arc<RunningMember>, opened: OpenedStore, mut eve
             ExitReason::Left => {
                 tracing::info!(db = member.db(), "finished leaving cluster");
                 member.core.lock().removal.has_left = true;
+                member.report_disconnected();
                 member.left.cancel();
                 member.stop.cancelled().await;
                 return;

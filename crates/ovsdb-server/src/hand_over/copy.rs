@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind};
+use std::time::Duration;
 
 use ovsdb_net::stream::Stream;
 use tokio::io::Interest;
@@ -41,26 +42,35 @@ impl<'a> Pipe<'a> {
         }
     }
 
-    /// Copies until the input ends. `may_send` is asked before each write. Cancel safe.
+    /// Copies until the input ends, or the receiver has taken nothing for `patience`. `may_send` is asked before each
+    /// write. Cancel safe.
     ///
     /// # Errors
     /// If one of the connections fails, or `may_send` does.
     pub(crate) async fn run(
         &mut self,
+        patience: Option<Duration>,
         mut may_send: impl FnMut(ReadState) -> io::Result<()>,
-    ) -> io::Result<()> {
+    ) -> io::Result<CopyEnd> {
         loop {
             self.memory.count(self.unsent.capacity());
             let has_ended = if self.unsent.is_empty() {
                 self.from.ready(Interest::READABLE).await?;
                 SCRATCH.with_borrow_mut(|buffer| self.pass_on(buffer, &mut may_send))
             } else {
-                self.to.ready(Interest::WRITABLE).await?;
+                let writable = self.to.ready(Interest::WRITABLE);
+                match patience {
+                    Some(patience) => match tokio::time::timeout(patience, writable).await {
+                        Ok(writable) => writable?,
+                        Err(_) => return Ok(CopyEnd::Stalled),
+                    },
+                    None => writable.await?,
+                };
                 may_send(ReadState::Held)?;
                 self.send_rest().map(|()| false)
             };
             match has_ended {
-                Ok(true) => return Ok(()),
+                Ok(true) => return Ok(CopyEnd::EndOfInput),
                 Ok(false) => tokio::task::coop::consume_budget().await,
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
@@ -95,6 +105,13 @@ impl<'a> Pipe<'a> {
         self.unsent = self.unsent.split_off(sent);
         Ok(())
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CopyEnd {
+    EndOfInput,
+    /// The receiver has stopped reading.
+    Stalled,
 }
 
 /// Where the bytes of a write are from.

@@ -7,7 +7,9 @@ use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::transport::HandOverRequest;
 use ovsdb_util::descriptors::ClientDescriptor;
 use tokio::sync::mpsc;
+use tokio::time::MissedTickBehavior;
 
+use super::followers::{CHECK_INTERVAL, Contact, Followers};
 use super::route::followed_leader;
 use super::{HandOver, VouchedClient};
 use crate::remote_context::RemoteContext;
@@ -21,7 +23,21 @@ impl HandOver {
         service: Arc<Service>,
         mut requests: mpsc::Receiver<HandOverRequest>,
     ) {
-        while let Some(Some(request)) = self.stop.run_until_cancelled(requests.recv()).await {
+        let mut followers = Followers::default();
+        let mut checks = tokio::time::interval(CHECK_INTERVAL);
+        checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let request = tokio::select! {
+                biased;
+                () = self.stop.cancelled() => return,
+                _ = checks.tick(), if !followers.is_empty() => {
+                    self.check_followers(&service, &mut followers);
+                    continue;
+                }
+                request = requests.recv() => request,
+            };
+            let Some(request) = request else { return };
+            followers.add(request.from, request.member.clone());
             let admitted = VouchedClient::parse(&request.client)
                 .map_err(|_| "invalid description of the client")
                 .and_then(
@@ -39,6 +55,24 @@ impl HandOver {
                     tracing::warn!(parent: &service.span, "{}: hand-over rejected: {why}", request.member);
                 }
                 Err(_) => {}
+            }
+        }
+    }
+
+    /// Ends the sessions of members that were removed or hang.
+    fn check_followers(&self, service: &Service, followers: &mut Followers) {
+        let Some(node) = self.node.upgrade() else {
+            return;
+        };
+        let contact = |id| match node.is_member(id) {
+            false => Contact::Removed,
+            true if node.is_silent(id) => Contact::Silent,
+            true => Contact::Heard,
+        };
+        for member in followers.check(contact) {
+            let count = service.disconnect_named(&member);
+            if count > 0 {
+                tracing::info!(parent: &service.span, "{member}: member is silent or removed; closing the sessions that it has handed over: {count}");
             }
         }
     }

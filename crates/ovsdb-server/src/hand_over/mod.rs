@@ -4,10 +4,12 @@
 //! leader serves it like any other: `_Server`, locks and reads are the leader's. Nothing else knows of this.
 //!
 //! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
-//! client, and `leader` starts its session there. `session/handed_over.rs` carries this out at the follower.
+//! client, `leader` starts its session there, and `followers` says when the leader gives it up. `session/handed_over.rs`
+//! carries this out at the follower.
 
 mod client;
 pub(crate) mod copy;
+mod followers;
 mod leader;
 pub mod opening;
 mod route;
@@ -23,12 +25,13 @@ use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::extension::HAND_OVER;
 use ovsdb_util::LogRateLimiter;
 use ovsdb_util::descriptors::ClientDescriptor;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 pub use self::client::VouchedClient;
-use self::route::{MAX_OPENING_TIME, Route, followed_leader, route};
+use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
 use crate::abandonment::SharedInterruptions;
 use crate::service::{LEADER_TIMEOUT, Service};
 
@@ -39,6 +42,8 @@ pub(crate) struct HandOver {
     pub(crate) interruptions: SharedInterruptions,
     /// Cancelled when the member stops.
     stop: CancellationToken,
+    /// The leader that has stayed in office after it did not take a session, and has taken none since.
+    unreachable_leader: Mutex<Option<Uuid>>,
     failure_log_limit: LogRateLimiter,
 }
 
@@ -63,6 +68,7 @@ impl HandOver {
             leadership,
             interruptions,
             stop,
+            unreachable_leader: Mutex::default(),
             failure_log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
         });
         *service.hand_over.lock() = Some(Arc::clone(&member));
@@ -90,6 +96,10 @@ impl HandOver {
                     .is_some_and(|it| it.has_feature(HAND_OVER))
             };
             let failed = failure.as_ref().map(|(leader, _)| *leader);
+            let failed = failed.map(|leader| Failure {
+                leader,
+                is_repeated: *self.unreachable_leader.lock() == Some(leader),
+            });
             match route(&leadership, takes_sessions, failed, start.elapsed()) {
                 Route::Here => break,
                 Route::Wait => {
@@ -106,7 +116,10 @@ impl HandOver {
                         opened = opening => opened.unwrap_or_else(|elapsed| Err(elapsed.into())),
                     };
                     match opened {
-                        Ok(connection) => return Some(connection),
+                        Ok(connection) => {
+                            *self.unreachable_leader.lock() = None;
+                            return Some(connection);
+                        }
                         Err(error) => failure = Some((leader, error)),
                     }
                 }
@@ -114,9 +127,9 @@ impl HandOver {
         }
         let still_leads =
             |(leader, _): &(Uuid, _)| followed_leader(&self.leadership.borrow()) == Some(*leader);
-        if let Some((leader, error)) = failure.filter(still_leads)
-            && self.failure_log_limit.allow().is_some()
-        {
+        let (leader, error) = failure.filter(still_leads)?;
+        *self.unreachable_leader.lock() = Some(leader);
+        if self.failure_log_limit.allow().is_some() {
             let name = client.name();
             tracing::warn!(parent: &service.span, "{name}: cannot hand the session over to leader {leader}: {error}");
         }

@@ -19,6 +19,14 @@ pub(super) enum Route {
     Wait,
 }
 
+/// A session's last failure to reach a leader.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Failure {
+    pub(super) leader: Uuid,
+    /// Whether an earlier session has failed there too, and has waited for an election in vain.
+    pub(super) is_repeated: bool,
+}
+
 /// Returns the leader that a member follows, or `None` if it leads, has lost its leader or is cut off. The leader must
 /// not answer for a member that would tell its own clients to leave.
 pub(super) fn followed_leader(leadership: &Leadership) -> Option<Uuid> {
@@ -26,19 +34,22 @@ pub(super) fn followed_leader(leadership: &Leadership) -> Option<Uuid> {
     leadership.leader.filter(|_| follows)
 }
 
-/// Decides about a session that has `waited` so far. `failed` is the last leader that it could not be handed over to.
+/// Decides about a session that has `waited` so far.
 pub(super) fn route(
     leadership: &Leadership,
     takes_sessions: impl FnOnce(Uuid) -> bool,
-    failed: Option<Uuid>,
+    failure: Option<Failure>,
     waited: Duration,
 ) -> Route {
+    let failed = failure.map(|it| it.leader);
+    let is_repeated = failure.is_some_and(|it| it.is_repeated);
     match followed_leader(leadership) {
         _ if leadership.leading.is_some() => Route::Here,
         Some(leader) if !takes_sessions(leader) => Route::Here,
         Some(leader) if failed != Some(leader) && waited < MAX_OPENING_TIME => {
             Route::Leader(leader)
         }
+        Some(leader) if failed == Some(leader) && is_repeated => Route::Here,
         // A leader that fails has often just exited. A client that is turned away now pauses for a second or more.
         _ if waited < LEADER_TIMEOUT => Route::Wait,
         _ => Route::Here,
@@ -63,6 +74,10 @@ mod tests {
         };
         let failed = is("failed").then_some(LEADER);
         let failed = failed.or(is("other-failed").then_some(Uuid::max()));
+        let failed = failed.map(|leader| Failure {
+            leader,
+            is_repeated: is("again"),
+        });
         let waited = Duration::from_millis(waited);
         route(&leadership, |_| !is("old-leader"), failed, waited)
     }
@@ -81,6 +96,9 @@ mod tests {
             ("follows cut-off", 1000, Route::Here),
             ("follows failed", 0, Route::Wait),
             ("follows failed", 1000, Route::Here),
+            ("follows failed again", 0, Route::Here),
+            ("follows gone failed again", 0, Route::Wait),
+            ("follows other-failed again", 0, Route::Leader(LEADER)),
             ("follows other-failed", 3999, Route::Leader(LEADER)),
             ("follows other-failed", 4000, Route::Here),
         ] {

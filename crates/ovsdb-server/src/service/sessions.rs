@@ -126,6 +126,13 @@ impl Service {
         self.raise_at(remote, DISCONNECT);
     }
 
+    /// Disconnects the sessions of all remotes with a name, and returns their number.
+    pub(crate) fn disconnect_named(&self, name: &str) -> usize {
+        let sessions = self.sessions.lock();
+        let named = sessions.values().filter(|it| it.remote.name() == name);
+        named.inspect(|it| it.mailbox.raise(DISCONNECT)).count()
+    }
+
     /// Returns the number of a remote's sessions.
     pub fn session_count_of(&self, remote: &Arc<RemoteContext>) -> usize {
         let sessions = self.sessions.lock();

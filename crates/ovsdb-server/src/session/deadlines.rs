@@ -7,7 +7,6 @@ use ovsdb_net::probe::Action;
 
 use super::Session;
 use super::exit::SessionExit;
-use crate::counters::SessionEnd;
 use crate::host_check::{self, HostCheck};
 
 impl Session {
@@ -44,13 +43,7 @@ impl Session {
         match self.probe.on_deadline(now) {
             Action::Nothing => {}
             Action::SendEcho => envelope::probe(&mut self.outbox),
-            Action::Disconnect => {
-                let why = "no response to inactivity probe";
-                return Err(SessionExit::Because(
-                    SessionEnd::ProbeTimeout,
-                    why.to_owned(),
-                ));
-            }
+            Action::Disconnect => return Err(SessionExit::probe_timeout()),
         }
         Ok(())
     }

@@ -19,6 +19,12 @@ impl SessionExit {
         SessionExit::Because(SessionEnd::ProbeTimeout, why.to_owned())
     }
 
+    /// Returns the exit for a client that has neither sent nor read anything for two probe intervals.
+    pub(super) fn probe_timeout() -> SessionExit {
+        let why = "no response to inactivity probe";
+        SessionExit::Because(SessionEnd::ProbeTimeout, why.to_owned())
+    }
+
     /// Returns the label for counters.
     pub(super) fn kind(&self) -> SessionEnd {
         match self {

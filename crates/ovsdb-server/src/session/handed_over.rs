@@ -12,7 +12,7 @@ use super::Session;
 use super::exit::SessionExit;
 use crate::abandonment::AbandonmentCheck;
 use crate::counters::SessionEnd;
-use crate::hand_over::copy::{Pipe, ReadState};
+use crate::hand_over::copy::{CopyEnd, Pipe, ReadState};
 use crate::hand_over::opening::{Continuation, Opening, continuation};
 use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
 use crate::host_check::HostCheck;
@@ -116,27 +116,30 @@ impl Session {
         };
         let mut has_input_ended = false;
         let upwards = async {
-            requests.run(may_send).await?;
+            requests.run(None, may_send).await?;
             has_input_ended = true;
             leader.stream.shut_down();
             std::future::pending::<io::Result<()>>().await
         };
+        // The leader drops a client that does not read after this time, but its end of file waits behind its replies.
+        let patience = client.options().probe_interval.map(|it| it * 2);
         let closed = SessionExit::Closed(SessionEnd::Server);
         let exit = tokio::select! {
             biased;
             () = member.leader_lost(leader.leader) => closed,
             exit = self.watch(client) => exit,
-            copied = replies.run(|_| Ok(())) => {
+            copied = replies.run(patience, |_| Ok(())) => {
                 return match copied {
-                    Ok(()) if has_input_ended => SessionExit::Closed(SessionEnd::Client),
-                    Ok(()) => closed,
+                    Ok(CopyEnd::Stalled) => SessionExit::probe_timeout(),
+                    Ok(CopyEnd::EndOfInput) if has_input_ended => SessionExit::Closed(SessionEnd::Client),
+                    Ok(CopyEnd::EndOfInput) => closed,
                     Err(error) => error.into(),
                 };
             }
             // The leader may have sent its last replies before a write to it has failed.
             Err(error) = upwards => error.into(),
         };
-        let _ = timeout(GRACE_TIME, replies.run(|_| Ok(()))).await;
+        let _ = timeout(GRACE_TIME, replies.run(None, |_| Ok(()))).await;
         exit
     }
 

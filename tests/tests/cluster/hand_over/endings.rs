@@ -11,15 +11,87 @@ use ovn_ic_db_tests::cluster::harness::TIMEOUT;
 use ovn_ic_db_tests::cluster::node::Variables;
 use ovn_ic_db_tests::cluster::{Kind, Options, Wiring, run};
 use ovn_ic_db_tests::process::wait_for;
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{address, at_leader, open, roles, three, unix, zone, zone_names};
+use super::{address, at_leader, monitor_server, open, roles, three, unix, zone, zone_names};
 use crate::clients::wait_until_stopped;
 use crate::enforcement::zones::{DATABASE, SIDE, commit};
 
 fn wait_until_closed(client: &mut Client) -> Result<()> {
     while client.receive_or_end()?.is_some() {}
     Ok(())
+}
+
+fn with_quick_probes() -> Options {
+    let variables =
+        Variables::new(|_, _| vec![("OVN_IC_DB_PROBE_INTERVAL".to_owned(), "1".to_owned())]);
+    Options {
+        variables,
+        ..three()
+    }
+}
+
+/// Waits until a client owns a lock.
+fn acquire(client: &mut Client, lock: &str) -> Result<()> {
+    client.deadline = TIMEOUT;
+    if client.call("lock", json!([lock]))?["locked"] == false {
+        while client.receive()?["method"] != "locked" {}
+    }
+    Ok(())
+}
+
+/// Sends requests whose replies are more than the kernel's buffers hold, and returns their IDs.
+fn ask_for_much(client: &mut Client) -> Result<Vec<Value>> {
+    let row = json!({"external_ids": ["map", [["large", "x".repeat(1 << 20)]]]});
+    commit(
+        client,
+        &[json!({"op": "insert", "table": "IC_SB_Global", "row": row})],
+    )?;
+    let select = json!([DATABASE, {"op": "select", "table": "IC_SB_Global", "where": []}]);
+    let ids = (0..48).map(|_| Ok(client.request("transact", select.clone())?));
+    ids.collect()
+}
+
+#[test]
+fn lock_of_a_client_behind_a_follower_that_hangs_is_released() -> Result<()> {
+    run(&three(), |cluster| {
+        let [_, follower, other] = roles(cluster)?;
+        let mut before = at_leader(unix(cluster, follower)?)?;
+        acquire(&mut before, "held")?;
+        let mut bystander = at_leader(unix(cluster, other)?)?;
+        cluster.node_mut(follower).freeze()?;
+        acquire(&mut bystander, "held")?;
+        cluster.node_mut(follower).thaw()?;
+        wait_until_closed(&mut before)
+    })
+}
+
+#[test]
+fn removed_member_keeps_no_session() -> Result<()> {
+    run(&three(), |cluster| {
+        let [leader, follower, _] = roles(cluster)?;
+        let id = monitor_server(&mut unix(cluster, follower)?, json!("own"))?["sid"][1].take();
+        let mut client = at_leader(unix(cluster, follower)?)?;
+        acquire(&mut client, "held")?;
+        let kick = [DATABASE, id.as_str().unwrap_or_default()];
+        cluster.node(leader).control(SIDE, "cluster/kick", &kick)?;
+        wait_until_closed(&mut client)?;
+        acquire(&mut unix(cluster, leader)?, "held")?;
+        cluster.node_mut(follower).kill9()
+    })
+}
+
+#[test]
+fn follower_drops_a_client_that_has_stopped_reading() -> Result<()> {
+    run(&with_quick_probes(), |cluster| {
+        let [_, follower, _] = roles(cluster)?;
+        let mut client = at_leader(Client::tcp(address(cluster, follower))?)?;
+        ask_for_much(&mut client)?;
+        // Nothing is read here, so only a write shows that the follower has closed the connection.
+        wait_for("the follower to close the connection", TIMEOUT, || {
+            Ok(client.request("echo", json!([])).err().map(drop))
+        })
+    })
 }
 
 #[test]
@@ -51,25 +123,17 @@ fn dead_leaders_sessions_end_without_a_reset_and_the_next_try_is_served() -> Res
 
 #[test]
 fn leader_probes_the_client_through_the_follower() -> Result<()> {
-    let variables =
-        Variables::new(|_, _| vec![("OVN_IC_DB_PROBE_INTERVAL".to_owned(), "1".to_owned())]);
-    run(
-        &Options {
-            variables,
-            ..three()
-        },
-        |cluster| {
-            let [_, follower, _] = roles(cluster)?;
-            let mut client = at_leader(Client::tcp(address(cluster, follower))?)?;
-            // Probes that are answered keep the session, and others end it.
-            while client.receive_within(Duration::from_secs(3))? != Received::Nothing {
-                client.call("echo", json!([]))?;
-            }
-            client.answer_echo = false;
-            while client.receive()?["method"] != "echo" {}
-            wait_until_closed(&mut client)
-        },
-    )
+    run(&with_quick_probes(), |cluster| {
+        let [_, follower, _] = roles(cluster)?;
+        let mut client = at_leader(Client::tcp(address(cluster, follower))?)?;
+        // Probes that are answered keep the session, and others end it.
+        while client.receive_within(Duration::from_secs(3))? != Received::Nothing {
+            client.call("echo", json!([]))?;
+        }
+        client.answer_echo = false;
+        while client.receive()?["method"] != "echo" {}
+        wait_until_closed(&mut client)
+    })
 }
 
 #[test]
@@ -77,15 +141,7 @@ fn client_that_does_not_read_slows_the_leader() -> Result<()> {
     run(&three(), |cluster| {
         let [leader, follower, _] = roles(cluster)?;
         let mut client = at_leader(unix(cluster, follower)?)?;
-        let row = json!({"external_ids": ["map", [["large", "x".repeat(1 << 20)]]]});
-        commit(
-            &mut client,
-            &[json!({"op": "insert", "table": "IC_SB_Global", "row": row})],
-        )?;
-        // The replies are more than the kernel's buffers hold.
-        let select = json!([DATABASE, {"op": "select", "table": "IC_SB_Global", "where": []}]);
-        let ids = (0..48).map(|_| client.request("transact", select.clone()));
-        let ids = ids.collect::<Result<Vec<_>, _>>()?;
+        let ids = ask_for_much(&mut client)?;
         let write = client.request("transact", json!([DATABASE, zone("last")]))?;
         std::thread::sleep(Duration::from_secs(2));
         assert_eq!(zone_names(&mut unix(cluster, leader)?)?, json!([]));
@@ -126,9 +182,7 @@ fn write_that_a_paused_or_cut_off_follower_holds_does_not_return() -> Result<()>
             cluster.network().links()?.mend_all()?;
             // The leader's session ends when it has handled all that it will ever get.
             let mut client = unix(cluster, leader)?;
-            if client.call("lock", json!(["held"]))?["locked"] == false {
-                while client.receive()?["method"] != "locked" {}
-            }
+            acquire(&mut client, "held")?;
             commit(&mut client, &[zone("last")])?;
             assert_eq!(zone_names(&mut client)?, json!([{"name": "last"}]));
             Ok(())

@@ -56,6 +56,7 @@ impl HandOverState {
 /// A member's word for a client.
 #[derive(Debug, Clone)]
 pub(super) struct Voucher {
+    from: ServerId,
     member: String,
     client: Bytes,
 }
@@ -63,6 +64,7 @@ pub(super) struct Voucher {
 /// A member's request to serve a client. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct HandOverRequest {
+    pub from: ServerId,
     /// The Raft address of the member.
     pub member: String,
     /// The member's description of the client, a JSON object or array.
@@ -120,17 +122,18 @@ impl Shared {
             return reject("the certificate is not that of the member");
         }
         Ok(Voucher {
+            from: head.from,
             member: member.clone(),
             client: client.clone(),
         })
     }
 
     pub(super) fn deliver_hand_over(&self, voucher: Voucher, stream: Stream) {
-        let Voucher { member, client } = voucher;
         if let Some(requests) = self.hand_over.requests.get() {
             let _ = requests.try_send(HandOverRequest {
-                member,
-                client,
+                from: voucher.from,
+                member: voucher.member,
+                client: voucher.client,
                 stream,
             });
         }
