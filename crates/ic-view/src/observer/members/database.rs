@@ -45,7 +45,8 @@ impl Members {
         }
         database.voters = all;
         database.connected = connected;
-        database.served = leader.is_some() && connected * 2 > all;
+        // The leader of a cluster that this server has not joined may report, but it does not lead this server.
+        database.served = leader.is_some() && connected * 2 > all && own.waiting.is_none();
         database.leader = leader.map(str::to_owned).filter(|_| database.served);
         if !database.served {
             let since = self.unserved_since.get(&own.name);
