@@ -106,12 +106,12 @@ fn hash<const N: usize>(texts: [&str; N]) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::text::Text;
+    use crate::text::{Text, text};
     use crate::view::FindingKind;
 
     fn overlap(severity: Severity, networks: impl IntoIterator<Item = u8>) -> Issue {
         let (kind, key) = (FindingKind::SubnetOverlap, "overlap-az1".to_owned());
-        let what = Text::new().name("az1").plain(" overlaps");
+        let what = text!("{:name} overlaps", "az1");
         let mut issue = Issue::new(kind, severity, key, what, Text::new());
         let subnet = |number| Subject::Subnet {
             zone: "az1".to_owned(),
@@ -143,7 +143,7 @@ mod tests {
             covers(&accepted, later)
         };
         assert!(changed(|it| it.what = Text::from("other words, for 5 min")));
-        assert!(!changed(|it| it.what = Text::new().address("10.9.0.1")));
+        assert!(!changed(|it| it.what = text!("{:address}", "10.9.0.1")));
         assert!(!changed(|it| it.kind = FindingKind::NoPort));
         assert!(!changed(|it| it.details = vec!["full".to_owned()]));
 

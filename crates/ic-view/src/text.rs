@@ -1,7 +1,9 @@
 //! Texts with the meaning of their parts, so that a page can mark up what a terminal prints as it is.
 
 use std::fmt;
+use std::net::IpAddr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A part of a text.
@@ -40,40 +42,88 @@ impl Text {
         self.0.iter().all(|span| span.text().is_empty())
     }
 
-    /// Appends words of this program.
-    pub fn plain(mut self, text: impl Into<String>) -> Text {
-        self.0.push(Span::Plain(text.into()));
-        self
-    }
-
-    /// Appends something to type.
-    pub fn code(mut self, text: impl Into<String>) -> Text {
-        self.0.push(Span::Code(text.into()));
-        self
-    }
-
-    /// Appends a name that a user has chosen.
-    pub fn name(mut self, text: impl Into<String>) -> Text {
-        self.0.push(Span::Name(text.into()));
-        self
-    }
-
-    /// Appends another text.
-    pub fn append(mut self, other: Text) -> Text {
-        self.0.extend(other.0);
-        self
-    }
-
-    /// Appends an address or subnet.
-    pub fn address(mut self, text: impl Into<String>) -> Text {
-        self.0.push(Span::Address(text.into()));
-        self
+    /// Fills the placeholders of a format. See [`text!`], which checks their number.
+    #[doc(hidden)]
+    pub fn fill<const N: usize>(format: &str, arguments: [Text; N]) -> Text {
+        let (mut spans, mut arguments) = (Vec::new(), arguments.into_iter());
+        for piece in format.split_inclusive('}') {
+            let (words, placeholder) = piece.split_once('{').unwrap_or((piece, ""));
+            let kinds = [Span::Plain, Span::Code].into_iter().cycle();
+            let words = words.split('`').zip(kinds).filter(|it| !it.0.is_empty());
+            spans.extend(words.map(|(words, kind)| kind(words.to_owned())));
+            let argument = arguments.next().unwrap_or_default();
+            match placeholder {
+                ":name}" => spans.push(Span::Name(argument.to_string())),
+                ":address}" => spans.push(Span::Address(argument.to_string())),
+                ":code}" => spans.push(Span::Code(argument.to_string())),
+                other => {
+                    debug_assert!(matches!(other, "" | "}"), "{format}");
+                    spans.extend(argument.0);
+                }
+            }
+        }
+        Text(spans)
     }
 }
 
-impl From<&str> for Text {
-    fn from(text: &str) -> Text {
-        Text::new().plain(text)
+/// Makes a [`Text`] of one format string, so that a search finds what the screen says.
+///
+/// `{:name}`, `{:address}` and `{:code}` take the next argument as such a [`Span`]. `{}` takes a [`Text`] with its spans,
+/// and a string or number as words. Backticks enclose code. Arguments are never read as a format.
+#[macro_export]
+#[doc(hidden)]
+macro_rules! format_text {
+    ($format:literal $(, $argument:expr)* $(,)?) => {{
+        const { assert!($crate::text::placeholders($format) == <[&str]>::len(&[$(stringify!($argument)),*])) };
+        $crate::text::Text::fill($format, [$($crate::text::Argument::to_text(&$argument)),*])
+    }};
+}
+#[doc(inline)]
+pub use format_text as text;
+
+/// Returns the number of placeholders in a format of [`text!`].
+#[doc(hidden)]
+pub const fn placeholders(format: &str) -> usize {
+    let (mut rest, mut count) = (format.as_bytes(), 0);
+    while let [byte, others @ ..] = rest {
+        count += (*byte == b'{') as usize;
+        rest = others;
+    }
+    count
+}
+
+/// An argument of [`text!`].
+pub trait Argument {
+    fn to_text(&self) -> Text;
+}
+
+impl Argument for Text {
+    fn to_text(&self) -> Text {
+        self.clone()
+    }
+}
+
+impl<T: Argument + ?Sized> Argument for &T {
+    fn to_text(&self) -> Text {
+        T::to_text(self)
+    }
+}
+
+macro_rules! arguments_as_words {
+    ($($type:ty),*) => {$(
+        impl $crate::text::Argument for $type {
+            fn to_text(&self) -> $crate::text::Text {
+                self.to_string().into()
+            }
+        }
+    )*};
+}
+arguments_as_words!(str, String, usize, u64, u32, u16, i64, IpAddr, IpNet);
+pub(crate) use arguments_as_words;
+
+impl<T: Into<String>> From<T> for Text {
+    fn from(words: T) -> Text {
+        Text(vec![Span::Plain(words.into())])
     }
 }
 
@@ -93,7 +143,7 @@ impl Serialize for Text {
 
 impl<'de> Deserialize<'de> for Text {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Text, D::Error> {
-        String::deserialize(deserializer).map(|text| Text::new().plain(text))
+        String::deserialize(deserializer).map(Text::from)
     }
 }
 
@@ -102,11 +152,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_the_format_has_markup() {
+        let inner = text!("{:name}", "`{}`");
+        let text = text!("Run `a`: {} has {}{:code}", inner, 2_usize, "b");
+        let plain = |words: &str| Span::Plain(words.to_owned());
+        let code = |words: &str| Span::Code(words.to_owned());
+        let name = Span::Name("`{}`".to_owned());
+        let expected = [
+            plain("Run "),
+            code("a"),
+            plain(": "),
+            name,
+            plain(" has "),
+            plain("2"),
+            code("b"),
+        ];
+        assert_eq!(text.0, expected);
+    }
+
+    #[test]
     fn json_contains_a_text_as_a_string() {
-        let text = Text::new()
-            .name("az\"1")
-            .plain(" has ")
-            .address("10.0.0.0/8");
+        let text = text!("{:name} has {:address}", "az\"1", "10.0.0.0/8");
         let json = serde_json::to_string(&text).expect("JSON");
         assert_eq!(json, r#""az\"1 has 10.0.0.0/8""#);
         let read: Text = serde_json::from_str(&json).expect("a text");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ic_view::text::Text;
+use ic_view::text::{Text, text};
 use ic_view::view::Trace;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
@@ -133,7 +133,7 @@ fn answer(
             if records.allow().is_none() {
                 return Err("too many recorded texts, try again later".to_owned());
             }
-            interconnection.record(&call.host, Text::new().plain(text));
+            interconnection.record(&call.host, Text::from(text));
             Ok(Bytes::from_static(b"{}"))
         }
         other => Err(format!("unknown method {other}")),

@@ -147,6 +147,8 @@ fn parse_mac(text: &str) -> Option<[u8; 6]> {
     bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
+crate::text::arguments_as_words!(Address, Network);
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{
     Command, Connection, Database, Event, Finding, FindingKind, Gateway, LoadSeries, Member, Port,
     Role, Severity, Subject, Subnet, Switch, Timestamp, Verdict, View, Writer, Zone,
@@ -36,18 +36,18 @@ pub fn text(marked: &str) -> Text {
             break;
         };
         if !before.is_empty() {
-            text = text.plain(before);
+            text = text!("{}{}", text, before);
         }
         text = match mark {
-            '{' => text.name(inside),
-            '[' => text.address(inside),
-            _ => text.code(inside),
+            '{' => text!("{}{:name}", text, inside),
+            '[' => text!("{}{:address}", text, inside),
+            _ => text!("{}{:code}", text, inside),
         };
         rest = after;
     }
     match rest {
         "" => text,
-        rest => text.plain(rest),
+        rest => text!("{}{}", text, rest),
     }
 }
 

@@ -7,7 +7,7 @@ use super::rule_changes::rule_changes;
 use super::wording;
 use crate::finding::{Issue, key_of, shell_argument};
 use crate::format::{counted, duration};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject};
 
 /// A command writes the two copies of the rules one after the other. They may differ for this long, in milliseconds.
@@ -35,24 +35,29 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
         "would withhold"
     };
     let routes = counted(zone.withheld_count, "route");
-    let what = Text::new().plain(format!("The guard {verb} {routes} of "));
+    let what = text!("The guard {} {} of ", verb, routes);
     let remedy = if zone.rule.is_none() {
         Text::from("Give the zone a rule, or remove it if it does not belong here.")
     } else if zone.above_limit < zone.withheld_count {
-        Text::from("Stop advertising them in the zone. If they are its own, add them to ")
-            .code("--prefixes")
-            .plain(" of its rule.")
+        text!(
+            "Stop advertising them in the zone. \
+             If they are its own, add them to `--prefixes` of its rule."
+        )
     } else {
-        Text::from("Advertise fewer routes in the zone, or raise ")
-            .code("--max-prefixes")
-            .plain(" of its rule.")
+        text!("Advertise fewer routes in the zone, or raise `--max-prefixes` of its rule.")
     };
     let severity = match is_enforced && zone.routes == 0 {
         true => Severity::Critical,
         false => Severity::Warning,
     };
     let (kind, key) = (FindingKind::RoutesWithheld, key_of("withheld", &zone.name));
-    let mut issue = Issue::new(kind, severity, key, what.name(&zone.name), remedy);
+    let mut issue = Issue::new(
+        kind,
+        severity,
+        key,
+        text!("{}{:name}", what, zone.name),
+        remedy,
+    );
     issue.effect = Text::from(match is_enforced {
         true => "The other zones do not learn them, and send it no traffic for them.",
         false => "The other zones learn them, until the guard is enforcing.",
@@ -60,12 +65,9 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
     issue.subjects = vec![Subject::Zone(zone.name.clone())];
     for (index, route) in zone.withheld.iter().take(MAX_NAMED).enumerate() {
         let (before, separator) = if index == 0 { (": ", "") } else { (", ", " ") };
-        issue.what = issue.what.plain(before).address(&route.network);
-        let evidence = issue.evidence.plain(separator).address(&route.network);
-        issue.evidence = evidence
-            .plain(": ")
-            .append(wording::reason(route))
-            .plain(".");
+        issue.what = text!("{}{}{:address}", issue.what, before, route.network);
+        let evidence = text!("{}{}{:address}", issue.evidence, separator, route.network);
+        issue.evidence = text!("{}: {}.", evidence, wording::reason(route));
         issue.subjects.push(Subject::Subnet {
             zone: zone.name.clone(),
             network: route.network.clone(),
@@ -75,7 +77,7 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
         issue.evidence = Text::from("It advertises more prefixes than its limit.");
     }
     if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
-        issue.what = issue.what.plain(", ...");
+        issue.what = text!("{}, ...", issue.what);
     }
     issue.commands = vec![command("guard")];
     issue.since = zone.withheld_since;
@@ -94,30 +96,31 @@ pub fn refused(refusal: &Refusal) -> Issue {
         RefusalKind::Connection => (FindingKind::HostRefused, "refused-host", "connections"),
         RefusalKind::Raft => (FindingKind::HostRefused, "refused-node", "Raft connections"),
     };
-    let what = Text::new().plain(format!("The guard {verb} {object} from "));
-    let mut what = what.address(&refusal.host);
+    let what = text!("The guard {} {} from ", verb, object);
+    let mut what = text!("{}{:address}", what, refusal.host);
     if let Some(owner) = &refusal.owner {
-        what = what.plain(" to rows of ").name(owner);
+        what = text!("{} to rows of {:name}", what, owner);
     }
     let remedy = match (refusal.kind, &refusal.owner) {
-        (RefusalKind::Raft, _) => Text::from("If the node is to join, run ")
-            .code(format!("ovn-ic-db cluster add {}", refusal.host))
-            .plain(" on a member."),
+        (RefusalKind::Raft, _) => text!(
+            "If the node is to join, run {:code} on a member.",
+            format!("ovn-ic-db cluster add {}", refusal.host)
+        ),
         (RefusalKind::Connection, _) => {
             Text::from("If it is a host of a zone or of an operator, add it to that rule.")
         }
-        (RefusalKind::Write, Some(owner)) => Text::from("If it is a host of ")
-            .name(owner)
-            .plain(", add it to that rule. Otherwise correct the zone name that it uses."),
+        (RefusalKind::Write, Some(owner)) => text!(
+            "If it is a host of {:name}, add it to that rule. \
+             Otherwise correct the zone name that it uses.",
+            owner
+        ),
         (RefusalKind::Write, None) => Text::from(
             "Make such changes on a member or from an operator's host, or extend the host's rule.",
         ),
     };
     let remedy = match refusal.what.as_str() {
         "" => remedy,
-        tried => Text::new()
-            .plain(format!("It tried to {tried}. "))
-            .append(remedy),
+        tried => text!("It tried to {}. {}", tried, remedy),
     };
     let key = key_of(about, &refusal.host.replace(':', "."));
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
@@ -131,12 +134,11 @@ pub fn refused(refusal: &Refusal) -> Issue {
         }
         (true, RefusalKind::Raft) => "The node cannot join the cluster.",
     });
-    issue.evidence = Text::from("Seen: ")
-        .append(wording::refusal(refusal))
-        .plain(format!(
-            ". The finding ends {} after the last attempt.",
-            duration(REFUSAL_TIME)
-        ));
+    issue.evidence = text!(
+        "Seen: {}. The finding ends {} after the last attempt.",
+        wording::refusal(refusal),
+        duration(REFUSAL_TIME)
+    );
     // The zone whose rows were protected has no problem.
     if let [zone] = &refusal.zones[..] {
         issue.subjects = vec![Subject::Zone(zone.clone())];
@@ -161,9 +163,7 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
         let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
         let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
         issue.effect = Text::from("Each database goes by its own copy.");
-        issue.evidence = Text::from("The first key that differs is ")
-            .code(change.key)
-            .plain(".");
+        issue.evidence = text!("The first key that differs is {:code}.", change.key);
         issue.commands = vec![command(format!("guard {}", southbound.mode()))];
         issue.grace = COPY_GRACE;
         issues.push(issue);
@@ -172,16 +172,11 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
 }
 
 fn broken(rule: &BrokenRule, database: &str) -> Issue {
-    let what = Text::from("The guard's rule ")
-        .code(&rule.key)
-        .plain(" does not parse");
-    let remedy = Text::new().plain(format!("Replace or remove it: {}.", rule.error));
+    let what = text!("The guard's rule {:code} does not parse", rule.key);
+    let remedy = text!("Replace or remove it: {}.", rule.error);
     let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-    issue.evidence = Text::new()
-        .plain(format!("The {database} database has "))
-        .code(&rule.value)
-        .plain(".");
+    issue.evidence = text!("The {} database has {:code}.", database, rule.value);
     issue.effect = Text::from("It grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
         Some(zone) => command(format!(
@@ -202,9 +197,7 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
 
 /// Returns the finding that a member does not enforce the rules.
 pub fn unguarded(host: &str) -> Issue {
-    let what = Text::from("Member ")
-        .address(host)
-        .plain(" does not have the guard");
+    let what = text!("Member {:address} does not have the guard", host);
     let remedy = Text::from("Upgrade it, or remove it from the cluster.");
     let key = key_of("unguarded", &host.replace(':', "."));
     let mut issue = Issue::new(

@@ -5,7 +5,7 @@ use std::fmt;
 
 use ic_guard::rules::{MODE_KEY, Mode, Rules, zone_key};
 
-use crate::text::Text;
+use crate::text::{Text, text};
 
 /// The subject of events that are not about one zone.
 const GUARD: &str = "guard";
@@ -52,10 +52,10 @@ pub(super) fn events(old: &Rules, new: &Rules) -> Vec<(String, Text)> {
     let mut events: Vec<(String, Text)> = changes
         .map(|RuleChange { key, new, .. }| {
             let (subject, what) = match (key.strip_prefix(&zone_prefix), new) {
-                (Some(zone), Some(rule)) => (zone, Text::from("has the rule ").code(rule)),
+                (Some(zone), Some(rule)) => (zone, text!("has the rule {:code}", rule)),
                 (Some(zone), None) => (zone, Text::from("has no rule any more")),
-                (None, Some(_)) => (GUARD, Text::from("has the rule ").code(key)),
-                (None, None) => (GUARD, Text::from("has lost the rule ").code(key)),
+                (None, Some(_)) => (GUARD, text!("has the rule {:code}", key)),
+                (None, None) => (GUARD, text!("has lost the rule {:code}", key)),
             };
             (subject.to_owned(), what)
         })

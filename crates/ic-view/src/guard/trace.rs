@@ -7,7 +7,7 @@ use ic_guard::rules::{Mode, route_prefix};
 use super::{GuardObserver, issues, wording};
 use crate::contents::Contents;
 use crate::format::counted;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{GuardedZone, Trace};
 
 /// Withheld routes of one end of a trace.
@@ -35,22 +35,13 @@ impl GuardObserver {
                 continue;
             };
             if rules.mode() == Mode::Enforce && found.is_only_way && !trace.has_path {
-                let text = Text::from("There is no path ").plain(direction).name(end);
-                trace.text = text
-                    .plain(": the guard ")
-                    .plain(verb)
-                    .append(found.routes)
-                    .plain(".");
+                let text = text!("There is no path {}{:name}", direction, end);
+                trace.text = text!("{}: the guard {}{}.", text, verb, found.routes);
                 let issue = issues::withheld(found.zone, Mode::Enforce);
                 trace.finding = Some(issue.key);
                 (trace.remedy, trace.commands) = (issue.remedy, issue.commands);
             } else if let Some(way) = trace.ways.first_mut() {
-                way.notes.push(
-                    Text::from("The guard ")
-                        .plain(verb)
-                        .append(found.routes)
-                        .plain("."),
-                );
+                way.notes.push(text!("The guard {}{}.", verb, found.routes));
             }
         }
     }
@@ -61,10 +52,10 @@ impl GuardObserver {
         let mut zones = view.zones.iter().filter(|zone| zone.withheld_count > 0);
         if contents.zone_id(end).is_some() {
             let zone = zones.find(|zone| zone.name == end)?;
-            let routes = Text::new().plain(counted(zone.withheld_count, "route"));
+            let routes = Text::from(counted(zone.withheld_count, "route"));
             return Some(Withholding {
                 zone,
-                routes: routes.plain(" of ").name(end),
+                routes: text!("{} of {:name}", routes, end),
                 is_only_way: zone.routes == 0,
             });
         }
@@ -75,16 +66,10 @@ impl GuardObserver {
             Some((length, route, zone))
         });
         let (length, route, zone) = around.max_by_key(|(length, ..)| *length)?;
-        let routes = Text::new()
-            .address(&route.network)
-            .plain(" of ")
-            .name(&zone.name);
+        let routes = text!("{:address} of {:name}", route.network, zone.name);
         Some(Withholding {
             zone,
-            routes: routes
-                .plain(" (")
-                .append(wording::reason(&route))
-                .plain(")"),
+            routes: text!("{} ({})", routes, wording::reason(&route)),
             is_only_way: contents
                 .longest_offer(network)
                 .is_none_or(|offered| offered < length),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::format::{count, counted};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, WithheldReason, WithheldRoute,
 };
@@ -37,7 +37,7 @@ pub fn reason(route: &WithheldRoute) -> Text {
         WithheldReason::NoRule => "the zone has no rule",
     });
     match &route.owner {
-        Some(owner) => text.plain("; ").name(owner).plain(" has it"),
+        Some(owner) => text!("{}; {:name} has it", text, owner),
         None => text,
     }
 }
@@ -65,9 +65,16 @@ pub fn refusal(refusal: &Refusal) -> Text {
         RefusalKind::Write => (refusal.what.as_str(), "write"),
     };
     let text = match &refusal.certificate {
-        Some(name) => Text::from("certificate ").name(name).plain(": "),
+        Some(name) => text!("certificate {:name}: ", name),
         None => Text::new(),
     };
     let plural = if refusal.count == 1 { "" } else { "s" };
-    text.plain(format!("{why}; {} {noun}{plural}", count(refusal.count)))
+    text!(
+        "{}{}; {} {}{}",
+        text,
+        why,
+        count(refusal.count),
+        noun,
+        plural
+    )
 }

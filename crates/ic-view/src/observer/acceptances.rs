@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::wording;
 use crate::acceptance::{MAX_ACCEPTANCES, MAX_REASON, StoredAcceptance};
 use crate::input::{Row, RowChange, RowId};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Acceptance, Finding};
 
 /// The acceptances of the southbound database, by the keys of their findings.
@@ -56,17 +56,17 @@ impl Acceptances {
         }
         let mut events = Vec::new();
         for key in before.keys().filter(|key| !self.stored.contains_key(*key)) {
-            let what = Text::from("finding ").code(key);
-            events.push((key.clone(), what.plain(" is not accepted any more")));
+            let what = text!("finding {:code}", key);
+            events.push((key.clone(), text!("{} is not accepted any more", what)));
         }
         let stored = self.stored.iter();
         for (key, new) in stored.filter(|(key, new)| before.get(*key) != Some(new)) {
-            let mut what = Text::from("finding ").code(key).plain(" accepted");
+            let mut what = text!("finding {:code} accepted", key);
             if !new.user.is_empty() {
-                what = what.plain(" by ").name(&new.user);
+                what = text!("{} by {:name}", what, new.user);
             }
             if !new.reason.is_empty() {
-                what = what.plain(": ").plain(&new.reason);
+                what = text!("{}: {}", what, new.reason);
             }
             events.push((key.clone(), what));
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Observer;
 use super::finding_events::summarize;
 use super::presence::{PresenceChange, PresenceChangeKind};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Connection, Timestamp, is_starting};
 
 /// More zones to which the same happens at the same time are one event: a member or a network has changed, or a tool has
@@ -23,7 +23,7 @@ impl Observer {
             .count();
         for (count, what) in [(connected, "connected"), (disconnected, "disconnected")] {
             if count > MAX_SINGLE_EVENTS {
-                let what = Text::new().plain(format!("{count} zones {what}"));
+                let what = text!("{} zones {}", count, what);
                 self.events.add(now, now, &self.host, what);
             }
         }
@@ -31,14 +31,15 @@ impl Observer {
             let what = match change.kind {
                 PresenceChangeKind::Connected(_) if connected > MAX_SINGLE_EVENTS => continue,
                 PresenceChangeKind::Disconnected if disconnected > MAX_SINGLE_EVENTS => continue,
-                PresenceChangeKind::Connected(host) => Text::from("connected from ").address(host),
-                PresenceChangeKind::Moved(from, to) => Text::from("connected from ")
-                    .address(to)
-                    .plain(", before from ")
-                    .address(from),
+                PresenceChangeKind::Connected(host) => text!("connected from {:address}", host),
+                PresenceChangeKind::Moved(from, to) => text!(
+                    "connected from {:address}, before from {:address}",
+                    to,
+                    from
+                ),
                 PresenceChangeKind::Disconnected => Text::from("disconnected"),
                 PresenceChangeKind::Interrupted(count) => {
-                    Text::new().plain(format!("disconnected for a moment {count} times in 10 min"))
+                    text!("disconnected for a moment {} times in 10 min", count)
                 }
             };
             self.events.add(now, change.time, &change.zone, what);
@@ -54,7 +55,7 @@ impl Observer {
         }
         counts.retain(|_, count| *count > MAX_SINGLE_EVENTS);
         for (what, count) in &counts {
-            let what = Text::new().plain(format!("{count} zones {what}"));
+            let what = text!("{} zones {}", count, what);
             self.events.add(now, now, &self.host, what);
         }
         for event in events {

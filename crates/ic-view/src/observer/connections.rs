@@ -10,7 +10,7 @@ use super::presence::{Observation, Presence, PresenceChange, ZonePresence};
 use super::zone_issues::{GONE, listed, zone_key};
 use crate::clients::{ClientReport, Side};
 use crate::input::Sighting;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Evidence, Timestamp, Zone};
 
 /// Zones that have fewer sessions at a database than they need, while it is not known which of them lack one.
@@ -66,9 +66,13 @@ impl Observer {
             1 => " is",
             _ => " are",
         };
-        let text = listed(&names, |name| Text::new().name(name), "and").plain(verb);
-        let text = text.plain(" connected by count, so a standby ovn-ic could hide one that has exited. To name the sessions: ");
-        Some(text.code("ovn-ic-db doctor --roll-call"))
+        let text = text!(
+            "{}{} connected by count, so a standby ovn-ic could hide one that has exited. \
+             To name the sessions: ",
+            listed(&names, |name| text!("{:name}", name), "and"),
+            verb
+        );
+        Some(text!("{}`ovn-ic-db doctor --roll-call`", text))
     }
 
     /// Returns whether a database is served, by a server that reports all of its clients.

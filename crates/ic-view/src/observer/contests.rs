@@ -7,7 +7,7 @@ use super::writers::Writers;
 use super::written::{WrittenRow, WrittenRows};
 use crate::contents::Contents;
 use crate::input::{Origin, Sighting};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Timestamp, Writer};
 
 /// A zone with one writer for so long is not contested any more, in milliseconds.
@@ -102,7 +102,7 @@ impl Contests {
                 continue;
             };
             if !self.zones.contains_key(zone) {
-                let what = Text::from("a second cluster registers, from ").address(&last.host);
+                let what = text!("a second cluster registers, from {:address}", last.host);
                 events.push((zone.to_owned(), what));
             }
             let contest = self.zones.entry(zone.to_owned()).or_default();

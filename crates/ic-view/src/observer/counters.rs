@@ -9,7 +9,7 @@ use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::Counters;
 use crate::finding::Issue;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp};
 
 /// A zone whose counter has not changed for this time does not count any more, in milliseconds.
@@ -70,25 +70,33 @@ impl CounterWatch {
 
 fn names(zones: &[String], singular: &str, plural: &str) -> Text {
     let verb = if zones.len() == 1 { singular } else { plural };
-    listed(zones, |zone| Text::new().name(zone), "and").plain(verb)
+    text!(
+        "{}{}",
+        listed(zones, |zone| text!("{:name}", zone), "and"),
+        verb
+    )
 }
 
 fn runaway(counters: &Counters, zones: &[String]) -> Issue {
     let (requested, reached) = (counters.requested, counters.reached);
-    let what = names(zones, " counts up ", " count up ").code("nb_ic_cfg");
-    let what = what.plain(" without end");
+    let what = text!(
+        "{}`nb_ic_cfg` without end",
+        names(zones, " counts up ", " count up ")
+    );
     // The zones' own counters are no target: they have moved on before a command is typed.
-    let remedy = Text::new().plain(format!(
-        "Set the northbound's counter to {reached}, as the southbound has it."
-    ));
+    let remedy = text!(
+        "Set the northbound's counter to {}, as the southbound has it.",
+        reached
+    );
     let (kind, key) = (FindingKind::CountersRunAway, "counters".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.effect =
         Text::from("Each step is a transaction, which the databases and all zones must process.");
-    issue.evidence = Text::new().plain(format!(
-        "The northbound database asks for {requested}, which they have passed already. That happens if it alone was \
-         lost, or replaced by an older backup."
-    ));
+    issue.evidence = text!(
+        "The northbound database asks for {}, which they have passed already. \
+         That happens if it alone was lost, or replaced by an older backup.",
+        requested
+    );
     let set = format!("{IC_NBCTL} set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
     issue.commands = vec![Command::new("", set)];
     issue.grace = RUNAWAY_GRACE;
@@ -96,19 +104,20 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
 }
 
 fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
-    let what = names(late, " holds up ", " hold up ").code("--wait=sb");
-    let remedy = Text::from("See that each ")
-        .code("ovn-ic")
-        .plain(" runs, is not paused and is from OVN 24.03 or newer. Remove a zone that is gone.");
+    let what = text!("{}`--wait=sb`", names(late, " holds up ", " hold up "));
+    let remedy = text!(
+        "See that each `ovn-ic` runs, is not paused and is from OVN 24.03 or newer. \
+         Remove a zone that is gone."
+    );
     let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.effect = Text::from("A command that waits for all zones does not return.");
-    issue.evidence = Text::new().plain(format!(
+    issue.evidence = text!(
         "The northbound database asks for nb_ic_cfg {}, which ",
         counters.requested
-    ));
-    issue.evidence = issue.evidence.append(names(late, " has", " have"));
-    issue.evidence = issue.evidence.plain(" not confirmed.");
+    );
+    issue.evidence = text!("{}{}", issue.evidence, names(late, " has", " have"));
+    issue.evidence = text!("{} not confirmed.", issue.evidence);
     let platform = Platform::common(zones.named(late).map(|zone| zone.platform));
     let at = match late {
         [zone] => zone,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use super::wording;
 use crate::finding::Issue;
 use crate::input::{Election, MemberReport};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, Severity, Timestamp};
 
 /// How long an election counts, in minutes.
@@ -72,20 +72,14 @@ impl Elections {
              be avoided, raise the election timer above their length.",
         );
         let (kind, key) = (FindingKind::FrequentElections, "elections".to_owned());
-        let mut issue = Issue::new(
-            kind,
-            Severity::Warning,
-            key,
-            Text::new().plain(what),
-            remedy,
-        );
+        let mut issue = Issue::new(kind, Severity::Warning, key, Text::from(what), remedy);
         issue.effect = Text::from(
             "Each time, changes wait for the election, and the zones connect to the new leader. Traffic continues.",
         );
         let counts = counts.iter();
-        let counts = counts.map(|(name, count)| Text::new().plain(format!("{count} of {name}")));
+        let counts = counts.map(|(name, count)| text!("{} of {}", count, name));
         let evidence = Text::from("Elections without a transfer of the leadership: ");
-        issue.evidence = wording::list(evidence, counts, "and").plain(".");
+        issue.evidence = text!("{}.", wording::list(evidence, counts, "and"));
         let events = format!("ovn-ic-db events --since {WINDOW_MINUTES}m");
         issue.commands = vec![Command::new("", events)];
         Some(issue)

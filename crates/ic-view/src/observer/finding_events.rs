@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::history::{MAX_OPEN_FINDINGS, OpenFinding};
 use super::tracker::Tracker;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Finding, Subject, Timestamp};
 
 /// More findings that begin or end at the same time are one event, so that they do not displace all other events.
@@ -118,8 +118,8 @@ fn subject(finding: &Finding) -> Option<&str> {
 }
 
 fn event(time: Timestamp, key: &str, verb: &str, open: OpenFinding) -> FindingEvent {
-    let what = Text::from("finding ").code(key).plain(format!(" {verb}: "));
-    (time, open.subject, what.append(open.what))
+    let what = text!("finding {:code} {}: ", key, verb);
+    (time, open.subject, text!("{}{}", what, open.what))
 }
 
 /// Returns the events, or one with their number if there are too many.
@@ -132,6 +132,6 @@ pub fn summarize(
     if events.len() <= MAX_SINGLE_EVENTS {
         return events;
     }
-    let what = Text::new().plain(format!("{} findings {verb}", events.len()));
+    let what = text!("{} findings {}", events.len(), verb);
     vec![(now, own.to_owned(), what)]
 }

@@ -3,17 +3,17 @@
 use std::collections::HashMap;
 
 use super::wording;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Gateway, Port, Zone};
 
 /// Returns the differences between two states of a zone's gateways, as events.
 pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
     let (former, present) = (by_chassis(before), by_chassis(after));
-    let named = |gateway: &Gateway| Text::from("gateway ").name(&gateway.host);
+    let named = |gateway: &Gateway| text!("gateway {:name}", gateway.host);
     let mut events = Vec::new();
     for gateway in &before.gateways {
         if !present.contains_key(&*gateway.chassis) {
-            events.push(named(gateway).plain(" removed"));
+            events.push(text!("{} removed", named(gateway)));
         }
     }
     for gateway in &after.gateways {
@@ -22,10 +22,10 @@ pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
             Some(former) if former.addresses != gateway.addresses => " has other tunnels",
             Some(_) => continue,
         };
-        let mut what = named(gateway).plain(what);
+        let mut what = text!("{}{}", named(gateway), what);
         if !gateway.addresses.is_empty() {
-            let addresses = gateway.addresses.iter().map(|it| Text::new().address(it));
-            what = wording::list(what.plain(", at "), addresses, "and");
+            let addresses = gateway.addresses.iter().map(|it| text!("{:address}", it));
+            what = wording::list(text!("{}, at ", what), addresses, "and");
         }
         events.push(what);
     }
@@ -45,14 +45,14 @@ fn bindings(before: &[Port], after: &[Port]) -> Vec<Text> {
         .map(|port| ((&*port.switch, &*port.name), port.gateway.as_deref()))
         .collect();
     let changed = after.iter().filter_map(|port| {
-        let text = Text::from("the gateway of ").name(&port.switch);
+        let text = text!("the gateway of {:name}", port.switch);
         let from = *former.get(&(&*port.switch, &*port.name))?;
         match (from, port.gateway.as_deref()) {
             (Some(from), Some(to)) if from != to => {
-                Some(text.plain(" moved from ").name(from).plain(" to ").name(to))
+                Some(text!("{} moved from {:name} to {:name}", text, from, to))
             }
-            (Some(from), None) => Some(text.plain(" is none now; it was ").name(from)),
-            (None, Some(to)) => Some(text.plain(" is ").name(to).plain(" now; it had none")),
+            (Some(from), None) => Some(text!("{} is none now; it was {:name}", text, from)),
+            (None, Some(to)) => Some(text!("{} is {:name} now; it had none", text, to)),
             _ => None,
         }
     });

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Database, Member};
 
 /// The members and databases as the last events have told.
@@ -86,7 +86,7 @@ impl MemberEvents {
         }
         for (host, databases) in new_leaders(&before.leaders, &now.leaders) {
             let what = match databases.as_slice() {
-                [name] => Text::new().plain(format!("elected leader of {name}")),
+                [name] => text!("elected leader of {}", name),
                 _ => Text::from("elected leader of both databases"),
             };
             add(host, what);
@@ -110,7 +110,7 @@ impl MemberEvents {
                     host,
                     match note {
                         None | Some("") => text,
-                        Some(note) => text.plain("; ").plain(note),
+                        Some(note) => text!("{}; {}", text, note),
                     },
                 );
             } else if former.is_gone && !member.is_gone {
@@ -118,7 +118,7 @@ impl MemberEvents {
             }
             match (&former.stall, &member.stall) {
                 (former, Some(note)) if former.as_ref() != Some(note) => {
-                    add(host, Text::new().plain(note));
+                    add(host, Text::from(note));
                 }
                 (Some(_), None) if !member.is_gone && !member.is_disk_full => {
                     add(host, Text::from("makes progress again"));

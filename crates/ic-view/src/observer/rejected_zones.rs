@@ -9,7 +9,7 @@ use crate::clients::{RejectedSession, Rejection};
 use crate::contents::Contents;
 use crate::finding::{Issue, key_of, shell_argument};
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};
 
 /// Rejections count when the first one is this old, in milliseconds. Zones that race for a tunnel key succeed sooner.
@@ -94,17 +94,17 @@ pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -
 }
 
 fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
-    let what = Text::new().plain(format!("The {} database rejects ", session.side.word()));
+    let what = text!("The {} database rejects ", session.side.word());
     let what = match session.zone.as_str() {
-        "" => what.plain("the writes of ").address(&session.host),
-        name => what.plain("the writes of ").name(name),
+        "" => text!("{}the writes of {:address}", what, session.host),
+        name => text!("{}the writes of {:name}", what, name),
     };
     let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
     super::wording::shorten(&mut error, MAX_DETAILS);
-    let remedy = Text::from("Remove the cause of this error, which its ")
-        .code("ovn-ic")
-        .plain(" logs too: ")
-        .name(error);
+    let remedy = text!(
+        "Remove the cause of this error, which its `ovn-ic` logs too: {:name}",
+        error
+    );
     let kind = FindingKind::WritesRejected;
     let mut issue = match zone {
         Some(zone) => zone_issues::issue(kind, "rejected", zone, what, remedy),
@@ -125,9 +125,10 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
         }
     };
     issue.effect = Text::from("None of its changes reaches the other zones.");
-    issue.evidence = Text::from("Each transaction of the ovn-ic at ")
-        .address(&session.host)
-        .plain(" fails.");
+    issue.evidence = text!(
+        "Each transaction of the ovn-ic at {:address} fails.",
+        session.host
+    );
     let at = match session.zone.as_str() {
         "" => &session.host,
         name => name,
@@ -169,32 +170,33 @@ fn explain(
         issue.commands.extend(zone.platform.commands([], commands));
     }
     if let Some(noun) = noun {
-        let what = issue.what.clone().plain(noun).name(value);
-        issue.what = what.plain(" is taken");
+        let what = text!("{}{}{:name}", issue.what, noun, value);
+        issue.what = text!("{} is taken", what);
     }
-    let rule = Text::from("The table ")
-        .name(duplicate.table)
-        .plain(" allows ")
-        .name(duplicate.values)
-        .plain(" only once in ")
-        .name(duplicate.columns);
+    let rule = text!(
+        "The table {:name} allows {:name} only once in {:name}",
+        duplicate.table,
+        duplicate.values,
+        duplicate.columns
+    );
     let rule = match (holder, gateway, duplicate.holder) {
         (Some(zone), Some(gateway), _) => {
-            let text = rule.plain(", and the gateway ").name(gateway);
-            text.plain(" of ").name(&zone.name)
+            let text = text!("{}, and the gateway {:name}", rule, gateway);
+            text!("{} of {:name}", text, zone.name)
         }
-        (Some(zone), ..) => rule.plain(", and a row of ").name(&zone.name),
-        (None, _, Some(id)) => rule.plain(format!(", and the row {:08x}", id >> 96)),
-        (None, _, None) => rule.plain(", and another row of the same transaction"),
+        (Some(zone), ..) => text!("{}, and a row of {:name}", rule, zone.name),
+        (None, _, Some(id)) => text!("{}{}", rule, format!(", and the row {:08x}", id >> 96)),
+        (None, _, None) => text!("{}, and another row of the same transaction", rule),
     };
-    issue.remedy = Text::from(advice).plain(" ").append(rule).plain(" has it.");
+    issue.remedy = text!("{} {} has it.", advice, rule);
     let is_left_over =
         |it: &&Zone| it.name != session.zone && matches!(it.connection, Connection::Gone { .. });
     if let Some(holder) = holder.filter(is_left_over) {
-        issue.remedy = Text::from("If ")
-            .name(&holder.name)
-            .plain(" is its former name or is gone permanently, remove it. Otherwise: ")
-            .append(issue.remedy.clone());
+        issue.remedy = text!(
+            "If {:name} is its former name or is gone permanently, remove it. Otherwise: {}",
+            holder.name,
+            issue.remedy
+        );
         let remove = format!("ovn-ic-db zone remove {}", shell_argument(&holder.name));
         issue.commands.insert(0, Command::new("", remove));
     }
@@ -242,11 +244,11 @@ fn holder<'a>(
 fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
     let mut issue = super::rejections::too_old(zone);
     issue.effect = Text::from("None of its changes reaches the other zones.");
-    issue.evidence = Text::from(
-        "It writes a route twice, as an ovn-ic before OVN 22.12 does. The table Route allows ",
-    )
-    .name(duplicate.values)
-    .plain(" only once.");
+    issue.evidence = text!(
+        "It writes a route twice, as an ovn-ic before OVN 22.12 does. \
+         The table Route allows {:name} only once.",
+        duplicate.values
+    );
     issue
 }
 

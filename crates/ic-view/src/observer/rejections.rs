@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use super::zone_list::ZoneList;
 use crate::finding::Issue;
 use crate::input::MemberReport;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Connection, FindingKind, Platform, Severity, Timestamp, Zone};
 
 /// Rejections have ended after a pause of this length, in milliseconds.
@@ -76,9 +76,10 @@ impl Rejections {
 
 /// Returns the finding that the `ovn-ic` of a zone writes routes that the schema rejects.
 pub fn too_old(zone: &Zone) -> Issue {
-    let what = Text::from("The ovn-ic of ")
-        .name(&zone.name)
-        .plain(" seems too old for the schema");
+    let what = text!(
+        "The ovn-ic of {:name} seems too old for the schema",
+        zone.name
+    );
     let remedy = Text::from("Upgrade it to OVN 22.12 or newer. Its log has the rejected rows.");
     let mut issue =
         super::zone_issues::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);

@@ -15,7 +15,7 @@ pub fn qualify_verdict(mut view: View) -> View {
     } else if accepted > 0 && view.verdict.severity.is_none() {
         let verb = if accepted == 1 { "is" } else { "are" };
         let text = format!("No findings, apart from {accepted} that {verb} accepted.");
-        view.verdict.text = Text::new().plain(text);
+        view.verdict.text = Text::from(text);
     }
     view
 }

@@ -1,7 +1,7 @@
 //! Adds to a trace what only time shows: since when a link is missing, and which zones are gone.
 
 use super::Observer;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Connection, Finding, FindingKind, Timestamp, Trace};
 
 impl Observer {
@@ -14,7 +14,7 @@ impl Observer {
             let text = Text::from(
                 "This node was removed from its cluster, so its rows are old: ask a member with ",
             );
-            return Err(text.code("--host").plain("."));
+            return Err(text!("{}`--host`.", text));
         }
         let mut trace = self.contents.trace(now, from, to)?;
         let finding = self.finding_of(&trace);
@@ -35,7 +35,7 @@ impl Observer {
                 .find(|way| way.from == zone.name || way.legs.iter().any(|leg| leg.to == zone.name))
             {
                 let note = " is not connected: its rows may be old, and it learns no changes.";
-                way.notes.push(Text::new().name(&zone.name).plain(note));
+                way.notes.push(text!("{:name}{}", zone.name, note));
             }
         }
         Ok(self.step.applied(trace))

@@ -6,7 +6,7 @@ use super::contests::Contest;
 use super::zone_issues::issue;
 use crate::finding::{Issue, shell_argument};
 use crate::format::count;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, Platform, Zone};
 
 /// Returns the finding that several clusters are registered under one name.
@@ -17,8 +17,7 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
         0..=2 => "Two".to_owned(),
         count => count.to_string(),
     };
-    let what = Text::new().plain(format!("{number} clusters are registered as "));
-    let what = what.name(name);
+    let what = text!("{} clusters are registered as {:name}", number, name);
     let remedy = remedy(zone.platform);
     let mut issue = issue(FindingKind::ZoneTwice, "twins", zone, what, remedy);
     issue.effect = Text::from(
@@ -28,16 +27,20 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
         0 | 1 => "all the time".to_owned(),
         rate => format!("{} times a second", count(rate)),
     };
-    let mut evidence = Text::new().plain(format!("They overwrite each other's rows {rate}."));
+    let mut evidence = text!("They overwrite each other's rows {}.", rate);
     for (i, writer) in writers.iter().enumerate().take(2) {
-        evidence = evidence.plain(if i == 0 { " One" } else { ", the other" });
+        evidence = text!(
+            "{}{}",
+            evidence,
+            if i == 0 { " One" } else { ", the other" }
+        );
         if let Some(gateway) = writer.gateways.first() {
             let verb = if i == 0 { " has the gateway " } else { " has " };
-            evidence = evidence.plain(verb).name(&gateway.host).plain(" and");
+            evidence = text!("{}{}{:name} and", evidence, verb, gateway.host);
         }
-        evidence = evidence.plain(" connects from ").address(&writer.host);
+        evidence = text!("{} connects from {:address}", evidence, writer.host);
     }
-    issue.evidence = evidence.plain(".");
+    issue.evidence = text!("{}.", evidence);
     issue.commands = commands(zone);
     issue.details = writers.iter().map(|writer| writer.host.clone()).collect();
     issue.since = Some(contest.since);
@@ -48,13 +51,13 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
 /// runs during the change takes them for its own: Kube-OVN's controller deletes them every second, also for
 /// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
 fn remedy(platform: Platform) -> Text {
-    let kube_ovn = Text::from("In one of them, stop ")
-        .code("ovn-ic-controller")
-        .plain(", change ")
-        .code("az-name")
-        .plain(", and only then restart it. While it runs, it deletes the rows of the old name: those of the other cluster.");
-    let other = Text::from("In one of them, stop ").code("ovn-ic").plain(
-        ", change the zone's name and the names of ports that both have, and only then restart it.",
+    let kube_ovn = text!(
+        "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. \
+         While it runs, it deletes the rows of the old name: those of the other cluster."
+    );
+    let other = text!(
+        "In one of them, stop `ovn-ic`, change the zone's name and the names of ports that both \
+         have, and only then restart it."
     );
     platform.remedy(kube_ovn, other)
 }

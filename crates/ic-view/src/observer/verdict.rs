@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::wording;
 use crate::contents::Reach;
 use crate::format;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{
     Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict,
     Zone, is_starting,
@@ -41,7 +41,7 @@ pub fn verdict<'a>(
     if let (Some(finding), Some(lag)) = (own_lag, lag.and_then(|member| member.lag)) {
         let lag = format::count(lag);
         let text = format!("This member is {lag} entries behind: what it shows may be old.");
-        return sentence(Some(finding.severity), Text::new().plain(text));
+        return sentence(Some(finding.severity), Text::from(text));
     }
     if databases.iter().any(|database| !database.served) {
         let unserved = databases.iter().filter(|database| !database.served);
@@ -52,7 +52,7 @@ pub fn verdict<'a>(
         let since = unserved.filter_map(|database| database.leaderless_since);
         let since = wording::clock_time(now, since.min().unwrap_or(now));
         let text = format!("{what}: nothing can be changed since {since}.");
-        return sentence(Some(Severity::Critical), Text::new().plain(text));
+        return sentence(Some(Severity::Critical), Text::from(text));
     }
 
     let mut flagged: BTreeSet<&str> = BTreeSet::new();
@@ -79,23 +79,21 @@ pub fn verdict<'a>(
         return sentence(severity, problem_zones(&problems, all));
     }
     let zones = match (all, connected, first) {
-        (1, 1, Some(name)) => Text::from("The only zone, ")
-            .name(name)
-            .plain(", is connected"),
+        (1, 1, Some(name)) => text!("The only zone, {:name}, is connected", name),
         (1, _, Some(name)) if unknown == 1 => {
             let text = Text::from("It is not known yet whether the only zone, ");
-            text.name(name).plain(", is connected")
+            text!("{}{:name}, is connected", text, name)
         }
         (1, _, Some(name)) => {
-            let text = Text::from("The only zone, ").name(name);
-            text.plain(", is not connected at the moment")
+            text!(
+                "The only zone, {:name}, is not connected at the moment",
+                name
+            )
         }
         (0, ..) => Text::from("No zone is registered yet"),
         (2, 2, _) => Text::from("Both zones are connected"),
-        _ if connected == all => Text::new().plain(format!("All {all} zones are connected")),
-        _ if unknown == all => Text::new().plain(format!(
-            "It is not known yet which of {all} zones are connected"
-        )),
+        _ if connected == all => text!("All {} zones are connected", all),
+        _ if unknown == all => text!("It is not known yet which of {} zones are connected", all),
         _ => {
             let verb = if connected == 1 { "is" } else { "are" };
             let rest = match unknown {
@@ -103,13 +101,13 @@ pub fn verdict<'a>(
                 1 => "; 1 is unknown".to_owned(),
                 _ => format!("; {unknown} are unknown"),
             };
-            Text::new().plain(format!("{connected} of {all} zones {verb} connected{rest}"))
+            text!("{} of {} zones {} connected{}", connected, all, verb, rest)
         }
     };
     let text = match findings {
-        [] if all > 1 && connected == all => zones.plain(paths(reach, all)),
-        [] => zones.plain("."),
-        _ => other_problems(zones.plain(", but "), findings).plain("."),
+        [] if all > 1 && connected == all => text!("{}{}", zones, paths(reach, all)),
+        [] => text!("{}.", zones),
+        _ => text!("{}.", other_problems(text!("{}, but ", zones), findings)),
     };
     sentence(findings.iter().map(|finding| finding.severity).min(), text)
 }
@@ -153,16 +151,16 @@ fn other_problems(text: Text, findings: &[Finding]) -> Text {
         .all(|finding| matches!(finding.subjects.first(), Some(Subject::Member(_))));
     match hosts.len() {
         1 if all_members => {
-            let hosts = hosts.iter().map(|host| Text::new().address(*host));
-            let text = wording::list(text.plain("member "), hosts, "and");
-            text.plain(format!(" has {count} problems"))
+            let hosts = hosts.iter().map(|host| text!("{:address}", host));
+            let text = wording::list(text!("{}member ", text), hosts, "and");
+            text!("{} has {} problems", text, count)
         }
         2..=MAX_NAMES if all_members => {
-            let text = text.plain(format!("{} members have problems: ", hosts.len()));
-            let hosts = hosts.iter().map(|host| Text::new().address(*host));
+            let text = text!("{}{} members have problems: ", text, hosts.len());
+            let hosts = hosts.iter().map(|host| text!("{:address}", host));
             wording::list(text, hosts, "and")
         }
-        _ => text.plain(format!("there are {count} other problems")),
+        _ => text!("{}there are {} other problems", text, count),
     }
 }
 
@@ -175,10 +173,10 @@ fn problem_zones(problems: &[&str], all: usize) -> Text {
     let count = problems.len();
     let verb = if count == 1 { "has" } else { "have" };
     let zones = if all == 1 { "zone" } else { "zones" };
-    let text = Text::new().plain(format!("{count} of {all} {zones} {verb} problems"));
+    let text = text!("{} of {} {} {} problems", count, all, zones, verb);
     if count > MAX_NAMES {
-        return text.plain(".");
+        return text!("{}.", text);
     }
-    let names = problems.iter().map(|name| Text::new().name(*name));
-    wording::list(text.plain(": "), names, "and").plain(".")
+    let names = problems.iter().map(|name| text!("{:name}", name));
+    text!("{}.", wording::list(text!("{}: ", text), names, "and"))
 }

@@ -10,7 +10,7 @@ use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::{HostVisits, Side, Visit};
 use crate::finding::Issue;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Database, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
 /// Maximum number of hosts whose visits are kept, for both databases together. Further ones are ignored.
@@ -161,7 +161,11 @@ pub fn issues<'a>(
         let zones: Vec<&Zone> = zones.iter().filter(|zone| runs_at(zone, &hosts)).collect();
         let hosts: Vec<String> = hosts.into_iter().map(str::to_owned).collect();
         let clients = Text::from("Clients at ");
-        let clients = clients.append(listed(&hosts, |it| Text::new().address(it), "and"));
+        let clients = text!(
+            "{}{}",
+            clients,
+            listed(&hosts, |it| text!("{:address}", it), "and")
+        );
         let databases = match sides.first() {
             Some(side) if sides.len() == 1 => format!("the {} database", side.word()),
             _ => "both databases".to_owned(),
@@ -208,22 +212,24 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: u64) -> Option<Cause> {
 }
 
 fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
-    let what = clients.plain(" refuse this cluster's data as stale, or use the wrong port");
-    let remedy = Text::from("If their log says ")
-        .code("does not have")
-        .plain(", exchange their northbound and southbound ports. If it says ")
-        .code("stale data")
-        .plain(" and the databases were rebuilt, first restore a backup or create the transit switches: ")
-    .plain("a zone drops the switches that it does not find here. Then restart each ")
-    .code("ovn-ic")
-    .plain(".");
+    let what = text!(
+        "{} refuse this cluster's data as stale, or use the wrong port",
+        clients
+    );
+    let remedy = text!(
+        "If their log says `does not have`, exchange their northbound and southbound ports. \
+         If it says `stale data` and the databases were rebuilt, first restore a backup or \
+         create the transit switches: a zone drops the switches that it does not find here. \
+         Then restart each `ovn-ic`."
+    );
     let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.effect = Text::from("Their zones keep the routes that they have, and learn no changes.");
-    issue.evidence = Text::new().plain(format!(
-        "They leave the leader of {databases} as soon as they have read its log index, again and again. They have \
-         seen a higher one, or expect the other database."
-    ));
+    issue.evidence = text!(
+        "They leave the leader of {} as soon as they have read its log index, again and again. \
+         They have seen a higher one, or expect the other database.",
+        databases
+    );
     let restart = "kubectl -n kube-system rollout restart deploy/ovn-ic-controller";
     issue.commands = platform.ovn_ic_log("the zone");
     issue.commands.extend(platform.commands(
@@ -241,31 +247,37 @@ fn follower_only(
     members: &[String],
     reached: &str,
 ) -> Issue {
-    let what = clients.plain(" reach only followers, not the leader");
+    let what = text!("{} reach only followers, not the leader", clients);
     let setting = platform.remedy(
-        Text::from("Set ")
-            .code(format!("ic-db-host: \"{}\"", members.join(",")))
-            .plain(" in the ConfigMap ovn-ic-config."),
-        Text::from("List all members in ")
-            .code("--ic-nb-db")
-            .plain(" and ")
-            .code("--ic-sb-db")
-            .plain(" of ovn-ic."),
+        text!(
+            "Set {:code} in the ConfigMap ovn-ic-config.",
+            format!("ic-db-host: \"{}\"", members.join(","))
+        ),
+        text!("List all members in `--ic-nb-db` and `--ic-sb-db` of ovn-ic."),
     );
     let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
-    let remedy = Text::from("Until the next election, let a member that they reach lead: ")
-        .code(&transfer)
-        .plain(". Then let all members hand sessions over: upgrade them, and unset ")
-        .code("OVN_IC_DB_HAND_OVER")
-        .plain(". Or give the clients the addresses of all members, and open the ports to them. ");
+    let remedy = text!(
+        "Until the next election, let a member that they reach lead: {:code}. \
+         Then let all members hand sessions over: \
+         upgrade them, and unset `OVN_IC_DB_HAND_OVER`. \
+         Or give the clients the addresses of all members, and open the ports to them. ",
+        transfer
+    );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy.append(setting));
+    let mut issue = Issue::new(
+        kind,
+        Severity::Critical,
+        key,
+        what,
+        text!("{}{}", remedy, setting),
+    );
     issue.effect =
         Text::from("An ovn-ic works only with the leader, so its zone learns no changes.");
-    issue.evidence = Text::new().plain(format!(
-        "They leave followers of {databases} as soon as they have read their role, again and again, and are not \
-         handed over to the leader. A follower that tries and fails logs why."
-    ));
+    issue.evidence = text!(
+        "They leave followers of {} as soon as they have read their role, again and again, and \
+         are not handed over to the leader. A follower that tries and fails logs why.",
+        databases
+    );
     let edit = "kubectl -n kube-system edit cm ovn-ic-config  # ic-db-host";
     let show = "ps -o args= -C ovn-ic  # the addresses that it has";
     let (kube_ovn, other) = (

@@ -1,7 +1,7 @@
 //! Times and lists in texts.
 
 use crate::format::utc;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::Timestamp;
 
 /// Returns the time of day, with the day if it is another one than that of `now`: `13:58`, `18 Dec, 09:03`.
@@ -22,8 +22,8 @@ pub fn list(mut text: Text, items: impl IntoIterator<Item = Text>, conjunction: 
     for (i, item) in items.into_iter().enumerate() {
         text = match i {
             0 => text,
-            _ if i + 1 == count => text.plain(format!(" {conjunction} ")),
-            _ => text.plain(", "),
+            _ if i + 1 == count => text!("{} {} ", text, conjunction),
+            _ => text!("{}, ", text),
         };
         text.0.extend(item.0);
     }

@@ -9,7 +9,7 @@ use super::zone_issues;
 use crate::finding::Issue;
 use crate::format::count;
 use crate::input::{Row, RowChange, RowId};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{FindingKind, Platform, Severity, Timestamp, Zone};
 
 /// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
@@ -138,14 +138,15 @@ impl WriteLoops {
         let series = self.oldest_loop(&None)?;
         let what = Text::from("The datapath of ");
         let what = match &series.row.0 {
-            Identity::Datapath(switch, _) if !switch.is_empty() => what.name(switch),
-            _ => what.plain("a transit router"),
+            Identity::Datapath(switch, _) if !switch.is_empty() => text!("{}{:name}", what, switch),
+            _ => text!("{}a transit router", what),
         };
-        let remedy = Text::from("See that each ")
-            .code("ovn-ic")
-            .plain(" uses this northbound database. With transit routers, all need a release that knows them.");
+        let remedy = text!(
+            "See that each `ovn-ic` uses this northbound database. \
+             With transit routers, all need a release that knows them."
+        );
         let (what, key) = (
-            what.plain(" is rewritten without end"),
+            text!("{} is rewritten without end", what),
             "datapath-loop".to_owned(),
         );
         let mut issue = Issue::new(
@@ -162,14 +163,14 @@ impl WriteLoops {
     /// Returns the finding that a zone is in a loop, or `None` if it is not.
     pub fn issue(&self, zone: &Zone) -> Option<Issue> {
         let series = self.oldest_loop(&Some(zone.name.clone()))?;
-        let what = Text::new().name(&zone.name).plain(" rewrites its ");
+        let what = text!("{:name} rewrites its ", zone.name);
         let what = match &series.row.0 {
-            Identity::Route { prefix, .. } => what.plain("route ").address(prefix),
-            Identity::Port(name) => what.plain("port ").name(name),
-            Identity::Gateway(chassis) => what.plain("gateway ").name(chassis),
+            Identity::Route { prefix, .. } => text!("{}route {:address}", what, prefix),
+            Identity::Port(name) => text!("{}port {:name}", what, name),
+            Identity::Gateway(chassis) => text!("{}gateway {:name}", what, chassis),
             Identity::Datapath(..) => return None,
         };
-        let (what, remedy) = (what.plain(" without end"), remedy(zone, &series.row));
+        let (what, remedy) = (text!("{} without end", what), remedy(zone, &series.row));
         let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
         issue.commands = zone.platform.ovn_ic_log(&zone.name);
         Some(series.explain(issue))
@@ -182,17 +183,15 @@ impl Series {
             "The other zones may not learn it. The databases and each ovn-ic must process all these changes.",
         );
         let rate = count(self.rate);
-        issue.evidence =
-            Text::new().plain(format!("It is written at least {rate} times a second."));
+        issue.evidence = text!("It is written at least {} times a second.", rate);
         issue.since = Some(self.first);
         issue
     }
 }
 
 fn remedy(zone: &Zone, row: &WrittenRow) -> Text {
-    let unknown = Text::from("See the log of its ")
-        .code("ovn-ic")
-        .plain(", and whether another program writes this row.");
+    let unknown =
+        text!("See the log of its `ovn-ic`, and whether another program writes this row.");
     let Identity::Route { prefix, switch } = &row.0 else {
         return unknown;
     };
@@ -204,19 +203,16 @@ fn remedy(zone: &Zone, row: &WrittenRow) -> Text {
     }
     let family = if is_ipv6 { "IPv6" } else { "IPv4" };
     let exclude = zone.platform.remedy(
-        Text::from("Set ")
-            .code("disableInterConnection: true")
-            .plain(" on the subnet."),
-        Text::from("Add it to ")
-            .code("ic-route-denylist")
-            .plain(" (before OVN 24.09: ")
-            .code("ic-route-blacklist")
-            .plain(") in the options of NB_Global."),
+        text!("Set `disableInterConnection: true` on the subnet."),
+        text!(
+            "Add it to `ic-route-denylist` (before OVN 24.09: \
+             `ic-route-blacklist`) in the options of NB_Global."
+        ),
     );
-    Text::from("Its port on ")
-        .name(switch)
-        .plain(format!(
-            " has no {family} address. Give it one, or do not advertise the subnet. "
-        ))
-        .append(exclude)
+    text!(
+        "Its port on {:name} has no {} address. Give it one, or do not advertise the subnet. {}",
+        switch,
+        family,
+        exclude
+    )
 }

@@ -6,7 +6,7 @@ use super::gateway_changes::gateway_events;
 use super::wording;
 use crate::contents::Contents;
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Subnet, Timestamp, Zone};
 
 /// A zone that has not changed for so long has written all that belongs together, in milliseconds.
@@ -113,7 +113,7 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
     match before {
         None => events.push(Text::from(REGISTERED)),
         Some(before) if before.name != zone.name => {
-            events.push(Text::from("renamed; it was ").name(&before.name));
+            events.push(text!("renamed; it was {:name}", before.name));
         }
         Some(_) => {}
     }
@@ -130,7 +130,7 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
 fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     let new = added(before, after);
     let texts = new.into_iter().map(|(switches, subnets)| {
-        let text = networks(Text::from("advertises "), &subnets).plain(" over ");
+        let text = text!("{} over ", networks(Text::from("advertises "), &subnets));
         names(text, &switches)
     });
     texts.collect()
@@ -146,7 +146,7 @@ fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
             subnets.iter().partition(|subnet| left.contains(*subnet));
         whole.extend(wholly);
         if !partly.is_empty() {
-            let text = networks(Text::from("withdraws "), &partly).plain(" from ");
+            let text = text!("{} from ", networks(Text::from("withdraws "), &partly));
             texts.push(names(text, &switches));
         }
     }
@@ -184,16 +184,16 @@ fn networks(text: Text, networks: &[&str]) -> Text {
     let mut items: Vec<Text> = networks
         .iter()
         .take(shown)
-        .map(|network| Text::new().address(*network))
+        .map(|network| text!("{:address}", network))
         .collect();
     if networks.len() > shown {
         let more = networks.len() - shown;
-        items.push(Text::new().plain(format!("{more} more subnets")));
+        items.push(text!("{} more subnets", more));
     }
     wording::list(text, items, "and")
 }
 
 fn names(text: Text, names: &[&str]) -> Text {
-    let names = names.iter().map(|name| Text::new().name(*name));
+    let names = names.iter().map(|name| text!("{:name}", name));
     wording::list(text, names, "and")
 }

@@ -7,7 +7,7 @@ use super::zone_list::{ZoneList, row_id};
 use crate::clients::Side;
 use crate::finding::{Issue, key, key_name, shell_argument};
 use crate::format::age;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Connection, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
 /// The beginning of the key of the finding that a zone is not connected.
@@ -34,9 +34,10 @@ pub fn defer_missing_port(issue: &mut Issue, zones: &ZoneList) {
     let names = [name];
     let is_gone = |zone: &Zone| matches!(zone.connection, Connection::Gone { .. });
     if zones.named(&names).any(is_gone) {
-        issue.remedy = Text::from("First connect the ovn-ic of ")
-            .name(&names[0])
-            .plain(": it registers the ports that its routers have.");
+        issue.remedy = text!(
+            "First connect the ovn-ic of {:name}: it registers the ports that its routers have.",
+            &names[0]
+        );
         issue.commands.clear();
     }
 }
@@ -63,38 +64,33 @@ pub fn not_connected(
 
 fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: bool) -> Issue {
     let name = &zone.name;
-    let what = Text::new().name(name);
-    let what = what.plain(format!(" has not been connected for {age}"));
-    let remedy = Text::from("See why its ")
-        .code("ovn-ic")
-        .plain(" does not connect. If ");
-    let remedy = remedy.name(name).plain(" is gone permanently, remove it.");
+    let what = text!("{:name} has not been connected for {}", name, age);
+    let remedy = text!(
+        "See why its `ovn-ic` does not connect. If {:name} is gone permanently, remove it.",
+        name
+    );
     let mut issue = issue(FindingKind::ZoneGone, GONE, zone, what, remedy);
     issue.effect = Text::from(EFFECT);
     issue.evidence = match presence.host() {
-        Some(host) => Text::from("It last connected from ")
-            .address(host)
-            .plain("."),
+        Some(host) => text!("It last connected from {:address}.", host),
         None => Text::from("No session is known to be its, and it is not known where it runs."),
     };
     issue.commands = zone.platform.ovn_ic_log(name);
     if !zone.possible_hosts.is_empty() {
-        let hosts = listed(&zone.possible_hosts, |host| Text::new().address(host), "or");
-        issue.remedy = Text::from("The ovn-ic at ")
-            .append(hosts)
-            .plain(" may be its, or another zone's: find out with ")
-            .code("doctor --roll-call")
-            .plain(". If ")
-            .name(name)
-            .plain(" runs and is too old to answer, use ")
-            .code("doctor accept")
-            .plain(".");
+        let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
+        issue.remedy = text!(
+            "The ovn-ic at {} may be its, or another zone's: \
+             find out with `doctor --roll-call`. \
+             If {:name} runs and is too old to answer, use `doctor accept`.",
+            hosts,
+            name
+        );
         let accept = format!("ovn-ic-db doctor accept {}", issue.key);
         let first = [roll_call(), Command::new("", accept)];
         issue.commands.splice(0..0, first);
     } else if is_northbound_only {
         let more = " An ovn-ic there reaches the northbound database, but not the southbound one.";
-        issue.evidence = issue.evidence.plain(more);
+        issue.evidence = text!("{}{}", issue.evidence, more);
         issue.remedy = reach_remedy(zone.platform, Side::Southbound);
     }
     if zone.possible_hosts.is_empty() && !is_northbound_only {
@@ -107,16 +103,16 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
 }
 
 fn without_northbound(zone: &Zone) -> Issue {
-    let what = Text::new().name(&zone.name);
-    let what = what.plain(" does not reach the northbound database");
+    let what = text!("{:name} does not reach the northbound database", zone.name);
     let remedy = reach_remedy(zone.platform, Side::Northbound);
     let kind = FindingKind::NorthboundUnreached;
     let mut issue = issue(kind, "northbound", zone, what, remedy);
     issue.effect = Text::from(NORTHBOUND_EFFECT);
-    let hosts = listed(&zone.possible_hosts, |host| Text::new().address(host), "or");
-    issue.evidence = Text::from("Its ovn-ic at ")
-        .append(hosts)
-        .plain(" has a session at the southbound database only.");
+    let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
+    issue.evidence = text!(
+        "Its ovn-ic at {} has a session at the southbound database only.",
+        hosts
+    );
     issue.commands = zone.platform.ovn_ic_log(&zone.name);
     issue
 }
@@ -127,7 +123,7 @@ fn reach_remedy(platform: Platform, side: Side) -> Text {
         Side::Northbound => ("nb", 6645),
         Side::Southbound => ("sb", 6646),
     };
-    let check = |setting: String, place: &str| Text::from("Check ").code(setting).plain(place);
+    let check = |setting: String, place: &str| text!("Check {:code}{}", setting, place);
     let setting = platform.remedy(
         check(
             format!("ic-{short}-port"),
@@ -137,23 +133,27 @@ fn reach_remedy(platform: Platform, side: Side) -> Text {
     );
     let word = side.word();
     let open = format!("Open the {word} port (by default {port}) of all members to it. ");
-    Text::new().plain(open).append(setting)
+    text!("{}{}", open, setting)
 }
 
 /// Returns the finding that some of several zones lack a session.
 pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     let is_one = shortage.missing == 1;
-    let mut what = Text::new().plain(format!("{} of ", shortage.missing));
+    let mut what = text!("{} of ", shortage.missing);
     what = match shortage.zones.len() {
-        count if count > MAX_NAMES => what.plain(format!("{count} zones")),
-        _ => what.append(listed(&shortage.zones, |it| Text::new().name(it), "and")),
+        count if count > MAX_NAMES => text!("{}{} zones", what, count),
+        _ => text!(
+            "{}{}",
+            what,
+            listed(&shortage.zones, |it| text!("{:name}", it), "and")
+        ),
     };
     let members = || zones.named(&shortage.zones);
     if let Some(host) = shortage.hosts.first().filter(|_| shortage.has_common_host) {
-        what = what.plain(", which come from ").address(host).plain(",");
+        what = text!("{}, which come from {:address},", what, host);
     }
     let platform = Platform::common(members().map(|zone| zone.platform));
-    let hosts = listed(&shortage.hosts, |host| Text::new().address(host), "and");
+    let hosts = listed(&shortage.hosts, |host| text!("{:address}", host), "and");
     let sessions = shortage.zones.len().saturating_sub(shortage.missing);
     // No zone is in two shortages of the southbound database, and the northbound has one at most.
     let first = members().next();
@@ -162,29 +162,37 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
         Side::Southbound => (
             FindingKind::SessionsMissing,
             key("missing", first.as_slice()),
-            what.plain(if is_one { " is" } else { " are" })
-                .plain(" not connected"),
+            text!(
+                "{}{} not connected",
+                what,
+                if is_one { " is" } else { " are" }
+            ),
             EFFECT,
-            Text::from("Sessions of ovn-ic that cannot be named come from ").append(hosts),
+            text!(
+                "Sessions of ovn-ic that cannot be named come from {}",
+                hosts
+            ),
         ),
         Side::Northbound => (
             FindingKind::NorthboundUnreached,
             "northbound".to_owned(),
-            what.plain(if is_one { " does" } else { " do" })
-                .plain(" not reach the northbound database"),
+            text!(
+                "{}{} not reach the northbound database",
+                what,
+                if is_one { " does" } else { " do" }
+            ),
             NORTHBOUND_EFFECT,
-            Text::from("Too few sessions of ovn-ic at that database come from ").append(hosts),
+            text!(
+                "Too few sessions of ovn-ic at that database come from {}",
+                hosts
+            ),
         ),
     };
-    let remedy = Text::from("Find out which with ")
-        .code("doctor --roll-call")
-        .plain(", or in the log of each ")
-        .code("ovn-ic")
-        .plain(".");
+    let remedy = text!("Find out which with `doctor --roll-call`, or in the log of each `ovn-ic`.");
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.effect = Text::from(effect);
     let all = shortage.zones.len();
-    issue.evidence = evidence.plain(format!(": {sessions} for {all} zones."));
+    issue.evidence = text!("{}: {} for {} zones.", evidence, sessions, all);
     issue.commands = vec![roll_call()];
     issue.commands.extend(platform.ovn_ic_log("each zone"));
     issue.details.push(shortage.missing.to_string());
@@ -202,7 +210,7 @@ fn roll_call() -> Command {
 pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) -> Text {
     let shown = items.iter().take(MAX_NAMES).map(|item| text(item));
     let hidden = items.len().saturating_sub(MAX_NAMES);
-    let more = (hidden > 0).then(|| Text::new().plain(format!("{hidden} more")));
+    let more = (hidden > 0).then(|| text!("{} more", hidden));
     wording::list(Text::new(), shown.chain(more), conjunction)
 }
 

@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 
 use super::*;
 use crate::examples::{findings, healthy, many, no_quorum};
-use crate::text::Text;
+use crate::text::text;
 use crate::view::{Event, FindingKind, Gateway, Port, Severity, Subject, Subnet, Switch, Zone};
 
 /// Returns the texts between a start and the next end after it.
@@ -250,12 +250,12 @@ fn named(name: &str) -> View {
         number: 99,
         time: 0,
         subject: owned.clone(),
-        what: Text::new().plain(name).name(name),
+        what: text!("{}{:name}", name, name),
     });
     let mut finding = view.findings[0].clone();
     finding.key = format!("gone-{name}");
     finding.number = view.findings.len() + 1;
-    finding.what = Text::new().plain(name).name(name).code(name).address(name);
+    finding.what = text!("{}{:name}{:code}{:address}", name, name, name, name);
     finding.subjects = vec![Subject::Zone(owned.clone()), Subject::Member(owned.clone())];
     for command in &mut finding.commands {
         (command.at, command.line) = (owned.clone(), owned.clone());
@@ -358,7 +358,7 @@ fn page_of_a_large_interconnection_is_bounded() {
 #[test]
 fn names_in_the_title_are_cut() {
     let mut view = healthy();
-    view.verdict.text = Text::new().name("x".repeat(300));
+    view.verdict.text = text!("{:name}", "x".repeat(300));
     assert_eq!(
         between(&render(&view), "<title>", "</title>"),
         ["x".repeat(23) + "…"]

@@ -8,7 +8,7 @@ use super::style::{DIM, paint};
 use super::width;
 use super::wrap::wrap;
 use crate::format::age;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Acceptance, View};
 
 /// The beginning of the first line, as wide as that of a finding with a number of one digit.
@@ -45,9 +45,9 @@ pub fn write_acceptances<'a>(
 
 /// Returns the key, and who has accepted the finding when and why.
 fn note(view: &View, acceptance: &Acceptance) -> String {
-    let mut note = Text::new().code(&acceptance.key).plain(" was accepted");
+    let mut note = text!("{:code} was accepted", acceptance.key);
     if let Some(time) = acceptance.time {
-        note = note.plain(format!(" {} ago", age(view.time, time)));
+        note = text!("{} {} ago", note, age(view.time, time));
     }
     let mut note = sentence(&note, &[]);
     if !acceptance.user.is_empty() {

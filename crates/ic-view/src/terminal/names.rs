@@ -105,6 +105,7 @@ fn is_right_to_left(c: char) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::text::text;
 
     #[test]
     fn name_does_not_look_like_a_finding() {
@@ -117,11 +118,7 @@ mod tests {
         let long = "very-".repeat(60);
         let hebrew = "אזור";
         let subjects = [&long, hebrew, "az1"].map(|name| Subject::Zone(name.to_owned()));
-        let text = Text::new()
-            .name(&long)
-            .plain(" and ")
-            .name(hebrew)
-            .plain(" overlap\n");
+        let text = text!("{:name} and {:name} overlap\n", long, hebrew);
         let expected = "very-very-very-very-ver… and \u{2068}אזור\u{2069} overlap\\n";
         assert_eq!(sentence(&text, &subjects), expected);
         let plain = Text::from(text.to_string().as_str());

@@ -9,7 +9,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::*;
 use crate::examples;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Acceptance, Database, Finding, Member, Role, Subject, Subnet, View};
 
 fn plain(screen: &str) -> String {
@@ -346,7 +346,7 @@ proptest! {
         }
         for finding in &mut view.findings {
             finding.what = Text::from(text.as_str());
-            finding.remedy = Text::new().name(&text).code(&text);
+            finding.remedy = text!("{:name}{:code}", text, text);
             finding.subjects = view.zones.iter().map(|zone| Subject::Zone(zone.name.clone())).collect();
             finding.commands.clear();
         }

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Command;
-use crate::text::Text;
+use crate::text::{Text, text};
 
 /// What manages a zone or a transit switch, as far as the rows show it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,10 +40,7 @@ impl Platform {
         match self {
             Platform::KubeOvn => kube_ovn,
             Platform::Incus | Platform::Ovn => other,
-            Platform::Unknown => Text::from("With Kube-OVN: ")
-                .append(kube_ovn)
-                .plain(" Otherwise: ")
-                .append(other),
+            Platform::Unknown => text!("With Kube-OVN: {} Otherwise: {}", kube_ovn, other),
         }
     }
 

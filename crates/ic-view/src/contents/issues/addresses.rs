@@ -11,7 +11,7 @@ use crate::contents::name_order::OrderedName;
 use crate::contents::paths::{Clash, TransitPort};
 use crate::finding::Issue;
 use crate::input::RowId;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 
 /// A switch, an address, and the ports that have it.
@@ -44,36 +44,36 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
         list(text, names, "switches")
     };
     let (who, have) = match zones.len() {
-        ..=2 => (Text::new().name(&last.name), "Both have "),
+        ..=2 => (text!("{:name}", last.name), "Both have "),
         _ => (Text::from("all but one of them"), "All have "),
     };
     let platform = Platform::common(zones.iter().skip(1).chain([last]).map(|it| it.platform));
-    let another = Text::from("another address than ").address(first_address.to_string());
+    let another = text!("another address than {:address}", first_address.to_string());
     let remedy = platform.remedy(
-        mend::rejoin_remedy(who.clone(), Text::from("with ").append(another.clone())),
-        Text::from("Give the router port of ")
-            .append(who)
-            .plain(" ")
-            .append(another)
-            .plain("."),
+        mend::rejoin_remedy(who.clone(), text!("with {}", another)),
+        text!("Give the router port of {} {}.", who, another),
     );
     let users = Text::from(if zones.len() == 1 { "Ports of " } else { "" });
     let mut issue = Issue::new(
         FindingKind::AddressTwice,
         Severity::Critical,
         zones_key("address", zones, format!("{first_switch} {first_address}")),
-        on_switches(names(users, zones).plain(" use the same address on ")),
+        on_switches(text!("{} use the same address on ", names(users, zones))),
         remedy,
     );
     let shown = addresses.iter().map(|it| Span::Address(it.1.to_string()));
-    issue.evidence = list(Text::from(have), shown, "addresses").plain(".");
+    issue.evidence = text!("{}.", list(Text::from(have), shown, "addresses"));
     if platform == Platform::KubeOvn {
-        issue.evidence = issue.evidence.plain(
-            " Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.",
+        issue.evidence = text!(
+            "{} Kube-OVN draws a free address when a zone joins; two that join at once can draw \
+             the same one.",
+            issue.evidence
         );
     }
-    issue.effect =
-        on_switches("Other zones reach only one of them directly over ".into()).plain(".");
+    issue.effect = text!(
+        "{}.",
+        on_switches("Other zones reach only one of them directly over ".into())
+    );
     issue.commands = commands(zones, addresses, free);
     issue.subjects = zones
         .iter()

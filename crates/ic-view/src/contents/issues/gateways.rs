@@ -11,7 +11,7 @@ use crate::contents::Contents;
 use crate::contents::paths::{GatewayFault, TransitPort};
 use crate::finding::Issue;
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::text;
 use crate::view::{FindingKind, Severity};
 
 /// How long a port may be bound to a chassis that is no gateway, in milliseconds. Its `ovn-ic` has seen the chassis
@@ -84,32 +84,23 @@ fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
 }
 
 fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
-    let what = Text::from("Port ")
-        .name(&port.name)
-        .plain(" of ")
-        .name(&zone.name)
-        .plain(" is bound to ");
+    let what = text!("Port {:name} of {:name} is bound to ", port.name, zone.name);
     let (about, what) = match &port.chassis {
         Some(chassis) => (
             "unknown-gateway",
-            what.name(chassis)
-                .plain(", which is not one of its gateways"),
+            text!("{}{:name}, which is not one of its gateways", what, chassis),
         ),
-        None => ("unbound", what.plain("no gateway")),
+        None => ("unbound", text!("{}no gateway", what)),
     };
     let remedy = zone.platform.remedy(
-        Text::from("Name a node of ")
-            .name(&zone.name)
-            .plain(" in ")
-            .code("gw-nodes")
-            .plain(", in its ConfigMap ")
-            .code("ovn-ic-config")
-            .plain("."),
-        Text::from("Bind the port to its gateway ")
-            .name(gateway)
-            .plain(", and see whether ")
-            .code("ovn-controller")
-            .plain(" runs there."),
+        text!(
+            "Name a node of {:name} in `gw-nodes`, in its ConfigMap `ovn-ic-config`.",
+            zone.name
+        ),
+        text!(
+            "Bind the port to its gateway {:name}, and see whether `ovn-controller` runs there.",
+            gateway
+        ),
     );
     let mut issue = zone.issue(
         FindingKind::NoGateway,

@@ -5,7 +5,7 @@ use super::named_zones::{NamedZone, text_key};
 use super::{CONFLICT_GRACE, list};
 use crate::contents::{Contents, parse_subnet, uuid};
 use crate::finding::{Issue, column_argument, key};
-use crate::text::{Span, Text};
+use crate::text::{Span, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each zone with routes whose prefix cannot be read.
@@ -18,11 +18,11 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
     let issues = zones.iter().filter_map(|zone| {
         let ids = &contents.zones.get(&zone.id)?.invalid_routes;
         let prefix = contents.routes.get(ids.first()?)?.network.to_string();
-        let what = Text::new()
-            .name(&zone.name)
-            .plain(" advertises \"")
-            .name(prefix);
-        let what = what.plain("\", which is not a prefix");
+        let what = text!(
+            "{:name} advertises \"{:name}\", which is not a prefix",
+            zone.name,
+            prefix
+        );
         let remedy = "Remove the route, and mend the program that wrote it.".into();
         let mut issue = zone.issue(
             FindingKind::InvalidRow,
@@ -33,8 +33,7 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
         );
         issue.effect = "No zone learns it.".into();
         if ids.len() > 1 {
-            issue.evidence =
-                Text::new().plain(format!("{} of its routes have such a prefix.", ids.len()));
+            issue.evidence = text!("{} of its routes have such a prefix.", ids.len());
         }
         let remove = |id: &_| Command::new("", format!("{IC_SBCTL} destroy Route {}", uuid(*id)));
         issue.commands = ids.iter().take(MAX_MENDED).map(remove).collect();
@@ -78,11 +77,13 @@ pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
     found.dedup_by_key(|(zone, ..)| *zone);
     let of_zones = found.into_iter().map(|(zone, noun, name, value, command)| {
         let zone = NamedZone::new(contents, zone);
-        let what = Text::from(noun).name(name).plain(" of ").name(&zone.name);
-        let what = what
-            .plain(" has \"")
-            .name(value)
-            .plain("\", which is not an address");
+        let what = text!(
+            "{}{:name} of {:name} has \"{:name}\", which is not an address",
+            noun,
+            name,
+            zone.name,
+            value
+        );
         let remedy = "Correct it in that zone.".into();
         let mut issue = zone.issue(
             FindingKind::InvalidRow,
@@ -109,17 +110,16 @@ fn invalid_subnets(contents: &Contents, switch: &str) -> Option<Issue> {
         .filter(|it| parse_subnet(it).is_err());
     let invalid: Vec<Span> = invalid.map(|text| Span::Name(text.to_owned())).collect();
     invalid.first()?;
-    let what = Text::from("The subnet of transit switch ")
-        .name(switch)
-        .plain(" is not valid: ");
+    let what = text!(
+        "The subnet of transit switch {:name} is not valid: ",
+        switch
+    );
     let mut issue = Issue::new(
         FindingKind::InvalidRow,
         Severity::Warning,
         key("invalid-subnet", &[text_key(switch)]),
         list(what, invalid.into_iter(), "words"),
-        Text::from("Correct its ")
-            .code("external_ids:subnet")
-            .plain("."),
+        text!("Correct its `external_ids:subnet`."),
     );
     issue.effect = "Zones that join cannot draw an address from it.".into();
     let line = format!(

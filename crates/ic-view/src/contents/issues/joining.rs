@@ -12,7 +12,7 @@ use super::{MISSING_GRACE, list};
 use crate::contents::Contents;
 use crate::contents::paths::{OneWay, TransitPort};
 use crate::finding::Issue;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity};
 
 /// Returns an issue for each zone that has a gateway, but no port.
@@ -28,9 +28,7 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             ("have", "them")
         };
         let platform = Platform::common(zones.iter().map(|zone| zone.platform));
-        let kube_ovn = Text::from("See in the log of its ")
-            .code("ovn-ic-controller")
-            .plain(" why it makes none.");
+        let kube_ovn = text!("See in the log of its `ovn-ic-controller` why it makes none.");
         let other = match platform {
             Platform::Incus => "Create a remote peer for one of its networks.",
             _ => "Connect one of its routers to a transit switch.",
@@ -39,11 +37,15 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             FindingKind::NoPort,
             Severity::Critical,
             zones_key("no-port", zones, "several"),
-            names(Text::new(), zones).plain(format!(" {has} no port on any transit switch")),
+            text!(
+                "{} {} no port on any transit switch",
+                names(Text::new(), zones),
+                has
+            ),
             platform.remedy(kube_ovn, other.into()),
         );
-        issue.effect = Text::new().plain(format!("No zone reaches {it}."));
-        issue.evidence = Text::new().plain(format!("No row of Port_Binding belongs to {it}."));
+        issue.effect = text!("No zone reaches {}.", it);
+        issue.evidence = text!("No row of Port_Binding belongs to {}.", it);
         issue.commands = commands(contents, &zones[0], switch, free);
         issue
     })
@@ -69,22 +71,25 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
         } else {
             " share"
         };
-        let what = names(Text::new(), zones)
-            .plain(shares)
-            .plain(" no transit switch with ");
+        let what = text!(
+            "{}{} no transit switch with ",
+            names(Text::new(), zones),
+            shares
+        );
         let what = match &hosts[..] {
-            [host] => what.name(&host.name),
-            _ => what.plain("other zones"),
+            [host] => text!("{}{:name}", what, host.name),
+            _ => text!("{}other zones", what),
         };
-        let connect = Text::from("Connect its router to ").name(switch).plain(".");
+        let connect = text!("Connect its router to {:name}.", switch);
         let remedy = match zone.platform {
             Platform::Incus => {
-                Text::from("Give the peered networks the same project and name, or set ")
-                    .code("ovn.transit.pattern")
-                    .plain(" of the integration, and peer again.")
+                text!(
+                    "Give the peered networks the same project and name, or set \
+                     `ovn.transit.pattern` of the integration, and peer again."
+                )
             }
             platform => platform.remedy(
-                mend::rejoin_remedy(Text::new().name(&zone.name), "with a port on each switch"),
+                mend::rejoin_remedy(text!("{:name}", zone.name), "with a port on each switch"),
                 connect,
             ),
         };
@@ -99,9 +104,9 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             .routed(zone.id)
             .map(|it| Span::Name(it.switch.clone()))
             .collect();
-        let evidence = Text::new().name(&zone.name).plain(" is the only zone on ");
-        issue.evidence = list(evidence, own.into_iter(), "switches").plain(".");
-        issue.effect = Text::from("No zone reaches ").name(&zone.name).plain(".");
+        let evidence = text!("{:name} is the only zone on ", zone.name);
+        issue.evidence = text!("{}.", list(evidence, own.into_iter(), "switches"));
+        issue.effect = text!("No zone reaches {:name}.", zone.name);
         issue.commands = match zone.platform {
             Platform::Incus => vec![zone.command("incus network integration list")],
             platform => platform.commands(
@@ -204,22 +209,38 @@ fn connect_commands(
 /// Returns an issue for each spoke that its hub leads other spokes to, but not back.
 pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
     let issues = contents.one_ways().into_iter().map(|way| {
-        let OneWay { hub, spoke, other, subnet } = way;
+        let OneWay {
+            hub,
+            spoke,
+            other,
+            subnet,
+        } = way;
         let [hub, spoke, other] = [hub, spoke, other].map(|id| NamedZone::new(contents, id));
-        let what = Text::new().name(&spoke.name).plain(" has no way back to ").address(subnet.to_string());
-        let remedy = Text::from("Give the router of ")
-            .name(&hub.name)
-            .plain(" a static route to that subnet, which it then advertises.");
-        let what = what.plain(" of ").name(&other.name);
-        let mut issue = spoke.issue(FindingKind::NoPath, Severity::Critical, "way-back", what, remedy);
-        issue.evidence = Text::new()
-            .name(&hub.name)
-            .plain(" leads ")
-            .name(&other.name)
-            .plain(" to it by a static route, and advertises none for the other direction. Routes that were set by hand are not seen.");
+        let what = text!("{:name} has no way back to {:address}", spoke.name, subnet);
+        let remedy = text!(
+            "Give the router of {:name} a static route to that subnet, which it then advertises.",
+            hub.name
+        );
+        let what = text!("{} of {:name}", what, other.name);
+        let mut issue = spoke.issue(
+            FindingKind::NoPath,
+            Severity::Critical,
+            "way-back",
+            what,
+            remedy,
+        );
+        issue.evidence = text!(
+            "{:name} leads {:name} to it by a static route, and advertises none for the other \
+             direction. Routes that were set by hand are not seen.",
+            hub.name,
+            other.name
+        );
         issue.effect = "Packets arrive, and their replies are lost.".into();
         let topology = &contents.topology;
-        let routes = contents.routes.connected_at(subnet).filter(|it| it.zone == other.id);
+        let routes = contents
+            .routes
+            .connected_at(subnet)
+            .filter(|it| it.zone == other.id);
         let lines = routes.filter_map(|route| {
             let port = topology.routed_on(hub.id, &route.entrance.switch).first()?;
             let (router, hop) = (mend::router(Some(port)), route.entrance.next_hop.ip()?);

@@ -8,7 +8,7 @@ use ovsdb_util::text::shell_word;
 
 use super::named_zones::NamedZone;
 use crate::contents::paths::{Clash, Topology, TransitPort};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::Command;
 
 /// Maximum number of zones or ports that an issue has commands for.
@@ -56,13 +56,11 @@ pub fn quoted(address: &IpNet) -> String {
 
 /// Returns how Kube-OVN makes the ports of a zone again. It removes the zone's rows by itself.
 pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
-    Text::from("Let ")
-        .append(who)
-        .plain(" join again, ")
-        .append(purpose.into())
-        .plain(": turn ")
-        .code("enable-ic")
-        .plain(" off there, then on.")
+    text!(
+        "Let {} join again, {}: turn `enable-ic` off there, then on.",
+        who,
+        purpose.into()
+    )
 }
 
 /// Returns the commands for [`rejoin_remedy`].

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use super::Contents;
 use crate::finding::{Issue, key};
 use crate::input::RowId;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::Subject;
 
 /// Maximum number of issues of a kind. One more tells how many others there are.
@@ -106,13 +106,13 @@ fn list(mut text: Text, items: impl ExactSizeIterator<Item = Span>, noun: &str) 
     let named = if count > 3 { 2 } else { count };
     for (i, item) in items.take(named).enumerate() {
         if i > 0 {
-            text = text.plain(if i + 1 == count { " and " } else { ", " });
+            text = text!("{}{}", text, if i + 1 == count { " and " } else { ", " });
         }
         text.0.push(item);
     }
     match count - named {
         0 => text,
-        more => text.plain(format!(" and {more} more {noun}")),
+        more => text!("{} and {} more {}", text, more, noun),
     }
 }
 

@@ -12,7 +12,7 @@ use crate::contents::Contents;
 use crate::contents::paths::{Stray, TransitPort};
 use crate::finding::Issue;
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::text;
 use crate::view::{Command, FindingKind, Severity, Subject};
 
 /// Returns an issue for each zone with such ports.
@@ -83,30 +83,30 @@ fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
         all.find(|it| it.addr().is_ipv6() == is_ipv6)
             .map(IpNet::to_string)
     };
-    let what = Text::new().name(&zone.name);
+    let what = text!("{:name}", zone.name);
     let what = match address(port) {
-        Some(address) => what
-            .plain(" has ")
-            .address(address)
-            .plain(" on ")
-            .name(&port.switch)
-            .plain(", outside the network of "),
-        None => what
-            .plain(" has no address on ")
-            .name(&port.switch)
-            .plain(" in the network of "),
+        Some(address) => text!(
+            "{} has {:address} on {:name}, outside the network of ",
+            what,
+            address,
+            port.switch
+        ),
+        None => text!(
+            "{} has no address on {:name} in the network of ",
+            what,
+            port.switch
+        ),
     };
     let has_address = port.addresses.ips().next().is_some();
     let plain = match has_address {
-        true => Text::from("Give its router port an address in ")
-            .address(network.to_string())
-            .plain("."),
-        false => Text::from("See whether its router is enabled, and has the port that ")
-            .code("options:router-port")
-            .plain(" names."),
+        true => text!("Give its router port an address in {:address}.", network),
+        false => text!(
+            "See whether its router is enabled, and has the port that `options:router-port` \
+             names."
+        ),
     };
     let kube_ovn = mend::rejoin_remedy(
-        Text::new().name(&zone.name),
+        text!("{:name}", zone.name),
         "with an address in the switch's subnet",
     );
     let remedy = zone.platform.remedy(kube_ovn, plain);
@@ -114,21 +114,21 @@ fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
         FindingKind::NoPath,
         Severity::Critical,
         "network",
-        what.name(&other_zone),
+        text!("{}{:name}", what, other_zone),
         remedy,
     );
-    issue.evidence = Text::from("Port ")
-        .name(&other.name)
-        .plain(" has ")
-        .address(address(other).unwrap_or_else(|| network.to_string()))
-        .plain(". A router only uses a next hop within a network of its own port.");
-    issue.effect = Text::new()
-        .name(&zone.name)
-        .plain(" and ")
-        .name(other_zone)
-        .plain(" do not reach each other over ")
-        .name(&port.switch)
-        .plain(".");
+    issue.evidence = text!(
+        "Port {:name} has {:address}. \
+         A router only uses a next hop within a network of its own port.",
+        other.name,
+        address(other).unwrap_or_else(|| network.to_string())
+    );
+    issue.effect = text!(
+        "{:name} and {:name} do not reach each other over {:name}.",
+        zone.name,
+        other_zone,
+        port.switch
+    );
     issue.grace = MISSING_GRACE;
     issue
 }

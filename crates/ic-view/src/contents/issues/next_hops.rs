@@ -14,7 +14,7 @@ use crate::contents::routes::Entrance;
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument};
 use crate::input::RowId;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity};
 
 /// Returns an issue for each zone with such routes.
@@ -68,11 +68,12 @@ fn unknown<'a>(
     let addresses = addresses
         .into_iter()
         .map(|it| Span::Address(it.to_string()));
-    let what = Text::from("Routes of ").name(&zone.name).plain(" lead to ");
-    let what = list(what, addresses, "addresses").plain(", which none of its ports has");
-    let remedy = Text::from("See whether its ")
-        .code("ovn-ic")
-        .plain(" runs: it replaces such routes.");
+    let what = text!("Routes of {:name} lead to ", zone.name);
+    let what = text!(
+        "{}, which none of its ports has",
+        list(what, addresses, "addresses")
+    );
+    let remedy = text!("See whether its `ovn-ic` runs: it replaces such routes.");
     let mut issue = zone.issue(
         FindingKind::UnknownNextHop,
         Severity::Critical,
@@ -87,7 +88,7 @@ fn unknown<'a>(
     if !left.is_empty() {
         let names = left.iter().map(|name| Span::Name((*name).to_owned()));
         let remedy = list(Text::from("Remove its routes on "), names, "switches");
-        issue.remedy = remedy.plain(", where it has no port any more.");
+        issue.remedy = text!("{}, where it has no port any more.", remedy);
         let remove = |switch: &&str| {
             let (zone, switch) = (uuid(zone.id), column_argument("transit_switch", switch));
             let find = format!(
@@ -108,17 +109,15 @@ fn without_ipv6(
     added: &mut AddedAddresses,
 ) -> Issue {
     let names = switches.iter().map(|name| Span::Name((*name).to_owned()));
-    let what = Text::new()
-        .name(&zone.name)
-        .plain(" has IPv6 subnets, but no IPv6 address on ");
+    let what = text!(
+        "{:name} has IPv6 subnets, but no IPv6 address on ",
+        zone.name
+    );
     let remedy = zone.platform.remedy(
-        Text::from("Add an IPv6 network to the ")
-            .code("subnet")
-            .plain(" of the switch. ")
-            .append(mend::rejoin_remedy(
-                "each zone".into(),
-                "with an address in it",
-            )),
+        text!(
+            "Add an IPv6 network to the `subnet` of the switch. {}",
+            mend::rejoin_remedy("each zone".into(), "with an address in it",)
+        ),
         "Give the router ports on that switch IPv6 addresses in one network.".into(),
     );
     let what = list(what, names, "switches");

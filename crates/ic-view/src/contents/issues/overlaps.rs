@@ -10,7 +10,7 @@ use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
 use crate::contents::routes::{Origin, Route};
 use crate::finding::Issue;
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 
 /// Maximum number of subnets that an issue marks. Each zone has at least one.
@@ -104,21 +104,19 @@ impl<'a> Inner<'a> {
         let changes_outer = zones.len() > 2 && static_route.is_none();
         let changed = if changes_outer { outer_zone } else { zone };
         let remedy = match static_route {
-            Some(_) => Text::from("Remove the static route of ")
-                .name(&changed.name)
-                .plain(" to ")
-                .address(network.to_string())
-                .plain("."),
+            Some(_) => text!(
+                "Remove the static route of {:name} to {:address}.",
+                changed.name,
+                network
+            ),
             // OVN's filter also matches all prefixes within, so the zone would learn none of the others' subnets.
-            None if changes_outer && changed.platform != Platform::KubeOvn => Text::from("Give ")
-                .name(&changed.name)
-                .plain(" a smaller subnet in the place of ")
-                .address(outer.to_string())
-                .plain("."),
+            None if changes_outer && changed.platform != Platform::KubeOvn => text!(
+                "Give {:name} a smaller subnet in the place of {:address}.",
+                changed.name,
+                outer
+            ),
             None => hide_subnet(
-                Text::from("Give ")
-                    .name(&changed.name)
-                    .plain(" another subnet, or "),
+                text!("Give {:name} another subnet, or ", changed.name),
                 changed.platform,
                 "this one",
             ),
@@ -127,32 +125,28 @@ impl<'a> Inner<'a> {
             FindingKind::SubnetOverlap,
             Severity::Critical,
             String::new(),
-            names(Text::from("Subnets of "), zones).plain(" overlap"),
+            text!("{} overlap", names(Text::from("Subnets of "), zones)),
             remedy,
         );
-        issue.evidence = Text::new()
-            .address(network.to_string())
-            .plain(" of ")
-            .name(&zone.name)
-            .plain(" lies within ")
-            .address(outer.to_string())
-            .plain(" of ")
-            .name(&outer_zone.name)
-            .plain(", and the longer prefix wins.");
+        issue.evidence = text!(
+            "{:address} of {:name} lies within {:address} of {:name}, and the longer prefix \
+             wins.",
+            network,
+            zone.name,
+            outer,
+            outer_zone.name
+        );
         issue.evidence = match zones.len().saturating_sub(2) {
             0 => issue.evidence,
-            1 => issue.evidence.plain(" 1 more zone has a subnet there."),
-            more => issue
-                .evidence
-                .plain(format!(" {more} more zones have subnets there.")),
+            1 => text!("{} 1 more zone has a subnet there.", issue.evidence),
+            more => text!("{} {} more zones have subnets there.", issue.evidence, more),
         };
-        issue.effect = Text::from("Traffic to ")
-            .address(network.to_string())
-            .plain(" is sent to ")
-            .name(&zone.name)
-            .plain(", even from ")
-            .name(&outer_zone.name)
-            .plain("’s own subnets.");
+        issue.effect = text!(
+            "Traffic to {:address} is sent to {:name}, even from {:name}’s own subnets.",
+            network,
+            zone.name,
+            outer_zone.name
+        );
         issue.commands = match static_route {
             Some(route) => {
                 let port = contents
@@ -186,7 +180,11 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
     } else {
         " advertise "
     };
-    let what = list(names(Text::new(), zones).plain(advertise), shown, "subnets");
+    let what = list(
+        text!("{}{}", names(Text::new(), zones), advertise),
+        shown,
+        "subnets",
+    );
     let remedy = Text::from(if is_pair {
         "Give one of them another subnet, or "
     } else {
@@ -210,11 +208,11 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
         "All routes have the same prefix, so zones that learn them use them in equal parts (ECMP)."
     });
     issue.effect = match zones {
-        [a, b] if has_others => Text::from("Other zones send half of the connections to ")
-            .name(&a.name)
-            .plain(" and half to ")
-            .name(&b.name)
-            .plain("."),
+        [a, b] if has_others => text!(
+            "Other zones send half of the connections to {:name} and half to {:name}.",
+            a.name,
+            b.name
+        ),
         _ if has_others => Text::from("Other zones spread the connections over all of them."),
         _ => Text::from("They do not reach each other there."),
     };
@@ -241,18 +239,14 @@ fn static_route<'a>(
 
 /// Appends how a zone does not advertise a subnet.
 fn hide_subnet(text: Text, platform: Platform, subnet: &str) -> Text {
-    let kube_ovn = Text::from("set ")
-        .code("disableInterConnection: true")
-        .plain(format!(" on {subnet}"));
-    let other = Text::new()
-        .plain(format!("exclude {subnet} with "))
-        .code("ic-route-blacklist");
+    let kube_ovn = text!("set `disableInterConnection: true` on {}", subnet);
+    let other = text!("exclude {} with `ic-route-blacklist`", subnet);
     let hide = match platform {
         Platform::KubeOvn => kube_ovn,
         Platform::Incus | Platform::Ovn => other,
-        Platform::Unknown => other.plain(" (with Kube-OVN: ").append(kube_ovn).plain(")"),
+        Platform::Unknown => text!("{} (with Kube-OVN: {})", other, kube_ovn),
     };
-    text.append(hide).plain(".")
+    text!("{}{}.", text, hide)
 }
 
 /// Returns the commands after which a zone does not advertise its subnets that take part.

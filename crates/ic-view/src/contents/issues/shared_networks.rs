@@ -13,7 +13,7 @@ use crate::contents::Contents;
 use crate::contents::paths::{Topology, TransitPort};
 use crate::finding::{Issue, key};
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity};
 
 /// Maximum number of a switch's zones whose addresses are tried for each port.
@@ -92,16 +92,18 @@ fn wrong_exit<'a>(topology: &'a Topology, port: &TransitPort) -> Option<(&'a Tra
 
 fn issue(contents: &Contents, switch: &str, renumbering: &Renumbering) -> Issue {
     let zones = NamedZone::sorted(contents, renumbering.zones.iter().copied());
-    let what = names(Text::new(), &zones)
-        .plain(if zones.len() == 1 { " has " } else { " have " })
-        .address(renumbering.network.to_string())
-        .plain(" on both ")
-        .name(renumbering.other)
-        .plain(" and ")
-        .name(switch);
-    let remedy = Text::from("Give the ports on ")
-        .name(switch)
-        .plain(" addresses in another network.");
+    let what = text!(
+        "{}{}{:address} on both {:name} and {:name}",
+        names(Text::new(), &zones),
+        if zones.len() == 1 { " has " } else { " have " },
+        renumbering.network,
+        renumbering.other,
+        switch
+    );
+    let remedy = text!(
+        "Give the ports on {:name} addresses in another network.",
+        switch
+    );
     let key = key("network-twice", &[text_key(switch)]);
     let mut issue = Issue::new(FindingKind::NoPath, Severity::Critical, key, what, remedy);
     issue.evidence =

@@ -5,7 +5,7 @@ use super::mend::MAX_MENDED;
 use super::named_zones::text_key;
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument, key, shell_argument};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
@@ -38,9 +38,7 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
         FindingKind::SwitchMismatch,
         Severity::Critical,
         key("datapaths", &[text_key(name)]),
-        Text::from("Transit switch ")
-            .name(name)
-            .plain(" has several tunnel keys"),
+        text!("Transit switch {:name} has several tunnel keys", name),
         Text::from("Remove all of its datapaths but one."),
     );
     issue.evidence = "Several rows of Datapath_Binding belong to it.".into();
@@ -54,9 +52,8 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
 }
 
 fn without_datapath(name: &str) -> Issue {
-    let remedy = Text::from("See whether the ")
-        .code("ovn-ic")
-        .plain(" of any zone is connected: each of them creates it.");
+    let remedy =
+        text!("See whether the `ovn-ic` of any zone is connected: each of them creates it.");
     let mut issue = issue("switch", name, "southbound", Severity::Critical, remedy);
     issue.evidence = "No row of Datapath_Binding belongs to it.".into();
     issue.effect = "No zone can use it.".into();
@@ -65,9 +62,10 @@ fn without_datapath(name: &str) -> Issue {
 }
 
 fn router_without_datapath(name: &str) -> Issue {
-    let remedy = Text::from("Upgrade the ")
-        .code("ovn-ic")
-        .plain(" of all zones: older ones do not know transit routers, and remove them.");
+    let remedy = text!(
+        "Upgrade the `ovn-ic` of all zones: \
+         older ones do not know transit routers, and remove them."
+    );
     let mut issue = issue("router", name, "southbound", Severity::Critical, remedy);
     issue.evidence = "No row of Datapath_Binding belongs to it.".into();
     issue.effect = "No zone can use it.".into();
@@ -76,9 +74,10 @@ fn router_without_datapath(name: &str) -> Issue {
 
 fn without_switch(name: &str, ports: usize) -> Issue {
     if ports == 0 {
-        let remedy = Text::from("See whether the ")
-            .code("ovn-ic")
-            .plain(" of any zone is connected: each of them removes what is left of it.");
+        let remedy = text!(
+            "See whether the `ovn-ic` of any zone is connected: \
+             each of them removes what is left of it."
+        );
         let mut issue = issue("switch", name, "northbound", Severity::Warning, remedy);
         issue.evidence = "It has a row of Datapath_Binding.".into();
         issue.commands = vec![command("ovn-ic-db zone list".to_owned())];
@@ -94,7 +93,7 @@ fn without_switch(name: &str, ports: usize) -> Issue {
     );
     issue.evidence = match ports {
         1 => "It has 1 row of Port_Binding.".into(),
-        _ => Text::new().plain(format!("It has {ports} rows of Port_Binding.")),
+        _ => text!("It has {} rows of Port_Binding.", ports),
     };
     issue.effect = "Zones do not use it any more.".into();
     let condition = column_argument("transit_switch", name);
@@ -108,10 +107,12 @@ fn without_switch(name: &str, ports: usize) -> Issue {
 }
 
 fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {
-    let what = Text::from("Transit ")
-        .plain(format!("{kind} "))
-        .name(name)
-        .plain(format!(" is missing in the {database} database"));
+    let what = text!(
+        "Transit {} {:name} is missing in the {} database",
+        kind,
+        name,
+        database
+    );
     let key = key(kind, &[text_key(name)]);
     let mut issue = Issue::new(FindingKind::SwitchMismatch, severity, key, what, remedy);
     issue.subjects = vec![Subject::Switch(name.to_owned())];

@@ -11,7 +11,7 @@ use crate::contents::paths::{Clash, MAX_VXLAN_KEY, TunnelMismatch, VXLAN};
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, key};
 use crate::input::{Row, RowId};
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each tunnel key that several transit switches have.
@@ -22,11 +22,14 @@ pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
         .filter_map(|(tunnel_key, ids)| {
             let datapaths: Vec<Span> = ids.iter().map(|id| datapath(contents, *id)).collect();
             let last = ids.last()?;
-            let what = list(Text::new(), datapaths.iter().cloned(), "switches")
-                .plain(" have the same tunnel key");
-            let remedy = Text::from("Remove the datapath of one of them: an ")
-                .code("ovn-ic")
-                .plain(" creates it again, with another key.");
+            let what = text!(
+                "{} have the same tunnel key",
+                list(Text::new(), datapaths.iter().cloned(), "switches")
+            );
+            let remedy = text!(
+                "Remove the datapath of one of them: \
+                 an `ovn-ic` creates it again, with another key."
+            );
             let mut issue = Issue::new(
                 FindingKind::TunnelKeyTwice,
                 Severity::Critical,
@@ -73,15 +76,22 @@ pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
             FindingKind::TunnelAddressTwice,
             Severity::Critical,
             zones_key("tunnel-address", &zones, first),
-            names(Text::from("Gateways of "), &zones).plain(" have the same tunnel address"),
-            Text::from("Give the nodes different addresses, or set another ")
-                .code("ovn-encap-ip")
-                .plain(" on one of them."),
+            text!(
+                "{} have the same tunnel address",
+                names(Text::from("Gateways of "), &zones)
+            ),
+            text!(
+                "Give the nodes different addresses, or set another `ovn-encap-ip` on one of \
+                 them."
+            ),
         );
         let addresses = addresses
             .iter()
             .map(|address| Span::Address(address.to_string()));
-        issue.evidence = list(Text::from("They have "), addresses, "addresses").plain(".");
+        issue.evidence = text!(
+            "{}.",
+            list(Text::from("They have "), addresses, "addresses")
+        );
         issue.effect = "Traffic to one of them can arrive at the other.".into();
         let gateways = contents.topology.gateways.values();
         let gateways =
@@ -112,10 +122,12 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
                 FindingKind::TunnelKeyTwice,
                 Severity::Critical,
                 key("port-key", &[text_key(&format!("{switch} {number}"))]),
-                list(Text::from("Ports "), shown, "ports").plain(format!(" have the same {clash}")),
-                Text::from("Remove one of them: its ")
-                    .code("ovn-ic")
-                    .plain(" creates it again, with another key."),
+                text!(
+                    "{} have the same {}",
+                    list(Text::from("Ports "), shown, "ports"),
+                    clash.to_string()
+                ),
+                text!("Remove one of them: its `ovn-ic` creates it again, with another key."),
             );
             issue.effect = "Traffic to one of them can arrive at the other.".into();
             let line = format!("{IC_SBCTL} destroy Port_Binding {}", uuid(ports.last()?.id));
@@ -183,24 +195,24 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
         long_key,
     } = mismatch;
     let other_zone = contents.zone_name(other.zone);
-    let what = gateway
-        .tunnels_text()
-        .plain(", so ")
-        .name(&zone.name)
-        .plain(" has no tunnel to ");
+    let what = text!(
+        "{}, so {:name} has no tunnel to ",
+        gateway.tunnels_text(),
+        zone.name
+    );
     let remedy = match wanted_type(mismatch) {
-        Some(kind) => Text::from("Change the tunnel type of ")
-            .name(&zone.name)
-            .plain(" to ")
-            .name(kind)
-            .plain("."),
-        None => Text::from("Give ")
-            .name(&gateway.host)
-            .plain(" a tunnel address that ")
-            .name(&other.host)
-            .plain(" reaches, of the same family as its own."),
+        Some(kind) => text!(
+            "Change the tunnel type of {:name} to {:name}.",
+            zone.name,
+            kind
+        ),
+        None => text!(
+            "Give {:name} a tunnel address that {:name} reaches, of the same family as its own.",
+            gateway.host,
+            other.host
+        ),
     };
-    let what = Text::from("Gateway ").append(what).name(&other_zone);
+    let what = text!("Gateway {}{:name}", what, other_zone);
     let mut issue = zone.issue(
         FindingKind::TunnelMismatch,
         Severity::Critical,
@@ -209,23 +221,25 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
         remedy,
     );
     issue.evidence = match long_key {
-        None => other
-            .tunnels_text()
-            .plain(". Both ends of a tunnel need the same type and address family."),
-        Some((switch, key)) => Text::new()
-            .name(switch)
-            .plain(format!(
-                " has the tunnel key {key}, and {VXLAN} carries keys up to {MAX_VXLAN_KEY}. "
-            ))
-            .plain("If all zones have OVN 25.03 or newer, ")
-            .code("options:vxlan_mode=true")
-            .plain(" in IC_NB_Global makes the keys small enough."),
+        None => text!(
+            "{}. Both ends of a tunnel need the same type and address family.",
+            other.tunnels_text()
+        ),
+        Some((switch, key)) => text!(
+            "{:name} has the tunnel key {}, and {} carries keys up to {}. \
+             If all zones have OVN 25.03 or newer, `options:vxlan_mode=true` in IC_NB_Global \
+             makes the keys small enough.",
+            switch,
+            key,
+            VXLAN,
+            MAX_VXLAN_KEY
+        ),
     };
-    issue.effect = Text::new()
-        .name(&zone.name)
-        .plain(" and ")
-        .name(other_zone)
-        .plain(" do not reach each other.");
+    issue.effect = text!(
+        "{:name} and {:name} do not reach each other.",
+        zone.name,
+        other_zone
+    );
     issue.grace = CONFLICT_GRACE;
     issue
 }

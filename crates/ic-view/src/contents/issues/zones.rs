@@ -10,7 +10,7 @@ use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
-use crate::text::{Span, Text};
+use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
@@ -21,41 +21,43 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
     let zones = find(contents, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
-            Text::from("Name one of its nodes in ")
-                .code("gw-nodes")
-                .plain(", in its ConfigMap ")
-                .code("ovn-ic-config")
-                .plain("."),
-            Text::from("Set ")
-                .code("ovn-is-interconn=true")
-                .plain(" on the chassis of its router port."),
+            text!("Name one of its nodes in `gw-nodes`, in its ConfigMap `ovn-ic-config`."),
+            text!("Set `ovn-is-interconn=true` on the chassis of its router port."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
         let mut issue = Issue::new(
             FindingKind::NoGateway,
             Severity::Critical,
             zones_key("no-gateway", zones, "several"),
-            names(Text::new(), zones).plain(format!("{has} no gateway")),
+            text!("{}{} no gateway", names(Text::new(), zones), has),
             remedy,
         );
         if let [zone] = zones {
             let (switches, subnets) = ports_and_subnets(contents, zone);
-            issue.effect = Text::from("No zone reaches ").name(&zone.name);
-            issue.effect = issue.effect.plain(match subnets {
-                0 => ".",
-                1 => ", though all learn its subnet.",
-                _ => ", though all learn its subnets.",
-            });
+            issue.effect = text!("No zone reaches {:name}", zone.name);
+            issue.effect = text!(
+                "{}{}",
+                issue.effect,
+                match subnets {
+                    0 => ".",
+                    1 => ", though all learn its subnet.",
+                    _ => ", though all learn its subnets.",
+                }
+            );
             issue.evidence = match switches.len() {
                 0 => Text::from("It is registered, and has neither a gateway nor a port."),
-                1 => list(Text::from("Its port on "), switches.into_iter(), "switches")
-                    .plain(" is bound to no gateway, so there is no tunnel to it."),
-                _ => list(
-                    Text::from("Its ports on "),
-                    switches.into_iter(),
-                    "switches",
-                )
-                .plain(" are bound to no gateway, so there is no tunnel to them."),
+                1 => text!(
+                    "{} is bound to no gateway, so there is no tunnel to it.",
+                    list(Text::from("Its port on "), switches.into_iter(), "switches")
+                ),
+                _ => text!(
+                    "{} are bound to no gateway, so there is no tunnel to them.",
+                    list(
+                        Text::from("Its ports on "),
+                        switches.into_iter(),
+                        "switches",
+                    )
+                ),
             };
         } else {
             issue.effect = "No zone reaches them.".into();
@@ -105,20 +107,14 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
             ("advertise", "them")
         };
         let remedy = platform(zones).remedy(
-            Text::from("Set ")
-                .code("auto-route: \"true\"")
-                .plain(" in its ConfigMap ")
-                .code("ovn-ic-config")
-                .plain("."),
-            Text::from("Set ")
-                .code("ic-route-adv=true")
-                .plain(" there, and see whether a filter excludes its subnets."),
+            text!("Set `auto-route: \"true\"` in its ConfigMap `ovn-ic-config`."),
+            text!("Set `ic-route-adv=true` there, and see whether a filter excludes its subnets."),
         );
         let mut issue = Issue::new(
             FindingKind::NoSubnet,
             Severity::Critical,
             zones_key("no-subnet", zones, "several"),
-            names(Text::new(), zones).plain(format!(" {advertise} no subnet")),
+            text!("{} {} no subnet", names(Text::new(), zones), advertise),
             remedy,
         );
         issue.effect =
@@ -160,7 +156,7 @@ pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
     let zones = find(contents, |id, _| silent_port(id).is_some());
     let issues = zones.iter().filter_map(|zone| {
         let port = silent_port(zone.id)?;
-        let what = Text::new().name(&zone.name).plain(" advertises no subnet on ").name(&port.switch);
+        let what = text!("{:name} advertises no subnet on {:name}", zone.name, port.switch);
         let remedy = "See whether its router on that switch has subnets, and whether a filter excludes them.";
         let mut issue = zone.issue(FindingKind::NoSubnet, Severity::Warning, "silent-router", what, remedy.into());
         issue.effect = "No zone learns a route to the subnets of that router.".into();
@@ -186,10 +182,11 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
             FindingKind::OvnIcTooOld,
             Severity::Warning,
             zones_key("old-routes", zones, "several"),
-            names(Text::from("The ovn-ic of "), zones).plain(" may be too old for other zones"),
-            Text::from("Upgrade it, or add ")
-                .code("external_ids:lr-id")
-                .plain(" to its routes."),
+            text!(
+                "{} may be too old for other zones",
+                names(Text::from("The ovn-ic of "), zones)
+            ),
+            text!("Upgrade it, or add `external_ids:lr-id` to its routes."),
         );
         issue.effect = "Zones with OVN 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
         issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
@@ -259,9 +256,10 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
         if !rows.routes.is_empty() {
             issue.effect = "Other zones may learn its routes all the same.".into();
         }
-        issue.evidence = Text::from("No row of Availability_Zone has the UUID ")
-            .code(uuid(*id))
-            .plain(".");
+        issue.evidence = text!(
+            "No row of Availability_Zone has the UUID {:code}.",
+            uuid(*id)
+        );
         let tables = tables.iter().filter(|(_, count)| *count > 0);
         issue.commands = tables
             .map(|(table, _)| Command {

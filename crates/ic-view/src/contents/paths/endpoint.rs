@@ -6,7 +6,7 @@ use ipnet::IpNet;
 
 use crate::contents::{Contents, parse_subnet};
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Text, text};
 
 /// Where a trace begins or ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,12 +74,13 @@ impl Contents {
         if let (Some((_, zone)), None) = (zones.next(), zones.next()) {
             return Ok(Endpoint::Zone(*zone));
         }
-        let text = Text::from("\"")
-            .name(text)
-            .plain("\" is not an address, a subnet or the name of a zone");
+        let text = text!(
+            "\"{:name}\" is not an address, a subnet or the name of a zone",
+            text
+        );
         Err(match why.ends_with("prefix length") {
-            true => text.plain(": its prefix length is not valid."),
-            false => text.plain("."),
+            true => text!("{}: its prefix length is not valid.", text),
+            false => text!("{}.", text),
         })
     }
 }

@@ -6,7 +6,7 @@ use super::walk::{Fault, Step};
 use super::wording::network_text;
 use crate::contents::Contents;
 use crate::contents::routes::Origin;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::unseen::{self, TunnelEnds};
 use crate::view::{Check, Leg, Link, LinkKind, Platform};
 
@@ -27,30 +27,29 @@ impl Contents {
         add(LinkKind::Route, false, route_text(step));
         if let Some(to) = step.to.filter(|_| broken != Some(LinkKind::Route)) {
             if broken != Some(LinkKind::Switch) {
-                let text = Text::new()
-                    .name(&entrance.switch)
-                    .plain(", from port ")
-                    .name(&step.from.name);
+                let text = text!(
+                    "{:name}, from port {:name}",
+                    entrance.switch,
+                    step.from.name
+                );
                 add(
                     LinkKind::Switch,
                     false,
-                    text.plain(" to port ").name(&to.name),
+                    text!("{} to port {:name}", text, to.name),
                 );
             }
             if let Some(tunnel) = self.tunnel(step).filter(|_| broken.is_none()) {
-                let text = Text::new()
-                    .name(tunnel.kind)
-                    .plain(", ")
-                    .name(tunnel.from.0)
-                    .plain(" ");
-                let text = text
-                    .address(tunnel.from.1.to_string())
-                    .plain(" to ")
-                    .name(tunnel.to.0);
+                let text = text!(
+                    "{:name}, {:name} {:address} to {:name}",
+                    tunnel.kind,
+                    tunnel.from.0,
+                    tunnel.from.1,
+                    tunnel.to.0
+                );
                 add(
                     LinkKind::Tunnel,
                     false,
-                    text.plain(" ").address(tunnel.to.1.to_string()),
+                    text!("{} {:address}", text, tunnel.to.1),
                 );
             }
         }
@@ -102,9 +101,9 @@ impl Contents {
     /// Returns a missing link as the end of the headline, and as a line of its own.
     pub(super) fn fault_texts(&self, step: &Step, fault: Fault) -> (Text, Text) {
         let (from, to) = (self.zone_text(step.from.zone), self.zone_text(step.zone));
-        let hop = || Text::new().address(step.entrance.next_hop.to_string());
-        let switch = || Text::new().name(&step.entrance.switch);
-        let port = |port: &TransitPort| Text::from("port ").name(&port.name);
+        let hop = || text!("{:address}", step.entrance.next_hop);
+        let switch = || text!("{:name}", step.entrance.switch);
+        let port = |port: &TransitPort| text!("port {:name}", port.name);
         match fault {
             Fault::Overlap {
                 zone,
@@ -114,51 +113,40 @@ impl Contents {
             } => {
                 let mut zones = [zone, owner];
                 zones.sort_by_key(|zone| crate::contents::OrderedName(self.zone_name(*zone)));
-                let both = self
-                    .zone_text(zones[0])
-                    .plain(" and ")
-                    .append(self.zone_text(zones[1]));
+                let both = text!(
+                    "{} and {}",
+                    self.zone_text(zones[0]),
+                    self.zone_text(zones[1])
+                );
                 if inner == outer {
-                    let line = self.zone_text(owner).plain(" advertises it too");
-                    return (
-                        both.plain(" both advertise ").address(inner.to_string()),
-                        line,
-                    );
+                    let line = text!("{} advertises it too", self.zone_text(owner));
+                    return (text!("{} both advertise {:address}", both, inner), line);
                 }
-                let line = network_text(inner)
-                    .plain(" of ")
-                    .append(self.zone_text(zone))
-                    .plain(" lies within ");
-                let line = line
-                    .append(network_text(outer))
-                    .plain(" of ")
-                    .append(self.zone_text(owner));
-                (
-                    Text::from("subnets of ").append(both).plain(" overlap"),
-                    line,
-                )
+                let line = text!(
+                    "{} of {} lies within {} of {}",
+                    network_text(inner),
+                    self.zone_text(zone),
+                    network_text(outer),
+                    self.zone_text(owner)
+                );
+                (text!("subnets of {} overlap", both), line)
             }
             Fault::Table => (
-                Text::from("its routes are in route tables, and ")
-                    .append(from.clone())
-                    .plain(" advertises none in them"),
-                from.plain(" is not seen to use that table: it advertises no route in it"),
+                text!(
+                    "its routes are in route tables, and {} advertises none in them",
+                    from
+                ),
+                text!(
+                    "{} is not seen to use that table: it advertises no route in it",
+                    from
+                ),
             ),
             Fault::Hop(HopFault::Unknown) => (
-                Text::from("the route of ")
-                    .append(to.clone())
-                    .plain(" leads to none of its ports"),
-                Text::from("no port of ")
-                    .append(to)
-                    .plain(" on ")
-                    .append(switch())
-                    .plain(" has ")
-                    .append(hop()),
+                text!("the route of {} leads to none of its ports", to),
+                text!("no port of {} on {} has {}", to, switch(), hop()),
             ),
             Fault::Hop(HopFault::LinkLocal) => (
-                Text::from("the port of ")
-                    .append(to)
-                    .plain(" has no IPv6 address"),
+                text!("the port of {} has no IPv6 address", to),
                 "no zone learns a route with a link-local next hop".into(),
             ),
             Fault::Family | Fault::Network => {
@@ -170,70 +158,70 @@ impl Contents {
                     .map(ToString::to_string)
                     .collect();
                 let line = match own.is_empty() {
-                    true => port(step.from).plain(" has no address"),
-                    false => port(step.from)
-                        .plain(" has ")
-                        .address(own.join(", "))
-                        .plain(", which does not contain ")
-                        .append(hop()),
+                    true => text!("{} has no address", port(step.from)),
+                    false => text!(
+                        "{} has {:address}, which does not contain {}",
+                        port(step.from),
+                        own.join(", "),
+                        hop()
+                    ),
                 };
                 (
-                    Text::from("their ports on ")
-                        .append(switch())
-                        .plain(" are in different networks"),
+                    text!("their ports on {} are in different networks", switch()),
                     line,
                 )
             }
             Fault::Exit(exit) => (
-                Text::from("the router of ")
-                    .append(from)
-                    .plain(" has one network on ")
-                    .append(switch())
-                    .plain(" and ")
-                    .name(&exit.switch),
-                Text::from("packets for ")
-                    .append(hop())
-                    .plain(" may leave through ")
-                    .append(port(exit)),
+                text!(
+                    "the router of {} has one network on {} and {:name}",
+                    from,
+                    switch(),
+                    exit.switch
+                ),
+                text!("packets for {} may leave through {}", hop(), port(exit)),
             ),
             Fault::LongKey(key) => (
-                Text::from("vxlan cannot carry the tunnel key of ").append(switch()),
-                Text::new().plain(format!(
-                    "vxlan carries keys up to {MAX_VXLAN_KEY}, not {key}"
-                )),
+                text!("vxlan cannot carry the tunnel key of {}", switch()),
+                text!("vxlan carries keys up to {}, not {}", MAX_VXLAN_KEY, key),
             ),
             Fault::Clash(clash, own, other) => (
-                Text::from("two ports on ")
-                    .append(switch())
-                    .plain(" have ")
-                    .address(clash.to_string()),
-                port(own)
-                    .plain(" and ")
-                    .append(port(other))
-                    .plain(" both have ")
-                    .address(clash.to_string()),
+                text!(
+                    "two ports on {} have {:address}",
+                    switch(),
+                    clash.to_string()
+                ),
+                text!(
+                    "{} and {} both have {:address}",
+                    port(own),
+                    port(other),
+                    clash.to_string()
+                ),
             ),
             Fault::Switch(fault) => {
-                let line = switch().plain(match fault {
-                    SwitchFault::Deleted => " is missing in the northbound database",
-                    SwitchFault::NoDatapath => " has no datapath",
-                    SwitchFault::SeveralDatapaths => " has several datapaths",
-                    SwitchFault::KeyTwice => " has the tunnel key of another datapath",
-                });
-                (Text::from("transit switch ").append(line.clone()), line)
+                let line = text!(
+                    "{}{}",
+                    switch(),
+                    match fault {
+                        SwitchFault::Deleted => " is missing in the northbound database",
+                        SwitchFault::NoDatapath => " has no datapath",
+                        SwitchFault::SeveralDatapaths => " has several datapaths",
+                        SwitchFault::KeyTwice => " has the tunnel key of another datapath",
+                    }
+                );
+                (text!("transit switch {}", line), line)
             }
             Fault::Gateway(fault, own) => {
-                let bound = port(own).plain(" is bound to ");
+                let bound = text!("{} is bound to ", port(own));
                 let line = match (fault, &own.chassis) {
-                    (GatewayFault::Unknown, Some(chassis)) => bound
-                        .name(chassis)
-                        .plain(", which is not a gateway of its zone"),
-                    _ => bound.plain("no gateway"),
+                    (GatewayFault::Unknown, Some(chassis)) => text!(
+                        "{}{:name}, which is not a gateway of its zone",
+                        bound,
+                        chassis
+                    ),
+                    _ => text!("{}no gateway", bound),
                 };
                 (
-                    Text::from("the port of ")
-                        .append(self.zone_text(own.zone))
-                        .plain(" has no gateway"),
+                    text!("the port of {} has no gateway", self.zone_text(own.zone)),
                     line,
                 )
             }
@@ -242,7 +230,7 @@ impl Contents {
                 let gateways = ports.filter_map(|port| self.topology.gateway(port).ok());
                 let line = gateways
                     .map(|it| it.tunnels_text())
-                    .reduce(|a, b| a.plain(", but ").append(b));
+                    .reduce(|a, b| text!("{}, but {}", a, b));
                 (
                     "their gateways have no tunnel in common".into(),
                     line.unwrap_or_default(),
@@ -256,17 +244,13 @@ impl TransitGateway {
     /// Returns `az1-gw has geneve 192.168.42.145`.
     pub fn tunnels_text(&self) -> Text {
         let tunnels = self.tunnels.iter().take(4);
-        let tunnels = tunnels.map(|(kind, address)| {
-            Text::new()
-                .name(kind)
-                .plain(" ")
-                .address(address.to_string())
-        });
-        let tunnels = tunnels.reduce(|a, b| a.plain(" and ").append(b));
-        Text::new()
-            .name(&self.host)
-            .plain(" has ")
-            .append(tunnels.unwrap_or_else(|| "no tunnel".into()))
+        let tunnels = tunnels.map(|(kind, address)| text!("{:name} {:address}", kind, address));
+        let tunnels = tunnels.reduce(|a, b| text!("{} and {}", a, b));
+        text!(
+            "{:name} has {}",
+            self.host,
+            tunnels.unwrap_or_else(|| "no tunnel".into())
+        )
     }
 }
 
@@ -283,20 +267,17 @@ fn link_of(fault: Fault) -> LinkKind {
 fn route_text(step: &Step) -> Text {
     let hop = step.entrance.next_hop.to_string();
     let Some(origin) = step.origin else {
-        return Text::new().address(hop).plain(" is on the switch itself");
+        return text!("{:address} is on the switch itself", hop);
     };
-    let text = Text::new()
-        .address(step.prefix.to_string())
-        .plain(" via ")
-        .address(hop);
+    let text = text!("{:address} via {:address}", step.prefix, hop);
     let text = match origin {
         Origin::Connected => text,
-        Origin::Static => text.plain(", static"),
-        Origin::Dynamic => text.plain(", dynamic"),
-        Origin::LoadBalancer => text.plain(", load balancer"),
+        Origin::Static => text!("{}, static", text),
+        Origin::Dynamic => text!("{}, dynamic", text),
+        Origin::LoadBalancer => text!("{}, load balancer", text),
     };
     match step.entrance.table.as_str() {
         "" => text,
-        table => text.plain(", in table ").name(table),
+        table => text!("{}, in table {:name}", text, table),
     }
 }

@@ -10,7 +10,7 @@ use crate::contents::Contents;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Trace, Way};
 
 /// Maximum number of legs that a way shows. Those with a missing link go first.
@@ -40,23 +40,24 @@ impl Contents {
     }
 
     pub(super) fn zone_text(&self, zone: RowId) -> Text {
-        Text::new().name(self.zone_name(zone))
+        text!("{:name}", self.zone_name(zone))
     }
 
     pub(super) fn describe_local(&self, from: &End, to: &End, zone: RowId) -> Trace {
         if let Some(end) = [from, to].into_iter().find(|it| it.is_only_static()) {
-            let text = Text::from("The rows lead to ").append(self.zone_text(zone));
-            let text = text
-                .plain(" for both, but no zone advertises ")
-                .append(self.end_text(end));
-            return self.headline(from, to, true, text.plain(" as its own."));
+            let text = text!(
+                "The rows lead to {} for both, but no zone advertises {}",
+                self.zone_text(zone),
+                self.end_text(end)
+            );
+            return self.headline(from, to, true, text!("{} as its own.", text));
         }
-        let text = Text::from("Both are in ").append(self.zone_text(zone));
+        let text = text!("Both are in {}", self.zone_text(zone));
         self.headline(
             from,
             to,
             true,
-            text.plain(": packets between them do not leave that zone."),
+            text!("{}: packets between them do not leave that zone.", text),
         )
     }
 
@@ -66,9 +67,7 @@ impl Contents {
         } else {
             ("from ", from)
         };
-        let text = Text::from("There is no path ")
-            .plain(word)
-            .append(self.end_text(end));
+        let text = text!("There is no path {}{}", word, self.end_text(end));
         let inner = match end.endpoint {
             Endpoint::Network(network) => self.routes.within(network).next(),
             Endpoint::Zone(_) => None,
@@ -77,10 +76,10 @@ impl Contents {
             from,
             to,
             false,
-            text.plain(": no zone advertises a subnet that contains it."),
+            text!("{}: no zone advertises a subnet that contains it.", text),
         );
         trace.remedy = match inner {
-            Some(inner) => Text::from("Trace a part of it, such as ").address(inner.to_string()).plain("."),
+            Some(inner) => text!("Trace a part of it, such as {:address}.", inner),
             None => "See whether its zone advertises routes, and whether it excludes that subnet. Routes that were \
                      set by hand are not seen."
                 .into(),
@@ -98,18 +97,10 @@ impl Contents {
         let Journey { there, back } = journey;
         let source = there.start.zone;
         let goal = self.goal(there, to);
-        let between = Text::from("from ")
-            .append(self.zone_text(source))
-            .plain(" to ")
-            .append(goal.clone());
+        let between = text!("from {} to {}", self.zone_text(source), goal);
         let broken_back = back.iter().find(|it| it.outcome != Outcome::Arrived);
         let (text, broken) = match (there.outcome, broken_back) {
-            (Outcome::Arrived, None) => (
-                Text::from("There is a path ")
-                    .append(between)
-                    .plain(", and back"),
-                None,
-            ),
+            (Outcome::Arrived, None) => (text!("There is a path {}, and back", between), None),
             (Outcome::Arrived, Some(back)) => {
                 let but = if is_partial(back) {
                     ", but a part of the way back is broken: "
@@ -117,31 +108,26 @@ impl Contents {
                     ", but none back: "
                 };
                 (
-                    Text::from("There is a path ").append(between).plain(but),
+                    text!("There is a path {}{}", between, but),
                     Some((back, from)),
                 )
             }
             _ if matches!(there.walk.fault(), Some((_, Fault::Table))) => (
-                Text::from("The rows do not show whether there is a path from ")
-                    .append(self.zone_text(source))
-                    .plain(" to ")
-                    .append(self.end_text(to))
-                    .plain(": "),
+                text!(
+                    "The rows do not show whether there is a path from {} to {}: ",
+                    self.zone_text(source),
+                    self.end_text(to)
+                ),
                 Some((there, to)),
             ),
             _ if is_partial(there) => (
-                Text::from("Only a part of the paths ")
-                    .append(between)
-                    .plain(" works: "),
+                text!("Only a part of the paths {} works: ", between),
                 Some((there, to)),
             ),
-            _ => (
-                Text::from("There is no path ").append(between).plain(": "),
-                Some((there, to)),
-            ),
+            _ => (text!("There is no path {}: ", between), Some((there, to))),
         };
         let reason = broken.map(|(direction, end)| self.reason(direction, end));
-        let text = text.append(reason.unwrap_or_default()).plain(".");
+        let text = text!("{}{}.", text, reason.unwrap_or_default());
         let mut trace = self.headline(from, to, broken.is_none(), text);
         trace.ways.push(self.way(there, to, goal.to_string()));
         trace.ways.extend(
@@ -178,12 +164,12 @@ impl Contents {
             .into_iter()
             .find(|it| trace.has_path && it.is_only_static());
         if let (Some(end), Some(issue)) = (end, unknown_subnets(issues)) {
-            trace.remedy = Text::from("Only a static route covers ")
-                .append(self.end_text(end))
-                .plain(", so it may lie in another zone: ")
-                .append(issue.what.clone())
-                .plain(". ")
-                .append(issue.remedy.clone());
+            trace.remedy = text!(
+                "Only a static route covers {}, so it may lie in another zone: {}. {}",
+                self.end_text(end),
+                issue.what,
+                issue.remedy
+            );
             trace.commands.clone_from(&issue.commands);
             trace.checks.clear();
         }
@@ -205,10 +191,12 @@ impl Contents {
         match zones[..] {
             [] => self.end_text(to),
             [zone] => self.zone_text(zone),
-            [a, b] => self.zone_text(a).plain(" and ").append(self.zone_text(b)),
-            [first, ..] => self
-                .zone_text(first)
-                .plain(format!(" and {} more zones", zones.len() - 1)),
+            [a, b] => text!("{} and {}", self.zone_text(a), self.zone_text(b)),
+            [first, ..] => text!(
+                "{} and {} more zones",
+                self.zone_text(first),
+                zones.len() - 1
+            ),
         }
     }
 
@@ -227,10 +215,7 @@ impl Contents {
                 .iter()
                 .any(|zone| self.entrances(*zone).next().is_some());
             let of_family = if has_others { " of that family" } else { "" };
-            return self
-                .end_text(to)
-                .plain(" advertises no subnet")
-                .plain(of_family);
+            return text!("{} advertises no subnet{}", self.end_text(to), of_family);
         };
         let (start, walk) = (direction.start.zone, &direction.walk);
         let is_near = |zone: &RowId| self.topology.are_neighbors(start, *zone);
@@ -238,23 +223,24 @@ impl Contents {
             (_, None) if !to.owners.iter().any(is_near) => {
                 "they share no transit switch, and no hub leads there".into()
             }
-            (_, None) => Text::from("no route to ")
-                .append(network_text(target))
-                .plain(" is offered to ")
-                .append(self.zone_text(start)),
+            (_, None) => text!(
+                "no route to {} is offered to {}",
+                network_text(target),
+                self.zone_text(start)
+            ),
             (Some(end), Some(step)) if step.origin == Some(Origin::Connected) => {
-                network_text(target)
-                    .plain(" leads to ")
-                    .append(self.zone_text(end))
-                    .plain(" instead")
+                text!(
+                    "{} leads to {} instead",
+                    network_text(target),
+                    self.zone_text(end)
+                )
             }
-            (Some(end), _) => Text::from("the rows end at ")
-                .append(self.zone_text(end))
-                .plain(", which is offered no route to ")
-                .append(network_text(target)),
-            (None, _) => Text::from("the routes to ")
-                .append(network_text(target))
-                .plain(" lead in a circle"),
+            (Some(end), _) => text!(
+                "the rows end at {}, which is offered no route to {}",
+                self.zone_text(end),
+                network_text(target)
+            ),
+            (None, _) => text!("the routes to {} lead in a circle", network_text(target)),
         }
     }
 
@@ -272,21 +258,20 @@ impl Contents {
             }
         }
         if all.len() > steps.len() {
-            notes.push(Text::new().plain(format!(
+            notes.push(text!(
                 "{} more paths are not shown.",
                 all.len() - steps.len()
-            )));
+            ));
         }
         match direction.subnets {
             Some((arrived, all)) if all > 1 && arrived == all => {
-                notes.push(Text::new().plain(format!(
-                    "There is a path to each of the {all} subnets; this is the first."
-                )));
+                notes.push(text!(
+                    "There is a path to each of the {} subnets; this is the first.",
+                    all
+                ));
             }
             Some((arrived, all)) if all > 1 => {
-                notes.push(
-                    Text::new().plain(format!("There is a path to {arrived} of {all} subnets.")),
-                );
+                notes.push(text!("There is a path to {} of {} subnets.", arrived, all));
             }
             _ => {}
         }
@@ -310,12 +295,8 @@ impl Contents {
             return None;
         }
         let zone = self.zone_text(step.zone);
-        let option = |route: &str, option: &str| {
-            Text::from(route)
-                .plain(" is only learned with ")
-                .code(option)
-                .plain(".")
-        };
+        let option =
+            |route: &str, option: &str| text!("{} is only learned with {:code}.", route, option);
         let end = match (step.origin?, to.owners.contains(&step.zone)) {
             (Origin::Connected, _) => return None,
             (Origin::LoadBalancer, _) => {
@@ -324,17 +305,22 @@ impl Contents {
                     "ic-route-learn-lb",
                 ));
             }
-            (_, true) => Text::from("The rows end at ")
-                .append(zone)
-                .plain(": they do not show where its route leads."),
-            (_, false) => zone.plain(
-                " is a hub. The rows show the routes that it is offered, not where its own leads.",
+            (_, true) => text!(
+                "The rows end at {}: they do not show where its route leads.",
+                zone
+            ),
+            (_, false) => text!(
+                "{} is a hub. \
+                 The rows show the routes that it is offered, not where its own leads.",
+                zone
             ),
         };
         Some(match step.prefix.prefix_len() {
-            0 => end
-                .plain(" ")
-                .append(option("A default route", "ic-route-learn-default")),
+            0 => text!(
+                "{} {}",
+                end,
+                option("A default route", "ic-route-learn-default")
+            ),
             _ => end,
         })
     }
@@ -350,11 +336,10 @@ impl Contents {
             let zones = self.topology.switches.get(&port.switch).map(|it| &it.zones);
             zones.is_some_and(|zones| to.owners.iter().any(|it| *it != zone && zones.contains(it)))
         })?;
-        Some(
-            Text::from("Both zones have ports on ")
-                .name(&port.switch)
-                .plain(", whose routes these databases do not hold."),
-        )
+        Some(text!(
+            "Both zones have ports on {:name}, whose routes these databases do not hold.",
+            port.switch
+        ))
     }
 }
 
@@ -365,8 +350,11 @@ fn is_partial(direction: &Direction) -> bool {
 
 /// Returns a subnet, or an address without its length.
 pub fn network_text(network: IpNet) -> Text {
-    Text::new().address(match network.prefix_len() == network.max_prefix_len() {
-        true => network.addr().to_string(),
-        false => network.to_string(),
-    })
+    text!(
+        "{:address}",
+        match network.prefix_len() == network.max_prefix_len() {
+            true => network.addr().to_string(),
+            false => network.to_string(),
+        }
+    )
 }

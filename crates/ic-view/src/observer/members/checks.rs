@@ -7,7 +7,7 @@ use super::differences::MAX_CLOCK_DIFFERENCE;
 use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE, is_address_of};
 use crate::format;
 use crate::input::MemberReport;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::Timestamp;
 
 /// A disk whose syncs take longer is not called in order, in milliseconds. The alert about slow disks has the same limit.
@@ -38,9 +38,7 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
         certificates(members.step.apply(now), &reports),
     ];
     let checks = checks.into_iter().flatten();
-    checks
-        .map(|check| Text::new().plain(format!("{check}{scope}.")))
-        .collect()
+    checks.map(|check| text!("{}{}.", check, scope)).collect()
 }
 
 fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {

@@ -4,7 +4,7 @@ use super::issues::issue;
 use super::{Members, RESTART_TIME};
 use crate::finding::Issue;
 use crate::input::DatabaseReport;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, Member, Severity, Timestamp};
 
 /// Returns an issue for each damaged file of a member. `has_quorum` says whether both databases are served.
@@ -12,14 +12,13 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
     let host = &member.host;
     let of_database = |(about, database): (&str, &DatabaseReport)| {
         let damage = database.damage.as_deref()?;
-        let what = Text::from("Member ")
-            .address(host)
-            .plain(format!(" cannot read {damage}"));
+        let what = text!("Member {:address} cannot read {}", host, damage);
         let remedy = match &database.repair {
             // The command comes first, so that a terminal has it in one line.
-            Some(repair) => Text::from("Type ")
-                .code(repair)
-                .plain(" on it if there is no quorum while all nodes run."),
+            Some(repair) => text!(
+                "Type {:code} on it if there is no quorum while all nodes run.",
+                repair
+            ),
             None => Text::from("Start the other nodes. If there is no quorum then, see its log."),
         };
         let severity = if has_quorum {

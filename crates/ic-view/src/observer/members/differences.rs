@@ -7,7 +7,7 @@ use super::RESTART_TIME;
 use crate::finding::Issue;
 use crate::format;
 use crate::observer::wording;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity, Subject, Timestamp};
 
 /// Clocks that differ by less are no finding, in milliseconds: a report takes some time to arrive.
@@ -36,16 +36,12 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
         let host = report.host.clone();
         issue.evidence = match issue.evidence.is_empty() {
             true => issue.evidence,
-            false => issue.evidence.plain(", "),
+            false => text!("{}, ", issue.evidence),
         };
-        issue.evidence = issue
-            .evidence
-            .address(&host)
-            .plain(": ")
-            .plain(&report.program);
+        issue.evidence = text!("{}{:address}: {}", issue.evidence, host, report.program);
         issue.subjects.push(Subject::Member(host));
     }
-    issue.evidence = issue.evidence.plain(".");
+    issue.evidence = text!("{}.", issue.evidence);
     issue.details = programs.into_iter().map(str::to_owned).collect();
     issue.grace = UPGRADE_TIME;
     Some(issue)
@@ -65,7 +61,7 @@ pub fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
         Text::from("Synchronize the clocks of all members, with chrony or another client of NTP.");
     let kind = FindingKind::ClocksDiffer;
     let key = "clocks".to_owned();
-    let what = Text::new().plain(what);
+    let what = Text::from(what);
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.effect = Text::from("Times of events are wrong, and certificates can be refused.");
     issue.subjects = members

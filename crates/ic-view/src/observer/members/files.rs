@@ -4,7 +4,7 @@ use super::Members;
 use super::commands::with_path;
 use super::issues::issue;
 use crate::finding::Issue;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{FindingKind, Member, Severity, Timestamp};
 
 impl Members {
@@ -25,15 +25,17 @@ pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Op
     let host = &member.host;
     let report = members.fresh(now, host)?;
     let displacement = report.displacement.as_deref()?;
-    let what = Text::from("A database file on ").address(host);
-    let what = what.plain(" was replaced while in use");
+    let what = text!(
+        "A database file on {:address} was replaced while in use",
+        host
+    );
     let remedy = Text::from(
         "To keep the data in use, move the new file away. To use the new file, restart ovn-ic-db there.",
     );
     let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
     let mut issue = issue(kind, severity, "replaced", host, what, remedy);
     issue.effect = Text::from("After a restart, the server lacks all that the new file lacks.");
-    issue.evidence = Text::new().plain(displacement).plain(".");
+    issue.evidence = text!("{}.", displacement);
     issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
     Some(issue)
 }

@@ -8,7 +8,7 @@ use crate::finding::{Issue, key, key_name};
 use crate::format;
 use crate::input::MemberReport;
 use crate::observer::wording;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
 
 /// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
@@ -94,7 +94,7 @@ pub(super) fn issue(
 }
 
 pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
-    let hosts = hosts.iter().map(|host| Text::new().address(*host));
+    let hosts = hosts.iter().map(|host| text!("{:address}", host));
     wording::list(text, hosts, conjunction)
 }
 
@@ -112,10 +112,12 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
         1 => "one more may fail".to_owned(),
         _ => format!("{spare} more may fail"),
     };
-    Text::new().plain(format!(
-        "{} of {} members are connected: {end}.",
-        database.connected, database.voters
-    ))
+    text!(
+        "{} of {} members are connected: {}.",
+        database.connected,
+        database.voters,
+        end
+    )
 }
 
 /// Appends to a remedy that no further member may fail, if that is so. Short screens show no effect.
@@ -123,7 +125,7 @@ pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
     match clustered.min_by_key(|database| database.connected) {
         Some(worst) if worst.has_no_margin() => {
-            Text::new().plain(format!("{remedy} No further member may fail."))
+            text!("{} No further member may fail.", remedy)
         }
         _ => Text::from(remedy),
     }
@@ -147,9 +149,9 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
             list.len()
         );
         let remedy = addresses(Text::from("See the findings about "), &stalled, "and");
-        (Text::new().plain(what), remedy.plain("."))
+        (Text::from(what), text!("{}.", remedy))
     } else if gone.is_empty() || lacking == 0 {
-        let what = Text::new().plain(format!("{} has no leader", database.name));
+        let what = text!("{} has no leader", database.name);
         let mut reports = members
             .fresh_reports(now)
             .flat_map(|report| &report.databases);
@@ -160,22 +162,25 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
                 members.ports()
             ),
         };
-        (what, Text::new().plain(remedy))
+        (what, Text::from(remedy))
     } else {
         let verb = if gone.len() == 1 { "does" } else { "do" };
         let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
         let remedy = match gone.len() <= lacking {
-            true => addresses(Text::from("Start ovn-ic-db on "), &gone, "and").plain("."),
+            true => text!(
+                "{}.",
+                addresses(Text::from("Start ovn-ic-db on "), &gone, "and")
+            ),
             false => {
                 let count = match lacking {
                     1 => "one of them is enough".to_owned(),
                     _ => format!("{lacking} of them are enough"),
                 };
                 let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
-                hosts.plain(format!("; {count}."))
+                text!("{}; {}.", hosts, count)
             }
         };
-        (Text::new().plain(what), remedy)
+        (Text::from(what), remedy)
     };
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
@@ -186,7 +191,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let first = Text::from(
         "If the other members are lost permanently, the copy of this one can become a new cluster: ",
     );
-    issue.evidence = first.code("ovn-ic-db cluster recover").plain(".");
+    issue.evidence = text!("{}`ovn-ic-db cluster recover`.", first);
     issue.commands = gone
         .iter()
         .flat_map(|host| members.service_commands(host, "start"))
@@ -202,18 +207,14 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
 
 fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     let host = &member.host;
-    let what = Text::from("Member ")
-        .address(host)
-        .plain(" does not answer");
+    let what = text!("Member {:address} does not answer", host);
     let remedy = Text::from("Start ovn-ic-db on it, or remove it from the cluster.");
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "member", host, what, remedy);
     issue.effect = what_is_left(databases);
     let failure = members.servers.get(host).and_then(|s| s.failure.as_deref());
     if let Some(failure) = failure {
-        issue.evidence = Text::from("The last attempt to connect to it: ")
-            .plain(failure)
-            .plain(".");
+        issue.evidence = text!("The last attempt to connect to it: {}.", failure);
     }
     issue.commands = members.service_commands(host, "start");
     let remove = format!("ovn-ic-db cluster remove {host}");
@@ -236,28 +237,32 @@ fn disk(
     let report = members.fresh(now, host)?;
     let is_clustered = databases.iter().any(|database| database.clustered);
     let of_member = |text: &str| match is_clustered {
-        true => Text::from(text).plain(" of member ").address(host),
+        true => text!("{} of member {:address}", text, host),
         false => Text::from(text),
     };
     let has_failed = report.disk_failure.is_some();
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
         (Some(_), _) if report.is_disk_stalled => (
-            of_member("The disk").plain(" hangs"),
+            text!("{} hangs", of_member("The disk")),
             "See what blocks its storage, such as a lost path or a frozen file system; then it continues by itself.",
         ),
         (Some(_), _) if is_disk_full(report) => (
-            of_member("The disk").plain(" is full"),
+            text!("{} is full", of_member("The disk")),
             match is_clustered {
                 true => "Make room on it; then it catches up by itself.",
                 false => "Make room on it; then changes are saved again by themselves.",
             },
         ),
         (Some(_), _) => (
-            of_member("A database file").plain(" cannot be written"),
+            text!("{} cannot be written", of_member("A database file")),
             "See what is wrong with its disk.",
         ),
         (None, Some(free)) if free < MIN_DISK_FREE => (
-            of_member("The disk").plain(format!(" has only {} free", format::size(free))),
+            text!(
+                "{} has only {} free",
+                of_member("The disk"),
+                format::size(free)
+            ),
             "Make room on it.",
         ),
         _ => return None,
@@ -282,10 +287,10 @@ fn disk(
     }
     let mut evidence = Text::new();
     if let Some(failure) = &report.disk_failure {
-        evidence = evidence.plain(failure.trim_end_matches('.')).plain(".");
+        evidence = text!("{}{}.", evidence, failure.trim_end_matches('.'));
     }
     if let Some(lag) = member.lag.filter(|&lag| lag > 0 && has_failed) {
-        evidence = evidence.plain(format!(" It is {} entries behind.", format::count(lag)));
+        evidence = text!("{} It is {} entries behind.", evidence, format::count(lag));
     }
     issue.evidence = evidence;
     issue.commands = vec![match report.is_disk_stalled {
@@ -305,8 +310,11 @@ fn behind(members: &Members, member: &Member) -> Option<Issue> {
     if !is_behind || member.takes_no_entries() {
         return None;
     }
-    let what = Text::from("Member ").address(host);
-    let what = what.plain(format!(" is {} entries behind", format::count(lag)));
+    let what = text!(
+        "Member {:address} is {} entries behind",
+        host,
+        format::count(lag)
+    );
     let remedy = Text::from("See whether its disk, its CPU or the network to it is too slow.");
     let kind = FindingKind::MemberBehind;
     let mut issue = issue(kind, Severity::Warning, "behind", host, what, remedy);
@@ -314,7 +322,7 @@ fn behind(members: &Members, member: &Member) -> Option<Issue> {
     if server.lags.len() == MAX_LAGS {
         let first = format::count(first);
         let text = format!("Half a minute before, it was {first} entries behind.");
-        issue.evidence = Text::new().plain(text);
+        issue.evidence = Text::from(text);
     }
     issue.commands = vec![Command::new(host, "ovn-ic-db status --all")];
     issue.grace = RESTART_TIME;
@@ -329,23 +337,19 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     if end > now.saturating_add(CERTIFICATE_WARNING) {
         return None;
     }
-    let what = Text::from("The certificate of member ").address(host);
+    let what = text!("The certificate of member {:address}", host);
     let (severity, what) = match end.checked_sub(now) {
         Some(left) => (
             Severity::Warning,
-            what.plain(format!(" expires in {}", format::age(left, 0))),
+            text!("{} expires in {}", what, format::age(left, 0)),
         ),
-        None => (Severity::Critical, what.plain(" has expired")),
+        None => (Severity::Critical, text!("{} has expired", what)),
     };
-    let remedy = Text::from("Put a new ")
-        .code("key")
-        .plain(" and ")
-        .code("cert");
-    let remedy = remedy.plain(" in place; nothing has to be restarted.");
+    let remedy = text!("Put a new `key` and `cert` in place; nothing has to be restarted.");
     let kind = FindingKind::CertificateEnds;
     let mut issue = issue(kind, severity, "certificate", host, what, remedy);
     let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");
-    issue.effect = Text::new().plain(format!("After {time}, clients and members refuse it."));
+    issue.effect = text!("After {}, clients and members refuse it.", time.to_string());
     let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
     issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
     issue.details = vec![end.to_string()];
@@ -363,13 +367,12 @@ fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
     });
     let issue = |(report, decision): (&MemberReport, &str)| {
         let host = &report.host;
-        let what = Text::from("Member ").address(host);
-        let what = what.plain(" waits for a decision");
+        let what = text!("Member {:address} waits for a decision", host);
         let remedy = Text::from("Decide which data is kept, on that host.");
         let (kind, severity) = (FindingKind::DecisionNeeded, Severity::Critical);
         let mut issue = issue(kind, severity, "decision", host, what, remedy);
         issue.effect = Text::from("It serves nothing until then.");
-        issue.evidence = Text::new().plain(decision);
+        issue.evidence = Text::from(decision);
         issue.commands = vec![
             Command::new(host, "ovn-ic-db cluster keep-this   # its own data"),
             Command::new(
@@ -393,12 +396,15 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
         let mut addresses = report.unreachable.iter();
         Some((report, addresses.find(|address| answers(address))?))
     })?;
-    let what = Text::from("Member ").address(&report.host);
-    let what = what.plain(" cannot connect to ").address(address);
-    let remedy = Text::new().plain(format!(
+    let what = text!(
+        "Member {:address} cannot connect to {:address}",
+        report.host,
+        address
+    );
+    let remedy = text!(
         "Let the firewall pass ports {} between all members.",
         members.ports()
-    ));
+    );
     let kind = FindingKind::MemberGone;
     let host = &report.host;
     let mut issue = issue(kind, Severity::Warning, "unreachable", host, what, remedy);

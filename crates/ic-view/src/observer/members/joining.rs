@@ -5,7 +5,7 @@ use super::{MAX_REPORT_AGE, Members};
 use crate::finding::{Issue, shell_argument};
 use crate::format::sentence_list;
 use crate::input::{JoinWait, MemberReport};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Database, FindingKind, Severity, Timestamp};
 
 /// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
@@ -21,7 +21,7 @@ impl Members {
             true => "waits for its own address",
             false => "has not joined its cluster yet",
         };
-        Some(Text::new().plain(format!("This node {state}: {}.", wait.reason)))
+        Some(text!("This node {}: {}.", state, wait.reason))
     }
 
     /// Returns why another node has not joined, if it has reported that recently.
@@ -65,37 +65,40 @@ impl Members {
         issue.remedy = if wait.lacks_address {
             let text =
                 Text::from("Make its name resolve to its own address, which must be one of ");
-            text.code("NODE_IPS")
-                .plain("; then it continues by itself.")
+            text!("{}`NODE_IPS`; then it continues by itself.", text)
         } else if let Some(member) = wait.closing.first() {
             let add = format!("ovn-ic-db cluster add {}", shell_argument(host));
             issue.commands.push(Command::new(member, add.clone()));
-            let text = Text::from("If the guard is enforcing, type ").code(add);
-            text.plain(" on a member; then it joins by itself.")
+            let text = text!("If the guard is enforcing, type {:code}", add);
+            text!("{} on a member; then it joins by itself.", text)
         } else if !wait.untrusted.is_empty() {
-            let text = Text::from("Give all nodes the same ").code("ENABLE_SSL");
-            text.plain(", and certificates of the same CA. The log has the error.")
+            let text = text!("Give all nodes the same `ENABLE_SSL`");
+            text!(
+                "{}, and certificates of the same CA. The log has the error.",
+                text
+            )
         } else if !blocked.is_empty() {
             let ports = self.raft_ports();
             let text = format!(
                 "Let the firewall pass the Raft ports {ports} between all nodes: only the client ports of "
             );
-            addresses(Text::new().plain(text), &blocked, "and").plain(" answer.")
+            text!("{} answer.", addresses(Text::from(text), &blocked, "and"))
         } else if !wait.unresolved.is_empty() {
             let names = Vec::from_iter(wait.unresolved.iter().map(String::as_str));
-            addresses(Text::from("Make "), &names, "and")
-                .plain(" resolve on it; then it continues by itself.")
+            text!(
+                "{} resolve on it; then it continues by itself.",
+                addresses(Text::from("Make "), &names, "and")
+            )
         } else if !silent.is_empty() {
             let start = |other: &&str| self.service_commands(other, "start");
             issue.commands = silent.iter().flat_map(start).collect();
-            addresses(Text::from("Start ovn-ic-db on "), &silent, "and").plain(format!(
-                ". If it runs there, let the firewall pass ports {} between all nodes.",
+            text!(
+                "{}. If it runs there, let the firewall pass ports {} between all nodes.",
+                addresses(Text::from("Start ovn-ic-db on "), &silent, "and"),
                 self.ports()
-            ))
+            )
         } else {
-            Text::from("See ")
-                .code("ovn-ic-db doctor")
-                .plain(" on the other nodes: a leader must add it.")
+            text!("See `ovn-ic-db doctor` on the other nodes: a leader must add it.")
         };
     }
 }
@@ -103,9 +106,7 @@ impl Members {
 /// Returns an issue if this node waits to join. `database` is not served.
 pub fn own(members: &Members, now: Timestamp, database: &Database) -> Option<Issue> {
     let (host, wait) = (&members.own, wait_of(members.own_report()?)?);
-    let what = Text::from("Node ")
-        .address(host)
-        .plain(" waits to join its cluster");
+    let what = text!("Node {:address} waits to join its cluster", host);
     let (kind, severity) = (FindingKind::MemberJoining, Severity::Critical);
     let mut issue = issue(kind, severity, "joining", host, what, Text::new());
     members.advise_joining(now, host, wait, &mut issue);
@@ -118,5 +119,5 @@ pub fn own(members: &Members, now: Timestamp, database: &Database) -> Option<Iss
 }
 
 pub(super) fn evidence(wait: &JoinWait) -> Text {
-    Text::new().plain(format!("It runs, and reports: {}.", wait.reason))
+    text!("It runs, and reports: {}.", wait.reason)
 }

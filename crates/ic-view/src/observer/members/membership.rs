@@ -7,7 +7,7 @@ use super::{Members, RESTART_TIME};
 use crate::contents::compare_names;
 use crate::finding::Issue;
 use crate::input::{MemberReport, RaftReport};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Database, FindingKind, Severity, Subject, Timestamp};
 
 /// Returns an issue if this node was removed from its cluster.
@@ -18,8 +18,7 @@ pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
         _ => "its cluster".to_owned(),
     };
     let host = &members.own;
-    let what = Text::from("Node ").address(host);
-    let what = what.plain(format!(" was removed from {cluster}"));
+    let what = text!("Node {:address} was removed from {}", host, cluster);
     let remedy = Text::from("Stop ovn-ic-db on it, or restart it to let it join again.");
     let (kind, severity) = (FindingKind::MemberRemoved, Severity::Critical);
     let mut issue = issue(kind, severity, "removed", host, what, remedy);
@@ -77,17 +76,19 @@ fn outdated(reports: &[&MemberReport], hosts: &BTreeSet<&String>) -> Option<Issu
     hosts.sort_by(|a, b| compare_names(a, b));
     let what = Text::from("The list of nodes is outdated on ");
     let what = addresses(what, &outdated, "and");
-    let remedy = Text::from("Set ")
-        .code(format!("NODE_IPS={}", hosts.join(",")))
-        .plain(" there. It takes effect with the next restart, which can wait.");
+    let remedy = text!(
+        "Set {:code} there. It takes effect with the next restart, which can wait.",
+        format!("NODE_IPS={}", hosts.join(","))
+    );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.effect = Text::from(
         "The cluster works. But a node that loses its disk looks for its cluster at the nodes of its list.",
     );
-    issue.evidence = Text::from("If one of these nodes is not meant to be a member, use ")
-        .code("ovn-ic-db cluster remove")
-        .plain(" instead.");
+    issue.evidence = text!(
+        "If one of these nodes is not meant to be a member, use `ovn-ic-db cluster remove` \
+         instead."
+    );
     let subjects = outdated.iter().map(|host| (*host).to_owned());
     issue.subjects = subjects.map(Subject::Member).collect();
     Some(issue)
@@ -108,17 +109,13 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
     let missing = nodes.iter().filter_map(|host| {
         let mut small = small.iter();
         let raft = small.find(|raft| super::raft_member(raft, host).is_none())?;
-        let what = Text::from("Node ").address(host).plain(format!(
-            " is not a member: the cluster has {} of {} nodes",
-            raft.members.len(),
-            nodes.len()
-        ));
+        let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, raft.members.len(), nodes.len());
         let remedy = Text::from("Start or restart ovn-ic-db on it: then it joins. If it is gone permanently, add another node, or take it out of ");
-        let remedy = remedy.code("NODE_IPS").plain(".");
+        let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
         let mut issue = issue(kind, severity, "missing", host, what, remedy);
         issue.effect = what_is_left(databases);
-        issue.evidence = Text::new().code("NODE_IPS").plain(" names it.");
+        issue.evidence = text!("`NODE_IPS` names it.");
         issue.commands = members.service_commands(host, "restart");
         if let Some(wait) = members.wait_of_node(now, host) {
             members.advise_joining(now, host, wait, &mut issue);

@@ -6,7 +6,7 @@ use super::{Members, RESTART_TIME};
 use crate::finding::Issue;
 use crate::input::{ConversionFailure, MemberReport};
 use crate::observer::wording;
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity, Subject, Timestamp};
 
 /// Maximum length of the reason for a failed conversion, in characters. It can quote values of rows.
@@ -52,19 +52,17 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     } else {
         "Correct the cause"
     };
-    let remedy = Text::new()
-        .plain(format!("{cause}; {next}. To keep schema {from}, set "))
-        .code("OVN_IC_DB_SCHEMA_UPGRADE=false")
-        .plain(" on all nodes.");
-    let (kind, what) = (FindingKind::ConversionFailed, Text::new().plain(what));
+    let remedy = text!(
+        "{}; {}. To keep schema {}, set `OVN_IC_DB_SCHEMA_UPGRADE=false` on all nodes.",
+        cause,
+        next,
+        from
+    );
+    let (kind, what) = (FindingKind::ConversionFailed, Text::from(what));
     let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
-    issue.effect = Text::new().plain(format!(
-        "It is served with schema {from}, and has all its data."
-    ));
+    issue.effect = text!("It is served with schema {}, and has all its data.", from);
     issue.details = vec![to.clone(), reason];
-    issue.evidence = Text::from("Server ")
-        .address(&report.host)
-        .plain(" has tried it.");
+    issue.evidence = text!("Server {:address} has tried it.", report.host);
     Some(issue)
 }
 
@@ -78,18 +76,17 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
         return None;
     }
     let each = settings.iter().map(|(host, flags)| {
-        let text = Text::new().address(*host).plain(" has ");
+        let text = text!("{:address} has ", host);
         match flags.is_empty() {
-            true => text.plain("none"),
-            false => text.code(*flags),
+            true => text!("{}none", text),
+            false => text!("{}{:code}", text, flags),
         }
     });
     let what = wording::list(Text::from("Schema settings differ: "), each, "and");
-    let remedy = Text::from("Give all nodes the same ")
-        .code("OVN_IC_DB_SCHEMA")
-        .plain(" and ")
-        .code("OVN_IC_DB_SCHEMA_UPGRADE")
-        .plain(", and restart one after the other.");
+    let remedy = text!(
+        "Give all nodes the same `OVN_IC_DB_SCHEMA` and `OVN_IC_DB_SCHEMA_UPGRADE`, and restart \
+         one after the other."
+    );
     let (kind, key) = (FindingKind::SchemaSettingsDiffer, "schema-settings");
     let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
     issue.effect = Text::from("No database is converted until they are equal.");
@@ -120,7 +117,7 @@ pub fn notes(members: &Members) -> Vec<Text> {
         ),
         _ => return Vec::new(),
     };
-    vec![note.code(setting).plain(" on all nodes.")]
+    vec![text!("{}{:code} on all nodes.", note, setting)]
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::issues::{issue, what_is_left, with_margin};
 use super::{Members, raft_member, raft_of};
 use crate::finding::Issue;
 use crate::input::{MemberReport, RaftMember, RaftReport};
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Timestamp};
 
 /// Time without progress after which a member has stalled, in milliseconds.
@@ -121,8 +121,7 @@ pub(super) fn stalled(
     if member.note != Member::STALLED || members.fresh(now, host).is_some_and(waits_for_cluster) {
         return None;
     }
-    let what = Text::from("Member ").address(host);
-    let what = what.plain(" takes no entries");
+    let what = text!("Member {:address} takes no entries", host);
     let remedy = with_margin("See its log, its disk and the network to it.", databases);
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "stalled", host, what, remedy);
