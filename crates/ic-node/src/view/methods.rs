@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ic_view::text::{Text, text};
+use ic_view::text::Text;
 use ic_view::view::Trace;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
