@@ -137,7 +137,7 @@ fn play_many(
             )?;
             return Ok(false);
         } else {
-            let (first, last) = (seeds.start, seeds.end - 1);
+            let (first, last) = (seeds.start, seeds.end.saturating_sub(1));
             writeln!(stdout, "{}: seeds {first} to {last}", mixture.name)?;
         }
         for (event, count) in results.tally {

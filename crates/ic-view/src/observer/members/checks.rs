@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::Members;
 use super::differences::MAX_CLOCK_DIFFERENCE;
 use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE, is_address_of};
+use super::joining::wait_of;
 use crate::format;
 use crate::input::MemberReport;
 use crate::text::{Text, text};
@@ -46,7 +47,10 @@ fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
     let hosts = members.raft_hosts();
     let mut unreachable = reports.iter().flat_map(|report| &report.unreachable);
     let all_answer = !unreachable.any(|it| hosts.iter().any(|host| is_address_of(it, host)));
-    all_answer.then(|| format!("Ports {} answer between all members", members.ports()))
+    // A node that has not joined knows no members, and may wait because of these ports.
+    let have_joined = reports.iter().all(|it| wait_of(it).is_none());
+    (all_answer && have_joined)
+        .then(|| format!("Ports {} answer between all members", members.ports()))
 }
 
 fn clocks(members: &Members, now: Timestamp) -> Option<String> {
