@@ -85,6 +85,16 @@ impl Cluster {
 }
 
 #[test]
+fn leadership_is_transferred_to_a_member_that_is_still_starting() -> Result<()> {
+    let mut cluster = Cluster::start_for_plain_shell()?;
+    cluster.nodes[1].stop()?;
+    cluster.nodes[1].launch()?;
+    let (status, shown) = cluster.run(0, &format!("cluster transfer-leader {}", NODES[1]))?;
+    ensure!(status == 0 && shown.contains(NODES[1]), "{status}: {shown}");
+    Ok(())
+}
+
+#[test]
 fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
     let mut cluster = Cluster::start()?;
     let (_, shown) = cluster.run(0, "cluster members")?;

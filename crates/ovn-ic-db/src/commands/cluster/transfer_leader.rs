@@ -1,6 +1,7 @@
 //! `ovn-ic-db cluster transfer-leader`: makes another member the leader of both databases.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_node::member::leadership_transfer::TRANSFER_LEADERSHIP;
@@ -13,6 +14,9 @@ use serde_json::{Value, json};
 use super::local_members::{LocalMembers, find_member, leader_host};
 use super::{print_step, quorum, run_change};
 use crate::command_line::TransferLeaderFlags;
+
+/// Time after which a transfer that has not happened is requested again.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// What to do about one database.
 #[derive(Debug, PartialEq, Eq)]
@@ -114,8 +118,17 @@ async fn transfer_one(
 ) -> anyhow::Result<String> {
     let before = local.status(database).await?;
     let arguments: Vec<&str> = address.into_iter().collect();
-    let command = local.execute(database, TRANSFER_LEADERSHIP, &arguments);
-    command.await?;
+    let request = || local.execute(database, TRANSFER_LEADERSHIP, &arguments);
+    request().await?;
+    // A leader ignores the request while it has not heard the successor, for example just after that has started.
+    let repeat = async {
+        loop {
+            tokio::time::sleep(REPEAT_INTERVAL).await;
+            if let Err(error) = request().await {
+                return error;
+            }
+        }
+    };
     let has_new_leader =
         |status: &MemberStatus| leader_host(status).is_some() && status.leader != before.leader;
     let what = match leader_host(&before).filter(|_| before.role != Role::Leader) {
@@ -125,7 +138,11 @@ async fn transfer_one(
         }
         None => "no other member became the leader".to_owned(),
     };
-    let status = local.wait(database, &what, has_new_leader).await?;
+    let status = tokio::select! {
+        biased;
+        status = local.wait(database, &what, has_new_leader) => status?,
+        error = repeat => return Err(error),
+    };
     Ok(leader_host(&status).unwrap_or_default())
 }
 
