@@ -14,6 +14,9 @@ use crate::sessions::Tool;
 
 /// Time between two checks whether all members serve clients.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum time for which a follower waits for a committed schema before it answers its client anyway: two periods of 30 s,
+/// if a message makes progress in the first one. It never sees that schema if the next conversion arrives together with it.
+const SCHEMA_ARRIVAL_TIME: Duration = Duration::from_secs(60);
 /// The first row that is written after the last fault.
 const FIRST_ROW: i64 = 1_000_000_000;
 
@@ -42,13 +45,17 @@ impl Cluster {
     /// Waits until all members are equal and all clients have their replies. Writes nothing, because a new entry could
     /// restart a replication that has stopped.
     pub(crate) async fn check_rest(&mut self, timeout: Duration) {
-        let deadline = Instant::now() + timeout;
+        let start = Instant::now();
         loop {
             self.maintain().await;
             let Some(missing) = self.missing_at_rest() else {
                 return;
             };
-            if Instant::now() > deadline {
+            let timeout = match self.conversions.pending() {
+                Some(_) => timeout + SCHEMA_ARRIVAL_TIME,
+                None => timeout,
+            };
+            if start.elapsed() > timeout {
                 let seconds = timeout.as_secs();
                 let text = format!("{seconds} s without faults and writes: {missing}");
                 return self.trace.fault(text);
