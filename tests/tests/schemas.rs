@@ -1,4 +1,4 @@
-//! The two schemas of the project: their text, their checksums, and their compatibility with databases of Debian's
+//! The newest schemas of the project: their text, their checksums, and their compatibility with databases of Debian's
 //! older schemas.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,14 +11,20 @@ use anyhow::{Context, Result, bail, ensure};
 use ovsdb::Schema;
 use serde_json::{Map, Value, json};
 
-/// File, name, version and checksum of each schema in OVN's newest release.
-const SCHEMAS: [(&str, &str, &str, &str); 2] = [
+/// File, name, version and checksum of each schema in OVN's newest release, and of the one for Incus.
+const SCHEMAS: [(&str, &str, &str, &str); 3] = [
     ("ovn-ic-nb", "OVN_IC_Northbound", "1.4.0", "518084103 6175"),
     (
         "ovn-ic-sb",
         "OVN_IC_Southbound",
         "2.7.0",
         "4014616205 10519",
+    ),
+    (
+        "incus/ovn-ic-sb",
+        "OVN_IC_Southbound",
+        "2.7.0",
+        "14941316 10505",
     ),
 ];
 
@@ -200,7 +206,7 @@ fn bound(kind: &Value, name: &str) -> u64 {
 #[test]
 fn debian_columns_fit_newer_schemas() -> Result<()> {
     let mut narrowed = Vec::new();
-    for (file, ..) in SCHEMAS {
+    for file in ["ovn-ic-nb", "ovn-ic-sb"] {
         let older = columns(&serde_json::from_str(&debian_schema(file)?)?)?;
         let newer = columns(&serde_json::from_str(&project_schema(file)?)?)?;
         assert!(older.len() > 20, "{} columns in {file}", older.len());

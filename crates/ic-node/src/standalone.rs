@@ -74,7 +74,7 @@ pub fn prepare(
         return Ok(file);
     };
     let path = file.path().to_owned();
-    let (old, new) = (&conversion.from, &schema.version);
+    let (old, new) = conversion.ids();
     // In memory first, so that an impossible conversion leaves no backup behind.
     let converted =
         conversion.apply_unless(file.version(), || schemas.reason_for_counters(database));

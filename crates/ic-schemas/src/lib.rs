@@ -5,7 +5,7 @@ mod release;
 
 use std::fmt;
 
-pub use policy::{Direction, SchemaPolicy};
+pub use policy::{Direction, SchemaId, SchemaPolicy};
 pub use release::Release;
 
 /// One of the two databases of OVN interconnection.

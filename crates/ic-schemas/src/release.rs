@@ -5,14 +5,32 @@ use crate::IcDatabase;
 /// A release of OVN, as far as its schemas are concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
+    V22_03,
+    V22_06,
     /// The last one without a unique index on routes, which `ovn-ic` before 22.12 violates.
     V22_09,
+    V22_12,
     V23_03,
+    V23_06,
+    V23_09,
     V24_03,
+    V24_09,
     V25_03,
+    V25_09,
+    V26_03,
     /// The newest schemas that this program has.
     Latest,
+    /// [`Release::Latest`] with the index that `Datapath_Binding` had before 26.03, under the same version.
+    ///
+    /// The OVSDB library of Incus fails on an index over a column that its model lacks, as `nb_ic_uuid` is. The former
+    /// index suits every `ovn-ic`, which draws the tunnel keys of switches and routers from one pool.
+    Incus,
 }
+
+/// The `cksum` of the southbound schema of [`Release::Latest`].
+const LATEST_CKSUM: &str = "4014616205 10519";
+/// The `cksum` of the southbound schema of [`Release::Incus`].
+const INCUS_CKSUM: &str = "14941316 10505";
 
 macro_rules! schema_file {
     ($path:literal) => {
@@ -22,26 +40,49 @@ macro_rules! schema_file {
 
 impl Release {
     /// All releases, the oldest first.
-    pub const ALL: [Release; 5] = [
+    pub const ALL: [Release; 14] = [
+        Release::V22_03,
+        Release::V22_06,
         Release::V22_09,
+        Release::V22_12,
         Release::V23_03,
+        Release::V23_06,
+        Release::V23_09,
         Release::V24_03,
+        Release::V24_09,
         Release::V25_03,
+        Release::V25_09,
+        Release::V26_03,
         Release::Latest,
+        Release::Incus,
     ];
-
-    /// The newest one that Incus opens. Its OVSDB library fails on an index over a column that its model lacks, and
-    /// `Datapath_Binding` of the latest schema has one over `nb_ic_uuid`.
-    pub const FOR_INCUS: Release = Release::V25_03;
 
     /// Returns the name, as `--schema` takes it.
     pub fn name(self) -> &'static str {
         match self {
+            Release::V22_03 => "22.03",
+            Release::V22_06 => "22.06",
             Release::V22_09 => "22.09",
+            Release::V22_12 => "22.12",
             Release::V23_03 => "23.03",
+            Release::V23_06 => "23.06",
+            Release::V23_09 => "23.09",
             Release::V24_03 => "24.03",
+            Release::V24_09 => "24.09",
             Release::V25_03 => "25.03",
+            Release::V25_09 => "25.09",
+            Release::V26_03 => "26.03",
             Release::Latest => "latest",
+            Release::Incus => "incus",
+        }
+    }
+
+    /// Tells the two southbound schemas apart that share a version. Returns `None` for the `cksum` of any other.
+    pub fn of_checksum(cksum: &str) -> Option<Release> {
+        match cksum {
+            LATEST_CKSUM => Some(Release::Latest),
+            INCUS_CKSUM => Some(Release::Incus),
+            _ => None,
         }
     }
 
@@ -60,17 +101,40 @@ impl Release {
 
     /// Returns the schema of a database, as JSON text.
     pub fn schema(self, database: IcDatabase) -> &'static str {
-        use IcDatabase::{Northbound, Southbound};
-        match (self, database) {
-            (Release::V22_09 | Release::V23_03, Northbound) => schema_file!("ovn-22.09/ovn-ic-nb"),
-            (Release::V22_09, Southbound) => schema_file!("ovn-22.09/ovn-ic-sb"),
-            (Release::V23_03, Southbound) => schema_file!("ovn-23.03/ovn-ic-sb"),
-            (Release::V24_03, Northbound) => schema_file!("ovn-24.03/ovn-ic-nb"),
-            (Release::V24_03, Southbound) => schema_file!("ovn-24.03/ovn-ic-sb"),
-            (Release::V25_03, Northbound) => schema_file!("ovn-25.03/ovn-ic-nb"),
-            (Release::V25_03, Southbound) => schema_file!("ovn-25.03/ovn-ic-sb"),
-            (Release::Latest, Northbound) => schema_file!("ovn-ic-nb"),
-            (Release::Latest, Southbound) => schema_file!("ovn-ic-sb"),
+        match database {
+            IcDatabase::Northbound => self.northbound(),
+            IcDatabase::Southbound => self.southbound(),
+        }
+    }
+
+    fn northbound(self) -> &'static str {
+        match self {
+            Self::V22_03
+            | Self::V22_06
+            | Self::V22_09
+            | Self::V22_12
+            | Self::V23_03
+            | Self::V23_06
+            | Self::V23_09 => schema_file!("ovn-22.09/ovn-ic-nb"),
+            Self::V24_03 | Self::V24_09 => schema_file!("ovn-24.03/ovn-ic-nb"),
+            Self::V25_03 | Self::V25_09 => schema_file!("ovn-25.03/ovn-ic-nb"),
+            Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-nb"),
+            Self::Latest | Self::Incus => schema_file!("ovn-ic-nb"),
+        }
+    }
+
+    fn southbound(self) -> &'static str {
+        match self {
+            Self::V22_03 | Self::V22_06 | Self::V22_09 => schema_file!("ovn-22.09/ovn-ic-sb"),
+            Self::V22_12 | Self::V23_03 | Self::V23_06 | Self::V23_09 => {
+                schema_file!("ovn-23.03/ovn-ic-sb")
+            }
+            Self::V24_03 | Self::V24_09 => schema_file!("ovn-24.03/ovn-ic-sb"),
+            Self::V25_03 => schema_file!("ovn-25.03/ovn-ic-sb"),
+            Self::V25_09 => schema_file!("ovn-25.09/ovn-ic-sb"),
+            Self::V26_03 => schema_file!("ovn-26.03/ovn-ic-sb"),
+            Self::Latest => schema_file!("ovn-ic-sb"),
+            Self::Incus => schema_file!("incus/ovn-ic-sb"),
         }
     }
 }
@@ -93,12 +157,25 @@ mod tests {
                 assert_eq!(&*schema.name, database.database());
                 schema.version
             });
-            versions.join(" ")
+            format!("{}: {}", release.name(), versions.join(" "))
         });
-        assert_eq!(
-            versions.join(", "),
-            "1.0.0 1.1.0, 1.0.0 1.1.1, 1.1.0 1.2.0, 1.2.0 1.3.0, 1.4.0 2.7.0"
-        );
+        let expected = [
+            "22.03: 1.0.0 1.1.0",
+            "22.06: 1.0.0 1.1.0",
+            "22.09: 1.0.0 1.1.0",
+            "22.12: 1.0.0 1.1.1",
+            "23.03: 1.0.0 1.1.1",
+            "23.06: 1.0.0 1.1.1",
+            "23.09: 1.0.0 1.1.1",
+            "24.03: 1.1.0 1.2.0",
+            "24.09: 1.1.0 1.2.0",
+            "25.03: 1.2.0 1.3.0",
+            "25.09: 1.2.0 2.2.0",
+            "26.03: 1.3.0 2.4.0",
+            "latest: 1.4.0 2.7.0",
+            "incus: 1.4.0 2.7.0",
+        ];
+        assert_eq!(versions, expected);
     }
 
     #[test]
@@ -106,8 +183,13 @@ mod tests {
         for text in ["25.03", "v25.03", "V25.03.1", "25.03.0"] {
             assert_eq!(Release::parse(text), Some(Release::V25_03), "{text}");
         }
-        assert_eq!(Release::parse("Latest"), Some(Release::Latest));
-        for text in ["", "25", "25.031", "25.03.", "25.03.x", "25.09", "1.3.0"] {
+        for release in Release::ALL {
+            assert_eq!(
+                Release::parse(&release.name().to_uppercase()),
+                Some(release)
+            );
+        }
+        for text in ["", "25", "25.031", "25.03.", "25.03.x", "25.06", "1.3.0"] {
             assert_eq!(Release::parse(text), None, "{text}");
         }
     }
@@ -121,12 +203,20 @@ mod tests {
     }
 
     #[test]
-    fn schema_for_incus_lacks_the_column_that_it_fails_on() {
-        let has_column = |release| {
-            let schema = schema(release, IcDatabase::Southbound);
-            let datapaths = schema.find("Datapath_Binding").expect("datapaths");
-            schema.table(datapaths).find("nb_ic_uuid").is_some()
-        };
-        assert!(!has_column(Release::FOR_INCUS) && has_column(Release::Latest));
+    fn schema_for_incus_is_the_latest_with_the_former_index() {
+        let expected = Release::Latest
+            .southbound()
+            .replace(r#"[["nb_ic_uuid", "tunnel_key"]]"#, r#"[["tunnel_key"]]"#)
+            .replace(LATEST_CKSUM, INCUS_CKSUM);
+        assert_eq!(Release::Incus.southbound(), expected);
+    }
+
+    #[test]
+    fn checksums_identify_the_schemas_that_share_a_version() {
+        for release in Release::ALL {
+            let of = |database| Release::of_checksum(&schema(release, database).cksum);
+            let expected = matches!(release, Release::Latest | Release::Incus).then_some(release);
+            assert_eq!(IcDatabase::BOTH.map(of), [None, expected], "{release:?}");
+        }
     }
 }

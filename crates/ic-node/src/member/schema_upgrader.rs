@@ -118,7 +118,7 @@ impl<'a> SchemaUpgrader<'a> {
 
     async fn convert(&self, version: Version, conversion: &Conversion) {
         let db = self.database.short();
-        let (old, new) = (&conversion.from, &conversion.to.version);
+        let (old, new) = conversion.ids();
         let name = self.database.database();
         match self.try_convert(version, conversion.clone()).await {
             Ok(copy) => {

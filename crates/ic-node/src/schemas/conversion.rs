@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Context;
-use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
+use ic_schemas::{Direction, IcDatabase, SchemaId, SchemaPolicy};
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;
@@ -24,8 +24,8 @@ pub fn selected_schema(policy: SchemaPolicy, database: IcDatabase) -> anyhow::Re
 /// A conversion that a policy asks for.
 #[derive(Debug, Clone)]
 pub struct Conversion {
-    /// The version of the present schema.
-    pub from: String,
+    /// The present schema.
+    pub from: Arc<Schema>,
     pub to: Arc<Schema>,
     pub direction: Direction,
 }
@@ -33,12 +33,17 @@ pub struct Conversion {
 impl Conversion {
     /// Returns the conversion of `version` to `schema`, which `policy` selects, or `None` if its schema stays.
     pub fn of(policy: SchemaPolicy, version: &Version, schema: &Arc<Schema>) -> Option<Conversion> {
-        let from = &version.schema().version;
+        let from = version.schema();
         Some(Conversion {
-            direction: policy.conversion(from, &schema.version)?,
-            from: from.clone(),
+            direction: policy.conversion(id(from), id(schema))?,
+            from: Arc::clone(from),
             to: Arc::clone(schema),
         })
+    }
+
+    /// Returns the present schema and the new one, as messages name them.
+    pub fn ids(&self) -> (SchemaId<'_>, SchemaId<'_>) {
+        (id(&self.from), id(&self.to))
     }
 
     /// Checks that a conversion downwards loses nothing but counters.
@@ -47,7 +52,7 @@ impl Conversion {
     /// Names what would be lost.
     pub fn check(&self, version: &Version) -> Result<(), Error> {
         let lost = match self.direction {
-            Direction::Up => return Ok(()),
+            Direction::Up | Direction::Sideways => return Ok(()),
             Direction::Down => data_without_room(version, &self.to),
         };
         if lost.is_empty() {
@@ -85,6 +90,13 @@ impl Conversion {
     pub fn apply(&self, version: &Version) -> Result<Version, Error> {
         self.check(version)?;
         convert(version, Arc::clone(&self.to), &mut Uuid::new_v4)
+    }
+}
+
+fn id(schema: &Schema) -> SchemaId<'_> {
+    SchemaId {
+        version: &schema.version,
+        cksum: &schema.cksum,
     }
 }
 

@@ -136,8 +136,8 @@ impl Schemas {
         self.clear_failure(database);
         self.failures.lock().push(ConversionFailure {
             database: database.database().to_owned(),
-            from: conversion.from.clone(),
-            to: conversion.to.version.clone(),
+            from: conversion.from.version.clone(),
+            to: conversion.ids().1.to_string(),
             is_downwards: conversion.direction == Direction::Down,
             reason,
         });
@@ -163,11 +163,14 @@ impl Schemas {
     }
 }
 
-/// See [`ic_schemas::Release::FOR_INCUS`].
+/// See [`ic_schemas::Release::Incus`].
 fn has_index_that_incus_rejects(southbound: &Version) -> bool {
     let schema = southbound.schema();
     let datapaths = schema.find("Datapath_Binding");
-    datapaths.is_some_and(|table| schema.table(table).find("nb_ic_uuid").is_some())
+    datapaths.map(|id| schema.table(id)).is_some_and(|table| {
+        let column = table.find("nb_ic_uuid");
+        column.is_some_and(|column| table.indexes.iter().any(|index| index.contains(&column)))
+    })
 }
 
 /// Returns whether a database has a transit switch of Incus: by its mark, or by its default name.

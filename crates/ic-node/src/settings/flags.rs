@@ -41,7 +41,7 @@ pub struct RunFlags {
     /// Use TLS between members of clusters that this node creates or joins [default: as ENABLE_SSL]
     #[arg(long, value_name = "true|false")]
     pub raft_tls: Option<String>,
-    /// Schemas of this release of OVN: 22.09, 23.03, 24.03, 25.03 or latest [default: latest; 25.03 with Incus' rows]
+    /// Schemas of this release of OVN: 22.03 to 26.03, latest or incus [default: latest; incus with Incus' rows]
     #[arg(long, value_name = "RELEASE")]
     pub schema: Option<String>,
     /// Convert databases to those schemas; false while a zone runs ovn-ic before 22.12 [default: true]

@@ -13,6 +13,9 @@ use crate::takeover::{served_schemas, zone};
 const SETTING: &str = "OVN_IC_DB_SCHEMA";
 const LATEST: [&str; 2] = ["1.4.0", "2.7.0"];
 const OF_25_03: [&str; 2] = ["1.2.0", "1.3.0"];
+/// The checksums of the two southbound schemas of the latest version.
+const LATEST_CKSUM: &str = "4014616205 10519";
+const INCUS_CKSUM: &str = "14941316 10505";
 /// A switch whose name does not show Incus, so that the southbound schema depends on the northbound rows.
 const INCUS_SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch",
     "row":{"name":"web","external_ids":["map",[["incus-managed","true"]]]}}"#;
@@ -24,16 +27,35 @@ fn wait_for_schemas(program: &mut Program, expected: [&str; 2]) -> Result<()> {
     })
 }
 
+fn southbound_cksum(program: &Program) -> Result<Value> {
+    let mut client = program.client("sb")?;
+    Ok(client.call("get_schema", json!(["OVN_IC_Southbound"]))?["cksum"].take())
+}
+
+fn wait_for_cksum(program: &mut Program, expected: &str) -> Result<()> {
+    program.wait(&format!("the checksum {expected}"), |program| {
+        Ok(southbound_cksum(program)
+            .ok()
+            .filter(|it| it == expected)
+            .map(drop))
+    })
+}
+
+/// Returns all that `doctor` prints, in one line.
+fn doctor(program: &Program) -> Result<String> {
+    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
+        .arg("doctor")
+        .env_clear()
+        .env("OVN_RUNDIR", program.path("run"))
+        .output()?;
+    let shown = String::from_utf8(output.stdout)?;
+    Ok(Vec::from_iter(shown.split_whitespace()).join(" "))
+}
+
 /// Waits until `doctor` prints these words. Returns all that it prints, in one line.
 fn wait_for_doctor(program: &mut Program, words: &str) -> Result<String> {
     program.wait(words, |program| {
-        let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-            .arg("doctor")
-            .env_clear()
-            .env("OVN_RUNDIR", program.path("run"))
-            .output()?;
-        let shown = String::from_utf8(output.stdout)?;
-        let shown = Vec::from_iter(shown.split_whitespace()).join(" ");
+        let shown = doctor(program)?;
         Ok(shown.contains(words).then_some(shown))
     })
 }
@@ -57,14 +79,18 @@ fn backups(program: &Program) -> Result<Vec<String>> {
 
 #[test]
 fn new_databases_have_the_selected_schemas() -> Result<()> {
-    for (release, schemas) in [("23.03", ["1.0.0", "1.1.1"]), ("\"v25.03.1\"\r", OF_25_03)] {
+    for (release, schemas) in [
+        ("23.09", ["1.0.0", "1.1.1"]),
+        ("\"v25.03.1\"\r", OF_25_03),
+        ("26.03", ["1.3.0", "2.4.0"]),
+    ] {
         let mut program = Program::new()?.set(SETTING, release);
         program.start()?;
         assert_eq!(served_schemas(&program)?, schemas);
     }
-    let (status, said) = Program::new()?.set(SETTING, "25.09").run_to_end()?;
+    let (status, said) = Program::new()?.set(SETTING, "25.06").run_to_end()?;
     ensure!(
-        status == 2 && said.contains("24.03, 25.03, latest"),
+        status == 2 && said.contains("25.09, 26.03, latest, incus"),
         "{status}: {said}"
     );
     Ok(())
@@ -142,7 +168,7 @@ fn failed_conversion_upwards_is_a_finding() -> Result<()> {
 }
 
 #[test]
-fn rows_of_incus_hold_the_schemas_back() -> Result<()> {
+fn rows_of_incus_select_its_schema() -> Result<()> {
     let alone: &[(&str, &str)] = &[];
     let cluster = [("NODE_IPS", "127.21.9.8"), ("LOCAL_IP", "127.21.9.8")];
     for variables in [alone, &cluster] {
@@ -159,16 +185,62 @@ fn rows_of_incus_hold_the_schemas_back() -> Result<()> {
             program = program.unset("OVN_IC_DB_SCHEMA_UPGRADE");
         }
         program.start()?;
-        wait_for_schemas(&mut program, OF_25_03)?;
-        wait_for_doctor(&mut program, "not converted past those of OVN 25.03")?;
+        wait_for_schemas(&mut program, LATEST)?;
+        assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
         program.stop()?;
 
         program = program.set(SETTING, "latest");
         program.start()?;
-        wait_for_schemas(&mut program, LATEST)?;
-        wait_for_doctor(&mut program, "cannot open this southbound schema")?;
+        wait_for_cksum(&mut program, LATEST_CKSUM)?;
+        wait_for_doctor(&mut program, "set OVN_IC_DB_SCHEMA=incus")?;
+        program.stop()?;
+
+        program = program.unset(SETTING);
+        program.start()?;
+        wait_for_cksum(&mut program, INCUS_CKSUM)?;
+        program.wait("the note to end", |program| {
+            let shown = doctor(program)?;
+            Ok((shown.contains("Open files") && !shown.contains("cannot open")).then_some(()))
+        })?;
+        ensure!(program.ctl("sb", &["show"])?.contains("availability-zone"));
         program.stop()?;
     }
+    Ok(())
+}
+
+#[test]
+fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> Result<()> {
+    let mut program = Program::new()?;
+    program.start()?;
+    for (name, digit) in [("a", 1), ("b", 2)] {
+        let uuid = format!("00000000-0000-4000-8000-00000000000{digit}");
+        let row = json!({"transit_switch": name, "tunnel_key": 7, "nb_ic_uuid": ["uuid", uuid]});
+        insert(&program, "sb", "Datapath_Binding", &row)?;
+    }
+    program.stop()?;
+
+    program = program.set(SETTING, "incus");
+    program.start()?;
+    let shown = wait_for_doctor(&mut program, "(incus)")?;
+    ensure!(shown.contains("tunnel_key"), "{shown}");
+    assert_eq!(southbound_cksum(&program)?, LATEST_CKSUM);
+    let delete = json!({"op": "delete", "table": "Datapath_Binding", "where": [["transit_switch", "==", "b"]]});
+    program
+        .client("sb")?
+        .transact("OVN_IC_Southbound", &[delete])?;
+    program.stop()?;
+
+    program.start()?;
+    assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
+    program.stop()?;
+
+    program = program.unset(SETTING);
+    program.start()?;
+    assert_eq!(southbound_cksum(&program)?, INCUS_CKSUM);
+    assert_eq!(
+        backups(&program)?,
+        ["ovn_ic_sb_db.db.backup2.7.0-4014616205"]
+    );
     Ok(())
 }
 

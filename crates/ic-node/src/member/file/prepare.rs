@@ -208,8 +208,8 @@ impl FileBuilder {
         }
         let present = Arc::clone(file.version().schema());
         let mut version = file.version().clone();
-        let (old, new) = (&present.version, &selected.version);
         if let Some(conversion) = Conversion::of(self.schemas.at_startup(), &version, selected) {
+            let (old, new) = conversion.ids();
             let reason = || self.schemas.reason_for_counters(self.database);
             match conversion.apply_unless(&version, reason) {
                 Ok(converted) => version = converted,
@@ -220,7 +220,7 @@ impl FileBuilder {
                 ),
             }
         }
-        let copy = before_conversion::copy_file(file.path(), old, &present.cksum)
+        let copy = before_conversion::copy_file(file.path(), &present.version, &present.cksum)
             .context("cannot create the backup")?;
         tracing::info!(
             db,
