@@ -41,13 +41,13 @@ groups:
           description: "See why its ovn-ic does not connect. If the zone is gone permanently: `ovn-ic-db zone remove`."
 
       - alert: OvnIcDbZoneCutOff
-        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"sessions_missing|northbound_unreached|follower_only|stale_data|writes_rejected", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"sessions_missing|northbound_unreached|follower_only|stale_data|writes_rejected|zone_silent", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical
         annotations:
           summary: "A zone cannot exchange its changes"
-          description: "Its ovn-ic lacks a session, or its writes are rejected. `ovn-ic-db doctor` says why."
+          description: "Its ovn-ic lacks a session or does not answer, or its writes are rejected. `ovn-ic-db doctor` says why."
 
       - alert: OvnIcDbEndlessWrites
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"write_loop|counters_run_away", severity="critical"}) > 0
@@ -65,7 +65,7 @@ groups:
           severity: critical
         annotations:
           summary: "Subnets of different zones overlap"
-          description: "Give one of the zones another subnet, or do not advertise this one. `ovn-ic-db doctor` names both."
+          description: "Give one of the zones another subnet. `ovn-ic-db doctor` names both."
 
       - alert: OvnIcDbZoneTwice
         expr: max by (job, kind) (ovn_ic_db_findings{kind="zone_twice", severity="critical"}) > 0
@@ -95,7 +95,7 @@ groups:
           description: "No zone reaches it. Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config. `ovn-ic-db doctor` names the zone."
 
       - alert: OvnIcDbNoPort
-        expr: max by (job, kind) (ovn_ic_db_findings{kind="no_port", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_port|switch_deleted", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical
@@ -131,7 +131,7 @@ groups:
           description: "Traffic can arrive at the wrong place. `ovn-ic-db doctor` says what to change."
 
       - alert: OvnIcDbSwitchMissing
-        expr: max by (job, kind) (ovn_ic_db_findings{kind="switch_mismatch", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"switch_mismatch|lock_owner_stalls", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical

@@ -4,13 +4,9 @@
 //! The key of a finding can stay while the trouble changes: `overlap-az1-az2` is also the key of the next subnet that
 //! these zones share. So an acceptance has the fingerprint of its finding, and does not cover what it did not contain.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
 
-use crate::finding::Issue;
-use crate::text::Span;
-use crate::view::{Finding, Severity, Subject, Timestamp};
+use crate::view::{Finding, Timestamp};
 
 /// The beginning of the key in `external_ids`. The key of the finding follows.
 pub const KEY_PREFIX: &str = "ovn-ic-db-accepted.";
@@ -18,8 +14,6 @@ pub const KEY_PREFIX: &str = "ovn-ic-db-accepted.";
 pub const MAX_ACCEPTANCES: usize = 200;
 /// Maximum length of a reason, in characters. A longer one is refused, or cut if another tool writes it.
 pub const MAX_REASON: usize = 300;
-/// Maximum number of hashes in a fingerprint. More are replaced by one hash of all of them.
-const MAX_HASHES: usize = 64;
 /// Maximum length of a stored value, in bytes. A longer one is not read.
 const MAX_VALUE: usize = 16 << 10;
 
@@ -58,56 +52,12 @@ impl StoredAcceptance {
     }
 }
 
-/// Returns a hash for each fact that makes an issue this one: its kind, that it is critical, its subjects, its details,
-/// and the names and addresses in its first sentence. Other words do not count, as they have ages and are reworded.
-pub fn fingerprint(issue: &Issue) -> Vec<String> {
-    let mut hashes = BTreeSet::from([hash(["kind", &issue.kind.name()])]);
-    if issue.severity == Severity::Critical {
-        hashes.insert(hash(["critical"]));
-    }
-    for subject in &issue.subjects {
-        match subject {
-            Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => {
-                hashes.insert(hash(["name", name]));
-            }
-            Subject::Subnet { zone, network } => hashes.extend([
-                hash(["name", zone]),
-                hash(["name", network]),
-                hash(["subnet", zone, network]),
-            ]),
-            Subject::Port { zone, switch } => hashes.extend([
-                hash(["name", zone]),
-                hash(["name", switch]),
-                hash(["port", zone, switch]),
-            ]),
-        }
-    }
-    for span in &issue.what.0 {
-        if let Span::Name(name) | Span::Address(name) = span {
-            hashes.insert(hash(["name", name]));
-        }
-    }
-    hashes.extend(issue.details.iter().map(|detail| hash(["detail", detail])));
-    let hashes: Vec<String> = hashes.iter().map(|hash| format!("{hash:08x}")).collect();
-    match hashes.len() <= MAX_HASHES {
-        true => hashes,
-        false => vec![format!("{:08x}", hash([hashes.concat().as_str()]))],
-    }
-}
-
-/// Returns the 32-bit FNV-1a hash of texts, each followed by a zero byte. Unlike the standard library's, it never changes.
-fn hash<const N: usize>(texts: [&str; N]) -> u32 {
-    let bytes = texts.iter().flat_map(|text| text.bytes().chain([0]));
-    bytes.fold(0x811c_9dc5, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::{Issue, fingerprint};
     use crate::text::{Text, text};
-    use crate::view::FindingKind;
+    use crate::view::{FindingKind, Severity, Subject};
 
     fn overlap(severity: Severity, networks: impl IntoIterator<Item = u8>) -> Issue {
         let (kind, key) = (FindingKind::SubnetOverlap, "overlap-az1".to_owned());

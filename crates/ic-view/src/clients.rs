@@ -48,6 +48,41 @@ pub struct Session {
     pub claimed_zone: Option<String>,
     /// Why its last transaction has failed. `None` if it has not.
     pub rejection: Option<Rejection>,
+    /// Whether it is the second southbound session of the newest releases, which asks for the lock `ovn_ic_sb`.
+    pub is_for_lock: bool,
+    pub owns_lock: bool,
+    /// Whether it monitors the counter of a roll call, as releases from OVN 24.03 on do.
+    pub knows_roll_call: bool,
+}
+
+/// The last one of a series of connections of a host that have failed, at any port of a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HostFailure {
+    pub host: String,
+    pub port: u16,
+    pub reason: String,
+    /// Number of failures in the series.
+    pub count: u64,
+    pub first: Timestamp,
+    pub last: Timestamp,
+}
+
+/// A commit of a client that is no `ovn-ic`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ClientChange {
+    /// Its place among the changes that its member reports.
+    pub number: u64,
+    pub time: Timestamp,
+    pub host: String,
+    /// The common name of the client's certificate. Empty if it has none.
+    pub certificate: String,
+    /// What it has done, such as `deleted Transit_Switch ts`.
+    pub rows: String,
+    /// The transaction's comment. Empty if it has none, or if that is unknown.
+    pub command: String,
+    pub deleted_switches: Vec<String>,
 }
 
 /// The last of a session's transactions that have failed in a row.
@@ -97,6 +132,11 @@ pub struct ClientReport {
     pub northbound: Vec<String>,
     pub rejections: Vec<RejectedSession>,
     pub visits: Vec<HostVisits>,
+    pub failures: Vec<HostFailure>,
+    /// The recent changes by other clients than an `ovn-ic`.
+    pub changes: Vec<ClientChange>,
+    /// The host of the `ovn-ic` that owns the lock `ovn_ic_sb` here, if any.
+    pub lock_owner: Option<String>,
 }
 
 /// A session of an `ovn-ic` whose last transaction has failed.
@@ -108,6 +148,8 @@ pub struct RejectedSession {
     pub host: String,
     pub side: Side,
     pub rejection: Rejection,
+    /// See [`Session::owns_lock`].
+    pub owns_lock: bool,
 }
 
 /// The recent visits of a host at one database of a member.

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use crate::clients::ClientReport;
 use crate::input::MemberReport;
 use crate::observer::Remembered;
 use crate::view::{Connection, Refusal, Timestamp, Trace, View};
@@ -65,7 +66,8 @@ impl HasTimes for View {
             writers.chain(&mut zone.changed).for_each(&mut *change);
         }
         let accepted = self.accepted.iter_mut().flat_map(|it| &mut it.finding);
-        for finding in self.findings.iter_mut().chain(accepted) {
+        let findings = self.findings.iter_mut().chain(&mut self.pending);
+        for finding in findings.chain(accepted) {
             change(&mut finding.since);
         }
         if let Some(guard) = &mut self.guard {
@@ -111,16 +113,26 @@ impl HasTimes for MemberReport {
             change(&mut election.time);
         }
         if let Some(clients) = &mut self.clients {
-            for session in &mut clients.rejections {
-                change(&mut session.rejection.first);
-                change(&mut session.rejection.last);
-            }
-            for visits in &mut clients.visits {
-                let times = [&mut visits.first, &mut visits.last].into_iter();
-                times.chain(&mut visits.stayed).for_each(&mut *change);
-            }
+            clients.for_each_time(change);
         }
         refusal_times(&mut self.guard.refusals).for_each(change);
+    }
+}
+
+impl HasTimes for ClientReport {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        let rejections = self.rejections.iter_mut().map(|it| &mut it.rejection);
+        let rejections = rejections.flat_map(|it| [&mut it.first, &mut it.last]);
+        let failures = (self.failures.iter_mut()).flat_map(|it| [&mut it.first, &mut it.last]);
+        let changes = self.changes.iter_mut().map(|it| &mut it.time);
+        rejections
+            .chain(failures)
+            .chain(changes)
+            .for_each(&mut *change);
+        for visits in &mut self.visits {
+            let times = [&mut visits.first, &mut visits.last].into_iter();
+            times.chain(&mut visits.stayed).for_each(&mut *change);
+        }
     }
 }
 
@@ -130,6 +142,9 @@ impl HasTimes for Remembered {
             change(&mut zone.last_write);
             let times = [&mut zone.connected_since, &mut zone.gone_since];
             times.into_iter().flatten().for_each(&mut *change);
+        }
+        for switch in &mut self.deleted_switches {
+            change(&mut switch.time);
         }
         for finding in &mut self.findings {
             change(&mut finding.since);

@@ -1,12 +1,16 @@
 //! Findings before they have a number and a start, and the keys that identify them.
 
-use crate::acceptance::fingerprint;
+use std::collections::BTreeSet;
+
+use crate::hashes::{digest, fnv};
 use crate::input::RowId;
-use crate::text::Text;
+use crate::text::{Span, Text};
 use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
 
 /// Maximum length of a name in a key. Longer names are replaced by the beginning of their row's UUID.
 const MAX_KEY_NAME: usize = 64;
+/// Maximum number of hashes in a fingerprint. More are replaced by one hash of all of them.
+const MAX_HASHES: usize = 64;
 
 /// Something that is wrong now. It becomes a [`crate::view::Finding`] once it has lasted for `grace`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +85,48 @@ impl Issue {
     }
 }
 
+/// Returns a hash for each fact that makes an issue this one: its kind, that it is critical, its subjects, its details,
+/// and the names and addresses in its first sentence. Other words do not count, as they have ages and are reworded.
+pub fn fingerprint(issue: &Issue) -> Vec<String> {
+    let mut hashes = BTreeSet::from([hash(["kind", &issue.kind.name()])]);
+    if issue.severity == Severity::Critical {
+        hashes.insert(hash(["critical"]));
+    }
+    for subject in &issue.subjects {
+        match subject {
+            Subject::Zone(name) | Subject::Member(name) | Subject::Switch(name) => {
+                hashes.insert(hash(["name", name]));
+            }
+            Subject::Subnet { zone, network } => hashes.extend([
+                hash(["name", zone]),
+                hash(["name", network]),
+                hash(["subnet", zone, network]),
+            ]),
+            Subject::Port { zone, switch } => hashes.extend([
+                hash(["name", zone]),
+                hash(["name", switch]),
+                hash(["port", zone, switch]),
+            ]),
+        }
+    }
+    for span in &issue.what.0 {
+        if let Span::Name(name) | Span::Address(name) = span {
+            hashes.insert(hash(["name", name]));
+        }
+    }
+    hashes.extend(issue.details.iter().map(|detail| hash(["detail", detail])));
+    let hashes: Vec<String> = hashes.iter().map(|hash| format!("{hash:08x}")).collect();
+    match hashes.len() <= MAX_HASHES {
+        true => hashes,
+        false => vec![format!("{:08x}", hash([hashes.concat().as_str()]))],
+    }
+}
+
+/// Returns the hash of texts, each followed by a zero byte.
+fn hash<const N: usize>(texts: [&str; N]) -> u32 {
+    fnv(texts.iter().flat_map(|text| text.bytes().chain([0])))
+}
+
 /// Returns a name as a part of a key, which is also the address of a place in a page: the name itself if it has only
 /// letters, digits, dashes and dots, otherwise the beginning of its row's UUID.
 pub fn key_name(name: &str, id: RowId) -> String {
@@ -132,7 +178,7 @@ pub fn shell_argument(name: &str) -> String {
 
 /// Returns the key of an issue about a name that has no row.
 pub fn key_of(about: &str, name: &str) -> String {
-    key(about, &[key_name(name, crate::guard::digest([name]))])
+    key(about, &[key_name(name, digest([name]))])
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::clients::ClientReport;
-use crate::guard::GuardReport;
+use crate::guard_report::GuardReport;
 use crate::view::{Platform, Role, Timestamp, Writer};
 
 /// A row's UUID.
@@ -269,6 +269,7 @@ pub struct ConversionFailure {
     pub database: String,
     /// The version of the schema that the database has kept.
     pub from: String,
+    /// The version of the selected schema, followed by ` (incus)` if it is that one.
     pub to: String,
     /// Whether `to` is the older schema.
     pub is_downwards: bool,
@@ -334,6 +335,9 @@ pub struct Sighting {
     pub rule_zones: Vec<String>,
     /// When its open session began. `None` if it has none at this server.
     pub connected_since: Option<Timestamp>,
+    /// See [`crate::clients::Session::knows_roll_call`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub knows_roll_call: bool,
     /// When its last session at this server ended, as far as known.
     pub disconnected: Option<Timestamp>,
     /// Since when the zone has been connected, without regard to short interruptions. `None` if it is not connected.

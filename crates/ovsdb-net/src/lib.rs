@@ -5,6 +5,7 @@ pub mod address;
 pub mod backoff;
 pub mod client;
 pub mod connect;
+pub mod failed_hosts;
 pub mod in_memory_stream;
 pub mod names;
 pub mod peer;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb::jsonrpc::TLS_HANDSHAKE_BYTE;
+use ovsdb_net::failed_hosts::Caller;
 use ovsdb_net::stream::{Connection, Stream};
 use ovsdb_net::tls::SharedTls;
 use tokio::net::TcpStream;
@@ -68,11 +69,15 @@ impl Admission {
         remotes: Arc<dyn RemoteLookup>,
         counters: Arc<ServiceCounters>,
     ) -> Option<Connection> {
+        let caller = connection.stream.tcp().and_then(Caller::of);
         match self.try_admit(connection, &*remotes).await {
             Ok(connection) => Some(connection),
             Err(why) => {
                 if let Some(why) = why {
                     counters.rejected_clients.count(why);
+                }
+                if let (Some(ClientRejection::Plaintext), Some(caller)) = (why, caller) {
+                    caller.failed("it connects without TLS, which is required");
                 }
                 None
             }

@@ -38,6 +38,14 @@ pub struct Step {
     pub line: String,
 }
 
+/// An answer of `trace`, by its exit status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Answer {
+    Path = 0,
+    NoPath = 1,
+    Unknown = 3,
+}
+
 /// Pings from a pod, and what is expected of them.
 #[derive(Clone, Debug)]
 pub struct Probe {
@@ -46,8 +54,8 @@ pub struct Probe {
     pub pings: Vec<(String, String)>,
     /// Whether all of them are answered.
     pub passes: bool,
-    /// Whether `trace` must find a path, or `None` if the rows cannot tell.
-    pub has_path: Option<bool>,
+    /// The answers of `trace` that agree with them.
+    pub answers: &'static [Answer],
     /// Whether the pings are lost for a cause that has a finding, whose remedy must bring them back.
     pub is_blamed: bool,
 }
@@ -67,6 +75,8 @@ pub struct Script {
     pub tolerated: Vec<String>,
     /// Values for the words in capitals of a remedy's commands.
     pub placeholders: Vec<(String, String)>,
+    /// Whether the remedy's commands only look, so that pings and findings must stay as they are.
+    pub only_looks: bool,
     /// What a remedy asks for in words, as no command could do it everywhere.
     pub mends: Vec<Step>,
 }
@@ -120,12 +130,14 @@ impl Script {
     fn add(&mut self, line: &str) -> Result<()> {
         let (word, rest) = line.split_once(' ').context("one word")?;
         let words = || rest.split(' ').map(str::to_owned);
-        let (passes, has_path) = match word {
-            "passes" => (true, Some(true)),
-            "untraced" => (true, None),
-            "lost" | "unrouted" => (false, Some(false)),
-            "flaps" => (false, None),
-            "unseen" => (false, Some(true)),
+        let (passes, answers): (bool, &[Answer]) = match word {
+            "passes" => (true, &[Answer::Path]),
+            "unknown" => (true, &[Answer::Unknown]),
+            "untraced" => (true, &[Answer::Path, Answer::NoPath, Answer::Unknown]),
+            "lost" | "unrouted" => (false, &[Answer::NoPath]),
+            "lost-unknown" => (false, &[Answer::Unknown]),
+            "flaps" => (false, &[Answer::NoPath, Answer::Unknown]),
+            "unseen" => (false, &[Answer::Path]),
             _ => {
                 match word {
                     "blames" => self.blamed.extend(words()),
@@ -133,6 +145,7 @@ impl Script {
                     "at" => self.typed_at = Some(rest.to_owned()),
                     "tolerates" => self.tolerated.extend(words()),
                     "fill" => self.placeholders.push(two_words(rest)?),
+                    "remedy" if rest == "looks" => self.only_looks = true,
                     "mend" => self.mends.push(Step::parse(rest)?),
                     _ => self.steps.push(Step::parse(line)?),
                 }
@@ -143,8 +156,8 @@ impl Script {
         self.probes.push(Probe {
             pings,
             passes,
-            has_path,
-            is_blamed: matches!(word, "lost" | "flaps"),
+            answers,
+            is_blamed: matches!(word, "lost" | "lost-unknown" | "flaps"),
         });
         Ok(())
     }

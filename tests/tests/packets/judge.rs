@@ -10,7 +10,7 @@ use ovn_ic_db_tests::packets::{World, eventually, in_parallel};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::entry::{Probe, Script};
+use crate::entry::{Answer, Probe, Script};
 
 /// The node that is asked.
 const NODE: &str = "db1";
@@ -136,18 +136,14 @@ fn check_trace(world: &World, probe: &Probe) -> Result<()> {
     let to = target.rsplit(' ').next().unwrap_or_default();
     let line = format!("ovn-ic-db trace {from} {to}");
     let output = world.output(NODE, &line)?;
-    let is_expected = match probe.has_path {
-        Some(has_path) => output.status == Some(i32::from(!has_path)),
-        None => matches!(output.status, Some(0 | 1)),
-    };
+    let is_expected = (probe.answers.iter()).any(|it| output.status == Some(*it as i32));
     ensure!(is_expected, "{line} disagrees:\n{output}");
     Ok(())
 }
 
 /// Types the commands of all findings, and waits until the lost pings are back and the findings are gone.
 fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
-    let findings = findings.iter();
-    let due = findings.filter(|it| script.blamed.iter().any(|zone| it.names(zone)));
+    let due = (findings.iter()).filter(|it| script.blamed.iter().any(|zone| it.names(zone)));
     let mut typed = HashSet::new();
     for command in due.flat_map(|finding| &finding.commands) {
         // `kubectl` is for zones of Kube-OVN, and nobody types a line again because another finding has it too.
@@ -162,13 +158,22 @@ fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
         };
         world.run(host, &line)?;
     }
+    if script.only_looks {
+        ensure!(
+            judge(world, script)? == findings,
+            "the findings have changed"
+        );
+    }
     for step in &script.mends {
         world.run(&step.host, &step.line)?;
     }
     let mut mended = script.clone();
     mended.blamed.clear();
     for probe in mended.probes.iter_mut().filter(|probe| probe.is_blamed) {
-        (probe.passes, probe.has_path) = (true, Some(true));
+        probe.passes = true;
+        if probe.answers != [Answer::Unknown] {
+            probe.answers = &[Answer::Path];
+        }
         probe.pings.truncate(1);
     }
     eventually(|| check_pings(world, &mended.probes))?;

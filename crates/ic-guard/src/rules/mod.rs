@@ -228,11 +228,6 @@ impl Rules {
             .filter(|grant| grant.is_operator || !grant.zones.is_empty())
     }
 
-    /// Returns whether a rule names a certificate. If not, a client's address alone decides what it is.
-    pub fn has_certificates(&self) -> bool {
-        !self.by_certificate.is_empty()
-    }
-
     /// Returns the zones whose prefixes contain a network, each with that prefix, the longest first.
     pub fn prefix_owners(&self, network: IpNet) -> impl Iterator<Item = (&str, IpNet)> {
         (self.zones_by_prefix.containing(network))

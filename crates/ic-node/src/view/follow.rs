@@ -7,6 +7,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
+use ic_view::clients::ClientChange;
 use ic_view::input::{Commit, Origin, Row, RowChange, RowId};
 use ic_view::view::Timestamp;
 use ovsdb_engine::{Changes, PastCommit, Version};
@@ -14,12 +15,17 @@ use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;
 
 use super::rows::RowReader;
+use super::{client_changes, sessions};
 
 /// Reads the commits of one database.
 pub struct DatabaseFollower {
     service: Arc<Service>,
     database: IcDatabase,
     seen: Option<Seen>,
+    /// The changes by clients that are no `ovn-ic`, until they are taken.
+    changes: Vec<ClientChange>,
+    /// The sequence number of the last of them, so that a commit that is read again is no second change.
+    described: u64,
 }
 
 /// The version of the last look.
@@ -35,12 +41,19 @@ impl DatabaseFollower {
             service,
             database,
             seen: None,
+            changes: Vec::new(),
+            described: 0,
         }
     }
 
     /// Forgets what was read, so that the next commit has all rows.
     pub fn begin_again(&mut self) {
         self.seen = None;
+    }
+
+    /// Returns the changes by clients that are no `ovn-ic` among the commits that were read since the last call.
+    pub fn take_client_changes(&mut self) -> Vec<ClientChange> {
+        std::mem::take(&mut self.changes)
     }
 
     /// Returns whether the server has the database's data.
@@ -59,6 +72,7 @@ impl DatabaseFollower {
         };
         let committed = database.committed();
         let version = &committed.version;
+        self.described = self.described.min(version.sequence());
         let is_same = |seen: &Seen| {
             Arc::ptr_eq(seen.version.schema(), version.schema())
                 && seen.version.sequence() <= version.sequence()
@@ -74,7 +88,7 @@ impl DatabaseFollower {
 
     /// Returns the commits between two versions of the same contents.
     fn proceed(
-        &self,
+        &mut self,
         old: Seen,
         database: &Database,
         version: &Version,
@@ -107,7 +121,12 @@ impl DatabaseFollower {
 
     /// Returns all rows as they were before the commits of the history, and then these commits. So the clients are known
     /// that have written between the start of the server and the first look.
-    fn begin(&self, database: &Database, version: &Version, now: Timestamp) -> (Seen, Vec<Commit>) {
+    fn begin(
+        &mut self,
+        database: &Database,
+        version: &Version,
+        now: Timestamp,
+    ) -> (Seen, Vec<Commit>) {
         let seen = Seen::new(version);
         let recent: Vec<PastCommit> = database.with_history(|history| {
             let commits = history.iter().filter(|past| {
@@ -132,19 +151,29 @@ impl DatabaseFollower {
         (seen, commits)
     }
 
-    fn past_commits(&self, reader: &RowReader, past: &[PastCommit], now: Timestamp) -> Vec<Commit> {
+    fn past_commits(
+        &mut self,
+        reader: &RowReader,
+        past: &[PastCommit],
+        now: Timestamp,
+    ) -> Vec<Commit> {
         let commits = past.iter().filter_map(|past| {
-            let origin = past.session.and_then(|session| self.origin(session));
+            let session = past.session.and_then(|id| self.service.client_session(id));
+            if let Some(session) = &session
+                && past.sequence > self.described
+                && !sessions::is_ovn_ic(self.database, &session.behavior)
+            {
+                self.described = past.sequence;
+                self.changes
+                    .push(client_changes::describe(now, session, past));
+            }
+            let origin = session.map(|session| Origin {
+                session: session_number(self.database, session.id),
+                host: session.host,
+            });
             commit(now, origin, changed_rows(reader, &past.changes))
         });
         commits.collect()
-    }
-
-    fn origin(&self, session: u64) -> Option<Origin> {
-        Some(Origin {
-            session: session_number(self.database, session),
-            host: self.service.host_of(session)?,
-        })
     }
 }
 

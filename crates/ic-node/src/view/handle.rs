@@ -170,6 +170,7 @@ fn differ(old: &View, new: &View) -> bool {
     };
     old.verdict != new.verdict
         || old.findings != new.findings
+        || old.pending != new.pending
         || old.accepted != new.accepted
         || old.guard != new.guard
         || old.switches != new.switches

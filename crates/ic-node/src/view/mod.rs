@@ -5,6 +5,7 @@
 //! much longer than the work, so that clients do not notice it.
 
 mod background;
+mod client_changes;
 mod clock;
 mod counters;
 mod events_file;
@@ -211,10 +212,14 @@ impl Driver {
 
     /// Gives the new commits to the observer, without making a view.
     fn follow(&mut self) {
-        let commits = self.next_commits(timestamp());
+        let now = timestamp();
+        let commits = self.next_commits(now);
         let mut observer = self.handle.observer();
         for commit in commits {
             observer.commit(commit);
+        }
+        for follower in &mut self.followers {
+            observer.client_changes(now, follower.take_client_changes());
         }
     }
 
@@ -243,7 +248,11 @@ impl Driver {
         for commit in commits {
             observer.commit(commit);
         }
+        for follower in &mut self.followers {
+            observer.client_changes(now, follower.take_client_changes());
+        }
         observer.sessions(now, sessions);
+        observer.failures(sessions::failures(now));
         observer.visits(visits);
         observer.counters(now, counters);
         if let Some(report) = report {

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use ic_guard::judge::SHARED_WORK_LOCK;
 use ic_guard::rules::Mode;
 use ic_schemas::IcDatabase;
-use ic_view::clients::{Rejection, Session, Side, Visit};
+use ic_view::clients::{HostFailure, Rejection, Session, Side, Visit};
 use ic_view::view::Timestamp;
+use ovsdb_net::failed_hosts;
 use ovsdb_server::report::behavior::Behavior;
 use ovsdb_server::server_database;
 use ovsdb_server::service::{ClientSession, LOCAL_SOCKET};
@@ -48,7 +50,12 @@ impl SessionReader {
             sessions.extend(open.map(|session| {
                 let caller = is_enforced.then(|| server.guard.identity_of(session.id));
                 let zones = caller.flatten().map(|caller| caller.zones);
-                describe(now, *database, session, zones.unwrap_or_default())
+                let locks = || server.service.lock_status(session.id).held;
+                Session {
+                    owns_lock: session.behavior.has_requested_lock
+                        && locks().iter().any(|it| it == SHARED_WORK_LOCK),
+                    ..describe(now, *database, session, zones.unwrap_or_default())
+                }
             }));
         }
         sessions
@@ -76,6 +83,20 @@ impl SessionReader {
     }
 }
 
+/// Returns the last failure of each host at any port.
+pub fn failures(now: Timestamp) -> Vec<HostFailure> {
+    let failures = failed_hosts::all().into_iter();
+    let failures = failures.map(|(host, failure)| HostFailure {
+        host,
+        port: failure.port,
+        reason: failure.reason,
+        count: failure.count,
+        first: time_of(now, failure.first),
+        last: time_of(now, failure.last),
+    });
+    failures.collect()
+}
+
 fn side(database: IcDatabase) -> Side {
     match database {
         IcDatabase::Northbound => Side::Northbound,
@@ -87,12 +108,11 @@ fn time_of(now: Timestamp, instant: Instant) -> Timestamp {
     now.saturating_sub(milliseconds(instant.elapsed()))
 }
 
-/// Returns whether a session is the one that each `ovn-ic` has at a database.
+/// Returns whether a session is one of an `ovn-ic`.
 ///
 /// `ovsdb-client` and the libraries for Go and Python choose other monitor IDs, a relay lists no columns, and
-/// `ovn-ic-sbctl` is not change-aware. The newest releases of `ovn-ic` have a second session at the southbound database,
-/// which asks for a lock. It would count twice.
-fn is_ovn_ic(database: IcDatabase, behavior: &Behavior) -> bool {
+/// `ovn-ic-sbctl` is not change-aware.
+pub fn is_ovn_ic(database: IcDatabase, behavior: &Behavior) -> bool {
     let needed = match database {
         IcDatabase::Northbound => NORTHBOUND_TABLES,
         IcDatabase::Southbound => SOUTHBOUND_TABLES,
@@ -101,7 +121,7 @@ fn is_ovn_ic(database: IcDatabase, behavior: &Behavior) -> bool {
         let has = |table: &&str| it.tables.iter().any(|other| other == table);
         needed.iter().all(has)
     });
-    has_tables && behavior.is_change_aware && !behavior.has_requested_lock
+    has_tables && behavior.is_change_aware
 }
 
 fn describe(
@@ -129,6 +149,9 @@ fn describe(
             first: time_of(now, rejection.first),
             last: time_of(now, rejection.last),
         }),
+        is_for_lock: behavior.has_requested_lock,
+        owns_lock: false,
+        knows_roll_call: behavior.monitors.iter().any(|it| it.has_counter),
         via: behavior.via.clone(),
         host: session.host,
     }
@@ -141,23 +164,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tools_and_second_sessions_are_not_counted() {
+    fn tools_are_not_counted() {
         let database = IcDatabase::Southbound;
         let daemon = Behavior {
             monitors: vec![LibraryMonitor {
                 database: database.database().to_owned(),
                 tables: SOUTHBOUND_TABLES.iter().map(|&it| it.to_owned()).collect(),
+                has_counter: false,
             }],
             is_change_aware: true,
             ..Behavior::default()
         };
         assert!(is_ovn_ic(database, &daemon));
         assert!(!is_ovn_ic(IcDatabase::Northbound, &daemon));
-        let changes: [fn(&mut Behavior); 4] = [
+        let changes: [fn(&mut Behavior); 3] = [
             |ovsdb_client| ovsdb_client.monitors.clear(),
             |relay| relay.monitors[0].tables.clear(),
             |sbctl| sbctl.is_change_aware = false,
-            |second| second.has_requested_lock = true,
         ];
         for change in changes {
             let mut other = daemon.clone();

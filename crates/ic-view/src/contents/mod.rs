@@ -301,6 +301,20 @@ impl Contents {
         Some((zone, self.zones.get(&zone)?.name.as_deref()?))
     }
 
+    /// Returns a row that is no route.
+    pub fn row(&self, id: RowId) -> Option<&Row> {
+        self.rows.get(&id)
+    }
+
+    /// Returns whether the northbound database has a transit switch or router.
+    pub fn has_switch(&self, name: &str) -> bool {
+        self.switches.is_wanted(name)
+    }
+
+    pub fn switches_without_datapath(&self) -> Vec<String> {
+        Vec::from_iter(self.switches.without_datapath().map(str::to_owned))
+    }
+
     /// Returns the transit switches and routers by name.
     pub fn switches(&self) -> Vec<Switch> {
         self.switches.summaries()

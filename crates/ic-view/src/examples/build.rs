@@ -279,7 +279,7 @@ pub fn checks() -> Vec<Text> {
         "Free disk: 38 GiB at least.",
         "Open files: 58 of 1,024 at most.",
         "All members run ovn-ic-db 0.1.0, with schemas 1.4.0 and 2.7.0.",
-        "No certificate expires within 30 days.",
+        "No server's certificate expires within 30 days.",
     ];
     checks.map(Text::from).into()
 }

@@ -154,11 +154,11 @@ fn critical() -> [Finding; 5] {
             "18T13:38:32",
             [
                 "Subnets of {az1} and {az4} overlap",
-                "Give {az4} another subnet, or set `disableInterConnection: true` on this one.",
+                "Give {az4} another subnet in the place of [10.16.128.0/17]. The routes meet on transit switch {ts}.",
                 "Traffic to [10.16.128.0/17] is sent to {az4}, even from {az1}'s own subnets.",
                 "[10.16.128.0/17] of {az4} lies within [10.16.0.0/16] of {az1}, and the longer prefix wins.",
             ],
-            &["az4$ kubectl get subnet", "az4$ kubectl edit subnet NAME"],
+            &["az4$ kubectl get subnet | grep -wF -e 10.16.128.0/17"],
             vec![
                 subnet("az1", "10.16.0.0/16"),
                 subnet("az4", "10.16.128.0/17"),

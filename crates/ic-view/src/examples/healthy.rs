@@ -39,7 +39,7 @@ pub fn healthy() -> View {
         ]),
         load: load(60, [(0.1, 0.6), (0.4, 1.3), (1.8, 2.9), (1.1, 2.0)]),
         ..view(
-            "All 3 zones are connected, and each has a path to the subnets of the others.",
+            "All 3 zones are connected, and are offered each other's subnets.",
             three_zones().into(),
             Vec::new(),
         )

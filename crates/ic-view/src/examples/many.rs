@@ -142,11 +142,11 @@ fn findings() -> Vec<Finding> {
             "17T12:07:32",
             [
                 "{az8} and {az31} both advertise [10.46.0.0/16]",
-                "Give one of them another subnet, or set `disableInterConnection: true` on it.",
+                "Give one of them another subnet. The routes meet on transit switch {ts}.",
                 "The other 38 zones send half of the connections to {az8} and half to {az31}.",
                 "Both routes have the same prefix, so the other zones use them in equal parts (ECMP).",
             ],
-            &["az31$ kubectl get subnet", "az31$ kubectl edit subnet NAME"],
+            &["az31$ kubectl get subnet | grep -wF -e 10.46.0.0/16"],
             vec![subnet("az8"), subnet("az31")],
         ),
         finding(

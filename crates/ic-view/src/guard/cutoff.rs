@@ -6,8 +6,8 @@ use std::collections::{BTreeSet, HashMap};
 use ic_guard::rules::Rules;
 
 use super::known_writers;
-use super::report::GuardClient;
 use crate::format::{counted, short_name};
+use crate::guard_report::GuardClient;
 use crate::view::{Connection, GuardView, View, Zone};
 
 /// What enforcing the rules does to today's clients. Each entry is a sentence without a full stop.

@@ -3,7 +3,6 @@
 mod cutoff;
 mod issues;
 mod refusals;
-mod report;
 mod routes;
 mod rule_changes;
 mod suggest;
@@ -16,18 +15,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ic_guard::rules::{Mode, Rules};
-use sha2::{Digest, Sha256};
 
 use crate::contents::Contents;
 use crate::finding::Issue;
+use crate::hashes::digest;
 use crate::input::{MemberReport, RowChange};
 use crate::text::Text;
-use crate::view::{Evidence, FindingKind, GuardView, RuleHosts, Timestamp, Writer, Zone};
+use crate::view::{Evidence, GuardView, RuleHosts, Timestamp, Writer, Zone};
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 
+pub use crate::guard_report::{GuardClient, GuardClients, GuardReport};
 pub use cutoff::{Cutoff, cutoff, route_changes};
-pub use report::{GuardClient, GuardClients, GuardReport};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
 
@@ -89,17 +88,13 @@ impl GuardObserver {
         }
     }
 
-    /// Adds the guard's issues, and removes those that only follow from them.
-    pub fn explain(&self, now: Timestamp, all: &mut Vec<Issue>) {
+    /// Returns the guard's issues.
+    pub fn issues(&self, now: Timestamp) -> Vec<Issue> {
+        let mut all = Vec::new();
         let (Some([_, rules]), Some(view)) = (&self.rules, &self.view) else {
-            return;
+            return all;
         };
         let holding = view.zones.iter().filter(|zone| zone.withheld_count > 0);
-        let names: BTreeSet<&str> = holding.clone().map(|zone| zone.name.as_str()).collect();
-        all.retain(|issue| {
-            let mut zones = issue.subjects.iter().filter_map(|subject| subject.zone());
-            issue.kind != FindingKind::NoSubnet || !zones.any(|zone| names.contains(zone))
-        });
         all.extend(holding.map(|zone| issues::withheld(zone, rules.mode())));
         all.extend(view.refusals.iter().map(issues::refused));
         all.extend(self.rule_issues.iter().cloned());
@@ -107,6 +102,7 @@ impl GuardObserver {
             let members = self.reports.unguarded_members(now).into_iter();
             all.extend(members.map(|host| issues::unguarded(host)));
         }
+        all
     }
 
     /// Returns the guard as of the last tick. `None` if the server has none.
@@ -132,15 +128,4 @@ fn known_writers(zone: &Zone) -> &[Writer] {
 pub fn revision(rules: &Rules) -> String {
     let texts = rules.stored().iter().flat_map(|(key, value)| [key, value]);
     format!("{:032x}", digest(texts.map(String::as_str)))
-}
-
-/// Returns a hash that is the same on all members.
-pub(crate) fn digest<'a>(texts: impl IntoIterator<Item = &'a str>) -> u128 {
-    let mut hash = Sha256::new();
-    for text in texts {
-        hash.update((text.len() as u64).to_be_bytes());
-        hash.update(text);
-    }
-    let bytes = hash.finalize().into_iter().take(16);
-    bytes.fold(0, |number, byte| number << 8 | u128::from(byte))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ic_guard::rules::{Mode, Rules};
 
-use super::report::{GuardClient, GuardReport, address_of};
+use crate::guard_report::{GuardClient, GuardReport, address_of};
 use crate::view::{Refusal, RefusalKind, Timestamp};
 
 /// A refusal is shown for this long after its last repetition, in milliseconds.

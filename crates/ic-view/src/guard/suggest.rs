@@ -7,8 +7,8 @@ use ic_guard::rules::{Hosts, Rules, ZoneRule, zone_key};
 use ipnet::IpNet;
 
 use super::known_writers;
-use super::report::{GuardClient, address_of};
 use crate::format::sentence_list;
+use crate::guard_report::{GuardClient, address_of};
 use crate::view::{View, Zone};
 
 /// A suggested limit of prefixes is twice today's number, rounded up to a multiple of this.

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use super::*;
 use crate::input::{Commit, Row};
 use crate::observer::Observer;
-use crate::view::{Connection, Refusal, RefusalKind, Severity, View};
+use crate::view::{Connection, FindingKind, Refusal, RefusalKind, Severity, View};
 
 const AZ1: (&str, &str) = (
     "guard.zone.az1",

@@ -8,7 +8,7 @@ use super::{GuardObserver, issues, wording};
 use crate::contents::Contents;
 use crate::format::counted;
 use crate::text::{Text, text};
-use crate::view::{GuardedZone, Trace};
+use crate::view::{Answer, GuardedZone, Trace};
 
 /// Withheld routes of one end of a trace.
 struct Withholding<'a> {
@@ -36,7 +36,8 @@ impl GuardObserver {
             };
             if rules.mode() == Mode::Enforce && found.is_only_way && !trace.has_path {
                 let text = text!("There is no path {}{:name}", direction, end);
-                trace.text = text!("{}: the guard {}{}.", text, verb, found.routes);
+                let text = text!("{}: the guard {}{}.", text, verb, found.routes);
+                trace.conclude(Answer::NoPath, text);
                 let issue = issues::withheld(found.zone, Mode::Enforce);
                 trace.finding = Some(issue.key);
                 (trace.remedy, trace.commands) = (issue.remedy, issue.commands);

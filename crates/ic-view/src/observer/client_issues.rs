@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use super::{Observer, rejected_zones, visits, zone_issues};
-use crate::clients::{Counters, RejectedSession, Side, Visit};
+use super::{Observer, lock_owner, rejected_zones, visits, zone_issues};
+use crate::clients::{Counters, HostFailure, RejectedSession, Side, Visit};
 use crate::finding::Issue;
 use crate::input::Sighting;
-use crate::view::{Database, FindingKind, Subject, Timestamp};
+use crate::view::{Database, Subject, Timestamp};
 
 /// Maximum number of sessions whose rejections are explained.
 const MAX_REJECTED_SESSIONS: usize = 100;
@@ -17,49 +17,54 @@ impl Observer {
         self.visits.add(visits);
     }
 
+    /// Takes the last failure of each host at this server's ports.
+    pub fn failures(&mut self, failures: Vec<HostFailure>) {
+        self.own_failures = failures;
+    }
+
     /// Takes the present counters of `--wait=sb`.
     pub fn counters(&mut self, now: Timestamp, counters: Counters) {
         self.counters.update(now, counters);
     }
 
-    /// Adds the findings about clients to those of the rows, and removes those that only follow from them.
-    pub(super) fn add_client_issues(
-        &mut self,
-        now: Timestamp,
-        sightings: &[Sighting],
-        issues: &mut Vec<Issue>,
-    ) {
+    /// Returns the issues about clients.
+    pub(super) fn client_issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let databases = self.members.databases(now);
         self.visits.tick(now, &self.host, &databases);
         self.write_loops.tick(now);
-        self.add_rejection_issues(now, issues);
+        let mut issues = self.rejection_issues(now);
 
         let departures = self.departure_issues(now, databases);
-        // Clients that reach a member and leave it have a finding with the true cause.
+        // Clients that leave a member have reached its port.
         let subjects = departures.iter().flat_map(|issue| &issue.subjects);
         let departing: HashSet<&str> = subjects.filter_map(Subject::zone).collect();
         let northbound_only = self.northbound_only(sightings);
         for zone in self.zones.iter() {
-            let is_departing = departing.contains(zone.name.as_str());
-            if let Some(presence) = self.presence.get(&zone.name)
-                && !(is_departing && presence.northbound_lost.is_some())
-            {
-                let is_northbound_only = !is_departing
+            if let Some(presence) = self.presence.get(&zone.name) {
+                let is_northbound_only = !departing.contains(zone.name.as_str())
                     && presence
                         .host()
                         .is_some_and(|it| northbound_only.contains(it));
                 let issue = zone_issues::not_connected(now, zone, presence, is_northbound_only);
                 issues.extend(issue);
             }
-            if !self.contests.contains(&zone.name) {
-                issues.extend(self.write_loops.issue(zone));
-            }
+            issues.extend(self.write_loops.issue(zone));
         }
         issues.extend(self.write_loops.datapath_issue());
         issues.extend(departures);
         let shortages = self.shortages.iter();
         issues.extend(shortages.map(|shortage| zone_issues::shortage(shortage, &self.zones)));
-        issues.extend(self.counters.issue(&self.zones));
+        issues.extend(self.counters.issue(&self.zones, sightings));
+        let mut others = self.peers.clients();
+        let owner = self.writers.lock_owner();
+        if let Some(host) = owner.or_else(|| others.find_map(|it| it.lock_owner.as_deref())) {
+            let switches = self.contents.switches_without_datapath();
+            issues.extend(lock_owner::issue(host, &switches, &self.zones));
+        }
+        let others = self.peers.clients().flat_map(|report| &report.changes);
+        let changes = self.own_changes.iter().chain(others);
+        issues.extend((self.deleted_switches).issues(now, &self.contents, &self.zones, changes));
+        issues
     }
 
     /// Returns the hosts with a session of an `ovn-ic` at the northbound database, and none at the southbound one.
@@ -100,32 +105,26 @@ impl Observer {
         visits::issues(now, all, &visible, &members, &self.zones)
     }
 
-    fn add_rejection_issues(&mut self, now: Timestamp, issues: &mut Vec<Issue>) {
+    fn rejection_issues(&mut self, now: Timestamp) -> Vec<Issue> {
         let mut sessions = self.rejected_sessions();
         sessions.retain(|session| rejected_zones::is_current(now, &session.rejection));
+        // The owner of the lock has the most to write, so its issue stands for both sessions of its zone.
+        sessions.sort_by_key(|session| !session.owns_lock);
         sessions.truncate(MAX_REJECTED_SESSIONS);
+        // Its transactions do not name its zone.
+        for session in sessions.iter_mut().filter(|it| it.owns_lock) {
+            let zone = self.zones.only_one_at(&session.host);
+            session.zone = zone.map(|zone| zone.name.clone()).unwrap_or_default();
+        }
         // Clusters under one name insert the same rows at the same time, which violates constraints too.
-        let has_twins = issues.iter().any(|it| it.kind == FindingKind::ZoneTwice);
+        let has_twins = self.zones.iter().any(|it| self.contests.contains(&it.name));
         if sessions.is_empty() && !has_twins {
-            return self.rejections.explain(now, &self.zones, issues);
+            return Vec::from_iter(self.rejections.issue(now, &self.zones));
         }
         self.rejections.forget_series();
-        sessions.retain(|session| !self.contests.contains(&session.zone));
         let mut keys = BTreeSet::new();
-        for session in &sessions {
-            let Some(issue) = rejected_zones::issue(session, &self.zones, &self.contents) else {
-                continue;
-            };
-            // The rows that the zone lacks are in the rejected transaction.
-            issues.retain(|other| {
-                use FindingKind::{NoGateway, NoPort, NoSubnet};
-                let zone = other.subjects.first().and_then(Subject::zone);
-                !(matches!(other.kind, NoGateway | NoPort | NoSubnet)
-                    && zone == Some(&session.zone))
-            });
-            if keys.insert(issue.key.clone()) {
-                issues.push(issue);
-            }
-        }
+        let issue = |session| rejected_zones::issue(session, &self.zones, &self.contents);
+        let issues = sessions.iter().filter_map(issue);
+        issues.filter(|it| keys.insert(it.key.clone())).collect()
     }
 }

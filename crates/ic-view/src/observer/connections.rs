@@ -42,6 +42,9 @@ impl Observer {
             northbound: self.writers.northbound_hosts().map(str::to_owned).collect(),
             rejections: self.writers.rejections(),
             visits: self.visits.report(),
+            failures: self.own_failures.clone(),
+            changes: self.own_changes.clone(),
+            lock_owner: self.writers.lock_owner().map(str::to_owned),
         }
     }
 

@@ -9,8 +9,11 @@ use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::Counters;
 use crate::finding::Issue;
+use crate::input::Sighting;
 use crate::text::{Text, text};
-use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp};
+use crate::view::{
+    Command, Connection, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp,
+};
 
 /// A zone whose counter has not changed for this time does not count any more, in milliseconds.
 const MAX_PAUSE: u64 = 5_000;
@@ -20,6 +23,12 @@ const RUNAWAY_GRACE: u64 = 5_000;
 
 /// How long a zone may be late, in milliseconds.
 const LATE_GRACE: u64 = 15_000;
+
+/// How long a zone may take to answer a roll call, in milliseconds. `doctor` waits for 5 s before it shows the findings.
+const SILENT_GRACE: u64 = 3_000;
+
+/// Maximum number of silent zones that have a command.
+const MAX_LOGS: usize = 3;
 
 /// The counters, and when each zone's has changed.
 #[derive(Debug, Default)]
@@ -44,7 +53,7 @@ impl CounterWatch {
     }
 
     /// Returns what is wrong with the counters, or `None` if nothing is.
-    pub fn issue(&self, zones: &ZoneList) -> Option<Issue> {
+    pub fn issue(&self, zones: &ZoneList, sightings: &[Sighting]) -> Option<Issue> {
         let counters = &self.counters;
         if counters.requested == counters.reached {
             return None;
@@ -57,15 +66,62 @@ impl CounterWatch {
                 _ => {}
             }
         }
-        let is_waited_for = counters.requested > counters.reached && !counters.is_roll_call;
-        let (mut issue, names) = match (ahead.is_empty(), late.is_empty()) {
-            (false, _) => (runaway(counters, &ahead), ahead),
-            (true, false) if is_waited_for => (held_up(counters, &late, zones), late),
-            _ => return None,
+        if counters.is_roll_call {
+            late = able_to_answer(&late, zones, sightings);
+        }
+        let (mut issue, names) = match ahead.is_empty() {
+            false => (runaway(counters, &ahead), ahead),
+            _ if late.is_empty() || counters.requested < counters.reached => return None,
+            _ if counters.is_roll_call => (silent(&late, zones), late),
+            _ => (held_up(counters, &late, zones), late),
         };
         issue.subjects = names.into_iter().map(Subject::Zone).collect();
         Some(issue)
     }
+}
+
+/// Returns those of some zones that are connected, by an `ovn-ic` of a release that answers a roll call.
+fn able_to_answer(names: &[String], zones: &ZoneList, sightings: &[Sighting]) -> Vec<String> {
+    let mut able: HashMap<&str, bool> = HashMap::new();
+    for sighting in sightings.iter().filter(|it| it.connected_since.is_some()) {
+        *able.entry(&sighting.zone).or_insert(true) &= sighting.knows_roll_call;
+    }
+    // Any session without a zone may be that of a zone without a session.
+    let zones = zones.named(names).filter(|zone| {
+        matches!(zone.connection, Connection::Connected { .. })
+            && able.get(zone.name.as_str()).or(able.get("")) == Some(&true)
+    });
+    zones.map(|zone| zone.name.clone()).collect()
+}
+
+fn silent(late: &[String], zones: &ZoneList) -> Issue {
+    let what = text!(
+        "{} not answered the roll call",
+        names(late, " has", " have")
+    );
+    let remedy = text!(
+        "See whether its `ovn-ic` is paused, hangs, is only a standby, or does not reach the databases of its own zone."
+    );
+    let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect =
+        Text::from("Its changes are not learned, and it does not learn those of others.");
+    let writers = zones.named(late).flat_map(|zone| &zone.writers);
+    let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
+    issue.evidence = match hosts.len() == late.len() {
+        true => text!(
+            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so its release would answer.",
+            listed(&hosts, |host| text!("{:address}", host), "and")
+        ),
+        false => {
+            text!("Each ovn-ic that may be its monitors nb_ic_cfg, so its release would answer.")
+        }
+    };
+    for zone in zones.named(late).take(MAX_LOGS) {
+        issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));
+    }
+    issue.grace = SILENT_GRACE;
+    issue
 }
 
 fn names(zones: &[String], singular: &str, plural: &str) -> Text {

@@ -98,8 +98,14 @@ impl EventLog {
         self.inherited = self.last_number;
     }
 
-    /// Adds an event about changed rows, unless there are too many about its subject.
-    pub fn add_limited(&mut self, now: Timestamp, time: Timestamp, subject: &str, what: Text) {
+    /// Adds an event about changed rows, unless there are too many about its subject. Returns whether it was added.
+    pub fn add_limited(
+        &mut self,
+        now: Timestamp,
+        time: Timestamp,
+        subject: &str,
+        what: Text,
+    ) -> bool {
         let time_of_day = self.step.apply(time);
         let is_same = |event: &Event| {
             event.number <= self.inherited
@@ -108,7 +114,7 @@ impl EventLog {
         };
         // Numbers are times, so a later change cannot be a repetition.
         if time_of_day <= self.inherited && self.events.iter().any(is_same) {
-            return;
+            return false;
         }
         let key = match self.limits.len() < MAX_SUBJECTS || self.limits.contains_key(subject) {
             true => subject,
@@ -121,10 +127,11 @@ impl EventLog {
         });
         if limit.recorded >= MAX_PER_SUBJECT {
             limit.left_out = limit.left_out.saturating_add(1);
-        } else {
-            limit.recorded += 1;
-            self.add(now, time, subject, what);
+            return false;
         }
+        limit.recorded += 1;
+        self.add(now, time, subject, what);
+        true
     }
 
     /// Reports how many events were left out, once their time is over.

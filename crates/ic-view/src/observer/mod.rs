@@ -8,19 +8,24 @@
 
 mod acceptances;
 mod announcements;
+mod causes;
+mod client_changes;
 mod client_issues;
 mod connections;
 mod contests;
 mod counters;
 mod counting;
+mod deleted_switches;
 mod elections;
 mod events;
+mod failures;
 mod finding_events;
 mod gateway_changes;
 mod guard;
 mod history;
 mod load;
 mod location;
+mod lock_owner;
 mod member_events;
 mod members;
 mod northbound;
@@ -48,14 +53,14 @@ mod zone_list;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use crate::clients::Session;
+use crate::clients::{ClientChange, HostFailure, Session};
 use crate::clock_step::ClockStep;
 use crate::contents::Contents;
 use crate::finding::Issue;
 use crate::guard::GuardObserver;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
 use crate::text::Text;
-use crate::view::{Connection, Event, FindingKind, Subject, Timestamp, Verdict, View};
+use crate::view::{Connection, Event, Timestamp, Verdict, View};
 use acceptances::Acceptances;
 use contests::Contests;
 use events::EventLog;
@@ -88,6 +93,10 @@ pub struct Observer {
     presence: Presence,
     shortages: Vec<connections::Shortage>,
     visits: visits::Visits,
+    /// The failures at this server's ports, and the recent changes by its clients that are no `ovn-ic`.
+    own_failures: Vec<HostFailure>,
+    own_changes: Vec<ClientChange>,
+    deleted_switches: deleted_switches::DeletedSwitches,
     counters: counters::CounterWatch,
     write_loops: write_loops::WriteLoops,
     contests: Contests,
@@ -125,6 +134,9 @@ impl Observer {
             presence: Presence::default(),
             shortages: Vec::new(),
             visits: visits::Visits::default(),
+            own_failures: Vec::new(),
+            own_changes: Vec::new(),
+            deleted_switches: deleted_switches::DeletedSwitches::default(),
             counters: counters::CounterWatch::default(),
             write_loops: write_loops::WriteLoops::default(),
             contests: Contests::default(),
@@ -169,6 +181,7 @@ impl Observer {
             self.contents.apply(rows);
             return;
         }
+        self.deleted_switches.commit(time, &self.contents, &rows);
         let zones = self.changed_zones(&rows);
         for &zone in &zones {
             self.changes.begin(&self.contents, time, zone);
@@ -239,7 +252,12 @@ impl Observer {
         if report.host == self.host {
             self.load.add(now, &report);
         } else {
-            self.peers.report(now, &mut report);
+            for change in self.peers.report(now, &mut report) {
+                // The events of before a restart may have an earlier one.
+                if self.started.is_some_and(|started| change.time >= started) {
+                    self.add_change_event(now, &change);
+                }
+            }
         }
         self.rejections.report(now, &report);
         self.members.report(now, report);
@@ -355,32 +373,15 @@ impl Observer {
                 issues.push(twins_issue::twins(zone, contest));
             }
         }
-        // Suppress findings that are only symptoms of two clusters sharing a zone name.
-        let is_consequence = |issue: &Issue| {
-            let is_contested = |subject: &Subject| {
-                subject
-                    .zone()
-                    .is_some_and(|zone| self.contests.contains(zone))
-            };
-            matches!(
-                issue.kind,
-                FindingKind::NoGateway
-                    | FindingKind::NoPath
-                    | FindingKind::NoPort
-                    | FindingKind::NoSubnet
-                    | FindingKind::UnknownNextHop
-            ) && !issue.subjects.is_empty()
-                && issue.subjects.iter().all(is_contested)
-        };
-        let of_rows = self.contents.issues();
-        let of_rows = of_rows.iter().filter(|issue| !is_consequence(issue));
-        issues.extend(of_rows.cloned());
-        for issue in &mut issues {
-            zone_issues::defer_missing_port(issue, &self.zones);
-        }
+        issues.extend(self.contents.issues().iter().cloned());
         self.contents.forget_fleeting_routes();
-        self.add_client_issues(now, sightings, &mut issues);
-        self.guard.explain(now, &mut issues);
+        issues.extend(self.client_issues(now, sightings));
+        issues.extend(self.guard.issues(now));
+        let others = self.peers.clients().flat_map(|report| &report.failures);
+        let failures = failures::Failures::new(now, self.own_failures.iter().chain(others));
+        issues.extend(failures.issues(now, &self.zones, &self.members.members(now), sightings));
+        let mut issues = causes::without_symptoms(issues);
+        failures.add_to(now, &self.zones, &mut issues);
         issues
     }
 
@@ -410,6 +411,7 @@ impl Observer {
             switches: self.contents.switches(),
             zones: self.zones.to_vec(),
             findings: self.tracker.findings().to_vec(),
+            pending: self.tracker.pending().to_vec(),
             events: self.events.by_time(),
             load: self.load.series(),
             guard: self.guard.view(),

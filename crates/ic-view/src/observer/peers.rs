@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::members::MAX_REPORT_AGE;
-use super::visits;
-use crate::clients::{ClientReport, Side};
+use super::{client_changes, failures, visits};
+use crate::clients::{ClientChange, ClientReport, Side};
+use crate::clock_step::HasTimes;
 use crate::input::{FindingStart, MemberReport, Sighting};
 use crate::view::{Role, Timestamp};
 
@@ -34,13 +35,15 @@ struct Peer {
     /// `None` if it is lost, or of an earlier version.
     clients: Option<ClientReport>,
     findings: Vec<FindingStart>,
+    /// The number of the last change that it has reported.
+    last_change: u64,
 }
 
 impl Peers {
-    /// Takes the report of another member.
-    pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) {
+    /// Takes the report of another member. Returns the changes by its clients that it has not reported before.
+    pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) -> Vec<ClientChange> {
         if self.peers.len() >= MAX_PEERS && !self.peers.contains_key(&report.host) {
-            return;
+            return Vec::new();
         }
         let peer = self.peers.entry(report.host.clone()).or_default();
         peer.reported = Some(now);
@@ -54,6 +57,8 @@ impl Peers {
                 clients.northbound.truncate(MAX_SIGHTINGS);
                 clients.rejections.truncate(MAX_SIGHTINGS);
                 clients.visits.truncate(visits::MAX_HOSTS);
+                clients.failures.truncate(failures::MAX_HOSTS);
+                clients.changes.truncate(client_changes::MAX_CHANGES);
             }
             // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.
             None if is_southbound_follower(report) => {
@@ -82,17 +87,13 @@ impl Peers {
                 convert(&mut finding.since);
             }
             if let Some(clients) = &mut peer.clients {
-                for session in &mut clients.rejections {
-                    convert(&mut session.rejection.first);
-                    convert(&mut session.rejection.last);
-                }
-                for visits in &mut clients.visits {
-                    convert(&mut visits.first);
-                    convert(&mut visits.last);
-                    visits.stayed.iter_mut().for_each(convert);
-                }
+                clients.for_each_time(&mut { convert });
             }
         }
+        let changes = peer.clients.iter().flat_map(|clients| &clients.changes);
+        let new = Vec::from_iter(changes.filter(|it| it.number > peer.last_change).cloned());
+        peer.last_change = new.last().map_or(peer.last_change, |it| it.number);
+        new
     }
 
     /// Ends the sessions of members that are not asked any more, as they were removed.
@@ -130,7 +131,7 @@ impl Peers {
     }
 
     /// Returns what else their clients show.
-    pub fn clients(&self) -> impl Iterator<Item = &ClientReport> {
+    pub fn clients(&self) -> impl Iterator<Item = &ClientReport> + Clone {
         self.peers.values().flat_map(|peer| &peer.clients)
     }
 

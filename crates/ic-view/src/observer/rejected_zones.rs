@@ -88,6 +88,11 @@ pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -
     if let Some(duplicate) = duplicate.filter(|_| issue.kind == FindingKind::WritesRejected) {
         explain(&mut issue, session, &duplicate, zones, contents);
     }
+    if session.owns_lock {
+        issue.effect = text!("It owns the lock `ovn_ic_sb`, so no transit switch gets a datapath.");
+        let switches = contents.switches_without_datapath().into_iter();
+        issue.subjects.extend(switches.map(Subject::Switch));
+    }
     issue.grace = MIN_AGE;
     issue.since = Some(rejection.first);
     Some(issue)
@@ -101,10 +106,17 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     };
     let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
     super::wording::shorten(&mut error, MAX_DETAILS);
-    let remedy = text!(
-        "Remove the cause of this error, which its `ovn-ic` logs too: {:name}",
-        error
-    );
+    let remedy = match error.starts_with("unknown column") || error.contains("No table named") {
+        true => text!(
+            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to its release or a later one, \
+             or to `incus` if Incus uses the databases. The error: {:name}",
+            error
+        ),
+        false => text!(
+            "Remove the cause of this error, which its `ovn-ic` logs too: {:name}",
+            error
+        ),
+    };
     let kind = FindingKind::WritesRejected;
     let mut issue = match zone {
         Some(zone) => zone_issues::issue(kind, "rejected", zone, what, remedy),
@@ -125,10 +137,20 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
         }
     };
     issue.effect = Text::from("None of its changes reaches the other zones.");
-    issue.evidence = text!(
-        "Each transaction of the ovn-ic at {:address} fails.",
-        session.host
-    );
+    let Rejection {
+        count, first, last, ..
+    } = session.rejection;
+    issue.evidence = match count.saturating_mul(1000) / last.saturating_sub(first).max(1) {
+        0..10 => text!(
+            "Each transaction of the ovn-ic at {:address} fails.",
+            session.host
+        ),
+        rate => text!(
+            "Each transaction of the ovn-ic at {:address} fails, {} times a second.",
+            session.host,
+            crate::format::count(rate)
+        ),
+    };
     let at = match session.zone.as_str() {
         "" => &session.host,
         name => name,

@@ -49,14 +49,11 @@ impl Rejections {
             .filter(|(_, last)| now.saturating_sub(*last) <= MAX_PAUSE)
     }
 
-    /// Adds an issue if transactions keep being rejected, and removes the issue that only follows from it.
-    pub fn explain(&self, now: Timestamp, zones: &ZoneList, issues: &mut Vec<Issue>) {
-        let series = self
-            .current(now)
-            .filter(|(first, last)| last.saturating_sub(*first) >= MIN_DURATION);
-        let Some((since, _)) = series else {
-            return;
-        };
+    /// Returns an issue if transactions keep being rejected.
+    pub fn issue(&self, now: Timestamp, zones: &ZoneList) -> Option<Issue> {
+        let series = self.current(now);
+        let (since, _) =
+            series.filter(|(first, last)| last.saturating_sub(*first) >= MIN_DURATION)?;
         let is_attached = |zone: &Zone| !zone.gateways.is_empty() && !zone.ports.is_empty();
         let mut incomplete = zones.iter().filter(|zone| {
             !matches!(zone.connection, Connection::Gone { .. })
@@ -67,10 +64,7 @@ impl Rejections {
             _ => of_unknown_zone(Platform::common(zones.iter().map(|zone| zone.platform))),
         };
         issue.since = Some(since);
-        issues.retain(|other| {
-            other.kind != FindingKind::NoSubnet || other.subjects != issue.subjects
-        });
-        issues.push(issue);
+        Some(issue)
     }
 }
 

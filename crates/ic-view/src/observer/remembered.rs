@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Observer;
+use super::deleted_switches::DeletedSwitch;
 use crate::clock_step::HasTimes;
 use crate::input::FindingStart;
 use crate::view::Timestamp;
@@ -23,6 +24,9 @@ pub struct Remembered {
     pub zones: Vec<RememberedZone>,
     /// When the findings began.
     pub findings: Vec<FindingStart>,
+    /// The deleted transit switches on which zones miss their ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deleted_switches: Vec<DeletedSwitch>,
 }
 
 impl Default for Remembered {
@@ -31,6 +35,7 @@ impl Default for Remembered {
             version: VERSION,
             zones: Vec::new(),
             findings: Vec::new(),
+            deleted_switches: Vec::new(),
         }
     }
 }
@@ -81,6 +86,7 @@ impl Observer {
         self.step.applied(Remembered {
             zones,
             findings,
+            deleted_switches: self.deleted_switches.switches.clone(),
             ..Remembered::default()
         })
     }
@@ -100,5 +106,6 @@ impl Observer {
             self.presence.restore(zone);
         }
         self.former_findings = remembered.findings;
+        self.deleted_switches.restore(remembered.deleted_switches);
     }
 }

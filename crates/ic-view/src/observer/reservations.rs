@@ -1,10 +1,10 @@
 //! What a verdict must say beyond the findings that count.
 
-use crate::text::Text;
+use crate::text::{Text, text};
 use crate::view::{Severity, Verdict, View};
 
 /// Returns the view with a verdict that claims no more than this server knows. A removed node knows nothing of the
-/// quorum, and an accepted finding may be a broken path.
+/// quorum, and a pending or accepted finding may be a broken path.
 pub fn qualify_verdict(mut view: View) -> View {
     let accepted = view.accepted_findings().count();
     if view.is_removed() {
@@ -12,6 +12,8 @@ pub fn qualify_verdict(mut view: View) -> View {
             severity: Some(Severity::Critical),
             text: Text::from("This node was removed from its cluster: it is not a member."),
         };
+    } else if let (None, Some(pending)) = (view.verdict.severity, view.pending_summary()) {
+        view.verdict.text = text!("{} {}", view.verdict.text, pending);
     } else if accepted > 0 && view.verdict.severity.is_none() {
         let verb = if accepted == 1 { "is" } else { "are" };
         let text = format!("No findings, apart from {accepted} that {verb} accepted.");

@@ -23,7 +23,15 @@ impl Observer {
             trace.remedy = finding.remedy.clone();
             trace.commands.clone_from(&finding.commands);
         }
+        let mut accepted = self.tracker.accepted().iter();
+        let accepted = accepted.find(|it| Some(&it.key) == trace.finding.as_ref());
+        // A zone that advertises nothing on purpose is reached by other means, if at all.
+        if let Some(finding) = accepted.filter(|it| it.kind == FindingKind::NoSubnet) {
+            trace.conclude_unknown(&text!("{}, which was accepted", finding.what));
+            (trace.remedy, trace.commands) = Default::default();
+        }
         self.guard.explain_trace(&self.contents, &mut trace);
+        trace.check_against(self.tracker.findings());
         let legs = trace.ways.iter_mut().flat_map(|way| &mut way.legs);
         if let Some(link) = legs.flat_map(|leg| &mut leg.links).find(|it| it.is_missing) {
             link.since = finding.map(|finding| finding.since);
@@ -41,20 +49,18 @@ impl Observer {
         Ok(self.step.applied(trace))
     }
 
-    /// Returns the finding about the missing link of a trace. If that link only follows from rejected writes or from two
-    /// clusters under one name, it is the finding about these.
+    /// Returns the finding about the missing link of a trace, or about the cause that hides it.
     fn finding_of(&self, trace: &Trace) -> Option<&Finding> {
         let (key, findings) = (trace.finding.as_ref()?, self.tracker.findings());
-        let causes = [
-            FindingKind::WritesRejected,
-            FindingKind::TunnelAddressTwice,
-            FindingKind::ZoneTwice,
-        ];
-        let is_cause = |finding: &&Finding| {
-            let mut zones = trace.ways.iter().flat_map(|way| [&way.from, &way.to]);
-            causes.contains(&finding.kind) && zones.any(|zone| finding.is_about(zone))
-        };
         let own = findings.iter().find(|finding| finding.key == *key);
-        own.or_else(|| findings.iter().find(is_cause))
+        let is_about_switch = |finding: &&Finding| {
+            let mut zones = trace.ways.iter().flat_map(|way| [&way.from, &way.to]);
+            matches!(
+                finding.kind,
+                FindingKind::SwitchDeleted | FindingKind::LockOwnerStalls
+            ) && zones.any(|zone| finding.is_about(zone))
+        };
+        own.or_else(|| trace.unreliable_rows(findings))
+            .or_else(|| findings.iter().find(is_about_switch))
     }
 }

@@ -22,6 +22,8 @@ pub struct Tracker {
     findings: Vec<Finding>,
     /// The findings that are accepted. They have no number.
     accepted: Vec<Finding>,
+    /// The issues that have not lasted for their grace, and that no acceptance covers. They have no number.
+    pending: Vec<Finding>,
     last_update: Timestamp,
 }
 
@@ -51,7 +53,7 @@ impl Tracker {
     /// Takes all issues that there are now.
     pub fn update(&mut self, now: Timestamp, issues: Vec<Issue>, acceptances: &Acceptances) {
         let last_update = std::mem::replace(&mut self.last_update, now);
-        let mut findings: Vec<Finding> = Vec::new();
+        let (mut findings, mut pending) = (Vec::new(), Vec::new());
         for issue in issues {
             let known = self.known_starts.get(&issue.key).copied();
             let start = issue.since.into_iter().chain(known).min().unwrap_or(now);
@@ -71,24 +73,33 @@ impl Tracker {
             tracked.seen = now;
             let present_since = issue.since.unwrap_or(now).min(tracked.present_since);
             tracked.counts |= known.is_some() || now.saturating_sub(present_since) >= issue.grace;
+            let finding = issue.into_finding(tracked.since);
             if tracked.counts {
-                findings.push(issue.into_finding(tracked.since));
+                findings.push(finding);
+            } else if !acceptances.covers(&finding) {
+                pending.push(finding);
             }
         }
         self.tracked
             .retain(|_, tracked| now.saturating_sub(tracked.seen) <= MAX_ABSENCE);
         (self.accepted, findings) = findings.into_iter().partition(|it| acceptances.covers(it));
-        findings.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
-        findings.truncate(MAX_FINDINGS);
+        for list in [&mut findings, &mut pending] {
+            list.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
+            list.truncate(MAX_FINDINGS);
+        }
         for (i, finding) in findings.iter_mut().enumerate() {
             finding.number = i + 1;
         }
-        self.findings = findings;
+        (self.findings, self.pending) = (findings, pending);
     }
 
     /// Returns the findings that are not accepted.
     pub fn findings(&self) -> &[Finding] {
         &self.findings
+    }
+
+    pub fn pending(&self) -> &[Finding] {
+        &self.pending
     }
 
     pub fn accepted(&self) -> &[Finding] {
@@ -147,7 +158,9 @@ mod tests {
         assert_eq!(update(&mut tracker, 2000, vec![]), "");
         assert_eq!(update(&mut tracker, 3000, vec![a()]), "");
         assert_eq!(update(&mut tracker, 7000, vec![a()]), "");
+        assert_eq!(tracker.pending()[0].since, 3000);
         assert_eq!(update(&mut tracker, 8000, vec![a()]), "1 a 3000");
+        assert_eq!(tracker.pending(), []);
         // A short gap after that does not.
         assert_eq!(update(&mut tracker, 9000, vec![]), "");
         assert_eq!(update(&mut tracker, 10_000, vec![a()]), "1 a 3000");

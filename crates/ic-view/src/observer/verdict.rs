@@ -105,20 +105,22 @@ pub fn verdict<'a>(
         }
     };
     let text = match findings {
-        [] if all > 1 && connected == all => text!("{}{}", zones, paths(reach, all)),
+        [] if all > 1 && connected == all => text!("{}{}", zones, paths(reach)),
         [] => text!("{}.", zones),
         _ => text!("{}.", other_problems(text!("{}, but ", zones), findings)),
     };
     sentence(findings.iter().map(|finding| finding.severity).min(), text)
 }
 
-/// Returns the end of the sentence that all zones are connected. It claims no more than the rows prove.
-fn paths(reach: Reach, zones: usize) -> &'static str {
+/// Returns the end of the sentence that all zones are connected. The rows show what a zone is offered,
+/// not what it has learned or what packets do.
+fn paths(reach: Reach) -> &'static str {
     match reach {
-        Reach::All if zones == 2 => ", and each has a path to the subnets of the other.",
-        Reach::All => ", and each has a path to the subnets of the others.",
-        Reach::Neighbors => ", and those that share a transit switch have a path over it.",
-        Reach::NoRoutes => ". No subnets are advertised, so the rows show no paths.",
+        Reach::All => ", and are offered each other's subnets.",
+        Reach::Neighbors => ", and those that share a transit switch are offered routes over it.",
+        Reach::NoRoutes => {
+            ". No subnets are advertised, and routes that were set by hand are not seen."
+        }
         Reach::Unproven => ".",
         // It becomes a finding if it lasts, unless it was accepted.
         Reach::Broken => ". Not every path between them is complete.",

@@ -23,6 +23,8 @@ const MAX_UNLISTED: u64 = 2_000;
 #[derive(Debug, Default)]
 pub struct Writers {
     sessions: BTreeMap<u64, Session>,
+    /// The session that owns the lock `ovn_ic_sb`. Those that ask for it are not among `sessions`: they would count twice.
+    lock_owner: Option<Session>,
     records: BTreeMap<String, Vec<Record>>,
     /// Whether there has been a list of sessions. There is none for a view that is made from rows alone.
     pub knows_sessions: bool,
@@ -81,10 +83,12 @@ impl Writers {
     pub fn set_sessions(
         &mut self,
         now: Timestamp,
-        sessions: Vec<Session>,
+        mut sessions: Vec<Session>,
         is_registered: impl Fn(&str) -> bool,
     ) {
         self.knows_sessions = true;
+        self.lock_owner = sessions.iter().find(|it| it.owns_lock).cloned();
+        sessions.retain(|session| !session.is_for_lock);
         let former = std::mem::take(&mut self.sessions);
         // The zone that a session claims is surer than the owner of the rows that it writes.
         let mut claims = HashMap::new();
@@ -115,6 +119,7 @@ impl Writers {
                     record.is_listed = true;
                     sighting.connected_since = Some(session.since);
                     sighting.via.clone_from(&session.via);
+                    sighting.knows_roll_call = session.knows_roll_call;
                     let claim = claims.get(&record.session);
                     return claim.is_none_or(|(claimed, _)| claimed == zone);
                 }
@@ -171,10 +176,16 @@ impl Writers {
                 _ => Vec::new(),
             },
             connected_since: Some(session.since),
+            knows_roll_call: session.knows_roll_call,
             ..Sighting::default()
         });
         let written = self.listed().map(|record| record.sighting.clone());
         written.chain(quiet).collect()
+    }
+
+    /// Returns the host of the `ovn-ic` that owns the lock `ovn_ic_sb`, if any.
+    pub fn lock_owner(&self) -> Option<&str> {
+        self.lock_owner.as_ref().map(|it| it.host.as_str())
     }
 
     /// Returns the host of each session at the northbound database.
@@ -188,7 +199,8 @@ impl Writers {
     /// own.
     pub fn rejections(&self) -> Vec<RejectedSession> {
         let named = std::cell::LazyCell::new(|| self.zones());
-        let rejected = self.sessions.values().filter_map(|session| {
+        let sessions = self.sessions.values().chain(&self.lock_owner);
+        let rejected = sessions.filter_map(|session| {
             let rejection = session.rejection.clone()?;
             if rejection.error == "permission error" && !session.zones.is_empty() {
                 return None;
@@ -200,6 +212,7 @@ impl Writers {
                 host: session.host.clone(),
                 side: session.side,
                 rejection,
+                owns_lock: session.owns_lock,
             })
         });
         rejected.collect()

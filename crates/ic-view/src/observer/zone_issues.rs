@@ -24,24 +24,6 @@ const EFFECT: &str = "The other zones keep their routes to it, and traffic may s
 const NORTHBOUND_EFFECT: &str = "It does not learn of new transit switches. An ovn-ic that was started like this \
                                  neither advertises nor learns routes.";
 
-/// Replaces the remedy for the missing port of a zone that is gone. Its router may well have a port, which nothing
-/// registers, and a second one would make its `ovn-ic` rewrite the routes without end.
-pub fn defer_missing_port(issue: &mut Issue, zones: &ZoneList) {
-    let name = issue.subjects.first().and_then(Subject::zone);
-    let (FindingKind::NoPort, Some(name)) = (issue.kind, name.map(str::to_owned)) else {
-        return;
-    };
-    let names = [name];
-    let is_gone = |zone: &Zone| matches!(zone.connection, Connection::Gone { .. });
-    if zones.named(&names).any(is_gone) {
-        issue.remedy = text!(
-            "First connect the ovn-ic of {:name}: it registers the ports that its routers have.",
-            &names[0]
-        );
-        issue.commands.clear();
-    }
-}
-
 /// Returns the finding that a zone is not connected, or `None` if it may be. `is_northbound_only` is whether its
 /// host has a session at that database, and none at the other.
 pub fn not_connected(

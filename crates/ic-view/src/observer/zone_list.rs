@@ -89,6 +89,18 @@ impl ZoneList {
         self.iter().filter(move |zone| names.contains(&zone.name))
     }
 
+    /// Returns the zones whose `ovn-ic` is known to run on a host.
+    pub fn at(&self, host: &str) -> impl Iterator<Item = &Zone> {
+        self.iter()
+            .filter(move |zone| zone.writers.iter().any(|it| it.host == host))
+    }
+
+    /// Returns the zone whose `ovn-ic` runs on a host, or `None` unless there is exactly one.
+    pub fn only_one_at(&self, host: &str) -> Option<&Zone> {
+        let mut zones = self.at(host);
+        zones.next().filter(|_| zones.next().is_none())
+    }
+
     /// Returns the zones in order, to be kept.
     pub fn to_vec(&self) -> Vec<Arc<Zone>> {
         self.zones

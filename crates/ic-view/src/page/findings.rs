@@ -28,6 +28,26 @@ pub fn findings(view: &View) -> Markup {
     }
 }
 
+/// Returns the list of pending findings. Nothing if there are none.
+pub fn pending(view: &View) -> Markup {
+    html! {
+        @if !view.pending.is_empty() {
+            section.accepted #pending aria-labelledby="pending-heading" {
+                h2 #pending-heading { (format::count(view.pending.len() as u64)) " pending" }
+                p.soft { (Finding::PENDING) }
+                ul {
+                    @for finding in view.pending.iter().take(MAX_LISTED) {
+                        li {
+                            h3 { (text(&finding.what)) " " span.soft { (age(view, finding.since)) } }
+                            p.soft { (text(&finding.remedy)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
 /// Returns how many findings of each severity there are: `5 critical, 1 warning`.
 fn counts(findings: &[Finding]) -> String {
     let count = |severity| {

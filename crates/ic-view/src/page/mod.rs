@@ -127,6 +127,7 @@ pub fn render(view: &View) -> String {
                         (findings::findings(view))
                         (picture::picture(&page))
                     }
+                    (findings::pending(view))
                     (acceptances::acceptances(view))
                     (trace::form(view))
                     (zones::ZoneTable(&page))

@@ -88,6 +88,26 @@ fn trace_takes_the_place_of_the_form_and_stays_text() {
 }
 
 #[test]
+fn what_is_pending_or_unknown_is_neither_green_nor_red() {
+    let mut view = healthy();
+    view.pending = findings().findings;
+    let html = check(&view);
+    let listed = seen(&between(&html, "id=\"pending\"", "</section>").concat());
+    assert!(
+        listed.contains(&view.pending[0].what.to_string()),
+        "{listed}"
+    );
+    assert!(!html.contains("<svg class=\"ok\"") && check(&healthy()).contains("<svg class=\"ok\""));
+
+    let query = TraceQuery {
+        from: "az1".to_owned(),
+        to: "az2".to_owned(),
+        result: Ok(crate::view::Trace::default()),
+    };
+    assert!(with_trace(&html, &query).contains("warn\"></h3>"));
+}
+
+#[test]
 fn title_is_the_verdict_and_findings_are_in_order() {
     for view in [healthy(), findings(), many(), no_quorum(), View::default()] {
         let html = check(&view);

@@ -6,7 +6,7 @@ use super::elements::{name, text, visible};
 use super::{findings, marks};
 use crate::format::age;
 use crate::text::Text;
-use crate::view::{Check, Trace, View, Way};
+use crate::view::{Answer, Check, Trace, View, Way};
 
 /// What was typed into the form, and the trace or why there is none.
 #[derive(Debug)]
@@ -70,9 +70,10 @@ fn section(query: Option<&TraceQuery>) -> Markup {
 }
 
 fn result(trace: &Trace) -> Markup {
+    let is_unknown = trace.answer == Answer::Unknown;
     html! {
-        div.result role="status" {
-            h3.crit[!trace.has_path] { (text(&trace.text)) }
+        div.result.unknown[is_unknown] role="status" {
+            h3.crit[trace.answer == Answer::NoPath].warn[is_unknown] { (text(&trace.text)) }
             div.ways { @for one in &trace.ways { (way(trace, one)) } }
             @if !trace.remedy.is_empty() {
                 p {
@@ -134,7 +135,7 @@ fn way(trace: &Trace, way: &Way) -> Markup {
 fn link(kind: &str, is_missing: bool, content: Markup) -> Markup {
     html! {
         div.missing[is_missing] {
-            dt { @if is_missing { span.vh { "missing: " } } (kind) }
+            dt { @if is_missing { span.vh { "not in the rows: " } } (kind) }
             dd { (content) }
         }
     }

@@ -10,7 +10,7 @@ use crate::view::{Connection, Database, Severity, View};
 pub fn verdict(view: &View) -> Markup {
     html! {
         section.verdict {
-            (sign(view.verdict.severity))
+            (sign(view))
             h1 #verdict { (text(&view.verdict.text)) }
             dl.facts {
                 @for (label, fact) in facts(view) {
@@ -21,9 +21,14 @@ pub fn verdict(view: &View) -> Markup {
     }
 }
 
-/// Returns the sign of a severity. Each has its own shape, so that colour is not needed.
-fn sign(severity: Option<Severity>) -> Markup {
-    match severity {
+/// Returns the sign of the verdict. Each has its own shape, so that colour is not needed.
+fn sign(view: &View) -> Markup {
+    match view.verdict.severity {
+        None if !view.pending.is_empty() => html! {
+            svg.soft viewBox="0 0 24 24" aria-hidden="true" {
+                circle cx="12" cy="12" r="10.5" fill="none" stroke="currentColor" stroke-width="2" stroke-dasharray="4" {}
+            }
+        },
         None => html! {
             svg.ok viewBox="0 0 24 24" aria-hidden="true" {
                 circle cx="12" cy="12" r="10.5" fill="none" stroke="currentColor" stroke-width="2" {}

@@ -1,7 +1,7 @@
 //! The screen of `doctor`.
 
 use super::acceptances::write_acceptances;
-use super::findings::write_findings;
+use super::findings::{write_findings, write_pending};
 use super::names::sentence;
 use super::style::{BOLD, DIM};
 use super::trace::write_checks;
@@ -21,7 +21,7 @@ pub fn doctor(view: &View) -> String {
         0 => String::new(),
         count => format!(" {count} accepted."),
     };
-    write_paragraph(&mut out, &(summary(&view.findings) + &accepted), BOLD);
+    write_paragraph(&mut out, &(summary(view) + &accepted), BOLD);
     if !view.findings.is_empty() {
         out.push('\n');
         let findings: Vec<&Finding> = view.findings.iter().collect();
@@ -29,6 +29,7 @@ pub fn doctor(view: &View) -> String {
         let hint = "If a finding is intended: ovn-ic-db doctor accept KEY --reason TEXT";
         write_paragraph(&mut out, hint, DIM);
     }
+    write_pending(&mut out, &Vec::from_iter(&view.pending), view.time, true);
     write_acceptances(&mut out, view, view.accepted.iter());
     if !view.accepted.is_empty() {
         let hint = "To take an acceptance back: ovn-ic-db doctor revoke KEY";
@@ -49,20 +50,22 @@ pub fn doctor(view: &View) -> String {
     out
 }
 
-fn summary(findings: &[Finding]) -> String {
+fn summary(view: &View) -> String {
     let count = |severity| {
-        findings
+        view.findings
             .iter()
             .filter(|finding| finding.severity == severity)
             .count()
     };
-    match (count(Severity::Critical), count(Severity::Warning)) {
-        (0, 0) => "No findings.".to_owned(),
+    let pending = view.pending_summary().map(|text| text.to_string());
+    let counts = match (count(Severity::Critical), count(Severity::Warning)) {
+        (0, 0) => return pending.unwrap_or("No findings.".to_owned()),
         (0, warnings) => format!("{}.", counted(warnings, "warning")),
         (critical, 0) => format!("{}.", counted(critical, "critical finding")),
         (critical, warnings) => {
             let critical = counted(critical, "critical finding");
             format!("{critical}, {}.", counted(warnings, "warning"))
         }
-    }
+    };
+    pending.iter().fold(counts, |text, more| text + " " + more)
 }

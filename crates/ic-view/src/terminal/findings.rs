@@ -5,9 +5,9 @@ use std::fmt::Write;
 use unicode_width::UnicodeWidthStr;
 
 use super::names::{name, sentence};
-use super::style::{DIM, of_severity, paint};
+use super::style::{DIM, YELLOW, of_severity, paint};
 use super::width;
-use super::wrap::wrap;
+use super::wrap::{wrap, write_paragraph};
 use crate::format::age;
 use crate::view::{Finding, Timestamp};
 
@@ -43,6 +43,15 @@ pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, c
     }
 }
 
+/// Appends pending findings after an empty line, as [`write_findings`] does. Nothing if there are none.
+pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, commands: bool) {
+    if !pending.is_empty() {
+        out.push('\n');
+        write_paragraph(out, Finding::PENDING, DIM);
+        write_findings(out, pending, now, commands);
+    }
+}
+
 /// Appends a command after where it is typed. It is not wrapped, so that it can be copied.
 pub fn write_command(out: &mut String, indent: usize, at: &str, line: &str) {
     let at = format!("{}$ ", name(at));
@@ -52,9 +61,17 @@ pub fn write_command(out: &mut String, indent: usize, at: &str, line: &str) {
 
 /// Appends the lines that say what is wrong, with the severity and the age.
 fn write_what(out: &mut String, finding: &Finding, digits: usize, now: Timestamp) {
-    let style = of_severity(finding.severity);
-    let (severity, age) = (finding.severity.name(), age(now, finding.since));
-    let start = format!("{} {:<digits$}  ", paint("!", style), finding.number);
+    let (sign, number, severity, style) = match finding.number {
+        0 => ("?", String::new(), "pending", YELLOW),
+        number => (
+            "!",
+            number.to_string(),
+            finding.severity.name(),
+            of_severity(finding.severity),
+        ),
+    };
+    let age = age(now, finding.since);
+    let start = format!("{} {number:<digits$}  ", paint(sign, style));
     let end = format!("{}, {}", paint(severity, style), paint(&age, DIM));
     write_headline(
         out,

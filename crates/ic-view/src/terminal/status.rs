@@ -3,7 +3,7 @@
 use unicode_width::UnicodeWidthStr;
 
 use super::acceptances::write_acceptances;
-use super::findings::write_findings;
+use super::findings::{write_findings, write_pending};
 use super::names::{name, sentence};
 use super::style::{BOLD, DIM, PLAIN};
 use super::wrap::{write_item, write_paragraph};
@@ -15,6 +15,8 @@ use crate::view::{Connection, Database, Finding, View};
 const MAX_ZONES: usize = 8;
 /// Maximum number of listed findings, and of listed zones with findings.
 const MAX_FINDINGS: usize = 20;
+/// Maximum number of listed findings that are pending.
+const MAX_PENDING: usize = 5;
 /// Maximum number of listed findings that are accepted.
 const MAX_ACCEPTED: usize = 5;
 /// What to do with a server that works and has no zones.
@@ -34,6 +36,11 @@ pub fn status(view: &View) -> String {
         if hidden > 0 {
             write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
         }
+    }
+    let pending = Vec::from_iter(view.pending.iter().take(MAX_PENDING));
+    write_pending(&mut out, &pending, view.time, false);
+    if let hidden @ 1.. = view.pending.len() - pending.len() {
+        write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
     }
     let accepted = view.accepted.iter().filter(|it| it.finding.is_some());
     write_acceptances(&mut out, view, accepted.clone().take(MAX_ACCEPTED));

@@ -93,6 +93,17 @@ fn accepted() -> View {
     view
 }
 
+/// With findings that have not lasted for their delay, after `count` that have.
+fn pending(count: usize) -> View {
+    let mut view = examples::findings();
+    view.findings.truncate(2);
+    view.pending = view.findings.split_off(count);
+    for finding in &mut view.pending {
+        (finding.number, finding.since) = (0, view.time - 4000);
+    }
+    view
+}
+
 fn screens() -> Vec<(&'static str, String)> {
     let [healthy, findings] = [examples::healthy(), examples::findings()];
     let [many, no_quorum] = [examples::many(), examples::no_quorum()];
@@ -103,6 +114,9 @@ fn screens() -> Vec<(&'static str, String)> {
     vec![
         ("status-healthy", status(&healthy)),
         ("status-findings", status(&findings)),
+        ("status-pending", status(&pending(1))),
+        ("doctor-pending", doctor(&pending(0))),
+        ("zone-show-pending", zone_show(&pending(0), "az4")),
         ("status-many", status(&many)),
         ("status-no-quorum", status(&no_quorum)),
         ("zone-list", zone_list(&findings)),

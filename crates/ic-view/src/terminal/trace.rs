@@ -6,12 +6,12 @@ use unicode_width::UnicodeWidthStr;
 
 use super::findings::write_command;
 use super::names::{name, sentence};
-use super::style::{BOLD, DIM, PLAIN, RED, paint};
+use super::style::{BOLD, DIM, PLAIN, RED, YELLOW, paint};
 use super::width;
 use super::wrap::{wrap, write_item, write_paragraph};
 use crate::format::age;
 use crate::text::Text;
-use crate::view::{Check, Subject, Trace, Way};
+use crate::view::{Answer, Check, Subject, Trace, Way};
 
 /// Columns of the name of a link, with the spaces after it.
 const KIND_COLUMNS: usize = 8;
@@ -35,7 +35,11 @@ pub fn trace(trace: &Trace) -> String {
         .collect();
     if !rows.is_empty() {
         out.push('\n');
-        write_rows(&mut out, &rows);
+        let sign = match trace.answer {
+            Answer::Unknown => paint("?", YELLOW),
+            _ => paint("!", RED),
+        };
+        write_rows(&mut out, &rows, &sign);
     }
     let mut notes: Vec<String> = Vec::new();
     for note in trace.ways.iter().flat_map(|way| &way.notes).map(text) {
@@ -96,7 +100,8 @@ fn rows(trace: &Trace, way: &Way, text: &impl Fn(&Text) -> String) -> Vec<Row> {
     rows
 }
 
-fn write_rows(out: &mut String, rows: &[Row]) {
+/// Appends the links. `sign` marks those that the rows lack.
+fn write_rows(out: &mut String, rows: &[Row], sign: &str) {
     let labels = rows.iter().map(|row| row.label.width()).max().unwrap_or(0);
     let is_narrow = width() < labels + 3 + KIND_COLUMNS + MIN_ROOM;
     // The sign never begins a line, where it would look like a finding.
@@ -107,11 +112,7 @@ fn write_rows(out: &mut String, rows: &[Row]) {
         if is_narrow && !label.is_empty() {
             let _ = writeln!(out, "{}", paint(std::mem::take(&mut label), BOLD));
         }
-        let sign = if row.is_missing {
-            paint("!", RED)
-        } else {
-            " ".to_owned()
-        };
+        let sign = if row.is_missing { sign } else { " " };
         let lines = wrap(&row.text, width().saturating_sub(indent));
         let _ = writeln!(
             out,

@@ -1,7 +1,7 @@
 //! The screen of `zone show`.
 
 use super::acceptances::write_acceptances;
-use super::findings::write_findings;
+use super::findings::{write_findings, write_pending};
 use super::names::{name, whole_name};
 use super::style::{BOLD, DIM};
 use super::table::{Cell, Table};
@@ -10,7 +10,7 @@ use super::wrap::{paragraph, write_paragraph};
 use super::zones::{finding_cell, finding_numbers};
 use crate::format::{age, counted};
 use crate::learning::learned;
-use crate::view::{Connection, Evidence, Finding, Gateway, Port, Timestamp, View, Writer, Zone};
+use crate::view::{Connection, Evidence, Gateway, Port, Timestamp, View, Writer, Zone};
 
 /// Up to this number, each subnet has a line of its own.
 const MAX_SUBNET_LINES: usize = 8;
@@ -22,13 +22,14 @@ pub fn zone_show(view: &View, name: &str) -> String {
     let Some(zone) = view.zones.iter().find(|zone| zone.name == name) else {
         return paragraph(&format!("There is no zone {}.", super::names::name(name)));
     };
-    let findings = view
-        .findings
-        .iter()
-        .filter(|finding| finding.is_about(name));
-    let findings: Vec<&Finding> = findings.collect();
+    let [findings, pending] = [&view.findings, &view.pending]
+        .map(|all| Vec::from_iter(all.iter().filter(|it| it.is_about(name))));
     let mut out = String::new();
-    write_paragraph(&mut out, &summary(zone, findings.len(), view.time), BOLD);
+    write_paragraph(
+        &mut out,
+        &summary(zone, findings.len(), pending.len(), view.time),
+        BOLD,
+    );
     if zone.evidence == Some(Evidence::Count) {
         out += &paragraph(
             "No session is known to be its, but there are enough of ovn-ic for all zones. To name them: ovn-ic-db doctor --roll-call",
@@ -38,6 +39,7 @@ pub fn zone_show(view: &View, name: &str) -> String {
         out.push('\n');
         write_findings(&mut out, &findings, view.time, true);
     }
+    write_pending(&mut out, &pending, view.time, true);
     write_acceptances(&mut out, view, view.acceptances_about(name));
     out.push('\n');
     write_clusters(&mut out, zone, view.time);
@@ -46,7 +48,7 @@ pub fn zone_show(view: &View, name: &str) -> String {
 }
 
 /// Returns the first line. It has the whole name, which lists cut.
-fn summary(zone: &Zone, findings: usize, now: Timestamp) -> String {
+fn summary(zone: &Zone, findings: usize, pending: usize, now: Timestamp) -> String {
     let connection = match zone.connection {
         Connection::Unknown => "not known whether it is connected".to_owned(),
         Connection::Connected { since } if zone.evidence == Some(Evidence::Count) => {
@@ -56,6 +58,7 @@ fn summary(zone: &Zone, findings: usize, now: Timestamp) -> String {
         Connection::Gone { since } => format!("not connected for {}", age(now, since)),
     };
     let findings = match findings {
+        0 if pending > 0 => counted(pending, "pending finding"),
         0 => "no findings".to_owned(),
         findings => counted(findings, "finding"),
     };

@@ -11,7 +11,7 @@ use crate::text::Text;
 pub struct Finding {
     /// What it is about, such as `gone-az3`. It stays the same while the finding lasts.
     pub key: String,
-    /// Its place in the list, from 1. 0 if it is accepted.
+    /// Its place in the list, from 1. 0 if it is accepted or pending.
     pub number: usize,
     /// The kind, such as `zone_gone`: see [`FindingKind`].
     pub kind: FindingKind,
@@ -89,6 +89,10 @@ impl Subject {
 }
 
 impl Finding {
+    /// The sentence before a list of pending findings.
+    pub(crate) const PENDING: &str =
+        "What is pending may be a change in progress. It counts only if it lasts.";
+
     /// Returns whether the finding is about a zone or something of it.
     pub fn is_about(&self, zone: &str) -> bool {
         self.subjects
@@ -123,6 +127,14 @@ pub enum FindingKind {
     WaitHeldUp,
     /// Zones have passed the counter of `--wait=sb`, and count up without end.
     CountersRunAway,
+    /// A zone is connected, and has not answered a roll call although its release does.
+    ZoneSilent,
+    /// The `ovn-ic` that owns the lock creates no datapaths.
+    LockOwnerStalls,
+    /// The connections of a host keep failing.
+    HostFailing,
+    /// A transit switch was deleted, and zones have lost their ports on it.
+    SwitchDeleted,
     /// A zone has no gateway.
     NoGateway,
     /// A zone has no port on any transit switch.
@@ -208,7 +220,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 46] = [
+    pub const ALL: [FindingKind; 50] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -220,6 +232,10 @@ impl FindingKind {
         FindingKind::WriteLoop,
         FindingKind::WaitHeldUp,
         FindingKind::CountersRunAway,
+        FindingKind::ZoneSilent,
+        FindingKind::LockOwnerStalls,
+        FindingKind::HostFailing,
+        FindingKind::SwitchDeleted,
         FindingKind::NoGateway,
         FindingKind::NoPort,
         FindingKind::NoSubnet,

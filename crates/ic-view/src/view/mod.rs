@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::text::Text;
+use crate::text::{Text, text};
 pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
 pub(crate) use findings::{IC_NBCTL, IC_SBCTL};
@@ -26,7 +26,7 @@ pub use guard::{
 pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
-pub use trace::{Check, Leg, Link, LinkKind, Trace, Way};
+pub use trace::{Answer, Check, Leg, Link, LinkKind, Trace, Way};
 
 /// Milliseconds since 1970, UTC.
 pub type Timestamp = u64;
@@ -51,6 +51,8 @@ pub struct View {
     pub zones: Vec<Arc<Zone>>,
     /// What is wrong. Critical findings come first, then the oldest.
     pub findings: Vec<Finding>,
+    /// What is wrong now, but has not lasted for its delay. These have no number, and count in no exit status.
+    pub pending: Vec<Finding>,
     /// The acceptances, first those with a finding. These findings are not among `findings`.
     pub accepted: Vec<Acceptance>,
     /// What `doctor` has tried and found in order.
@@ -71,6 +73,15 @@ impl View {
         match self.findings.iter().find(|it| it.key == acceptance.key) {
             Some(other) => format!("Finding {} is not what was accepted", other.number),
             None => "No such finding at present".to_owned(),
+        }
+    }
+
+    /// Returns the sentence that counts the pending findings. `None` if there are none.
+    pub(crate) fn pending_summary(&self) -> Option<Text> {
+        match self.pending.len() {
+            0 => None,
+            1 => Some("1 finding is pending.".into()),
+            count => Some(text!("{} findings are pending.", count)),
         }
     }
 

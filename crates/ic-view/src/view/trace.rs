@@ -2,8 +2,22 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Command, Timestamp};
-use crate::text::Text;
+use super::{Command, Finding, FindingKind, Severity, Timestamp};
+use crate::text::{Text, text};
+
+/// Whether there is a path.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    /// Each link that the rows show is there, in both directions.
+    Path,
+    /// A link is missing.
+    NoPath,
+    /// The rows cannot show it. An answer that only a later version knows is read as this one.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
 
 /// The paths between two ends, there and back.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,11 +28,12 @@ pub struct Trace {
     /// The ends, as they were understood.
     pub from: String,
     pub to: String,
-    /// Whether each link of each path is there, in both directions.
+    pub answer: Answer,
+    /// Whether the answer is [`Answer::Path`]. Earlier versions have only this.
     pub has_path: bool,
     /// The result, as a sentence.
     pub text: Text,
-    /// The way there. If it is whole, also the way back from each zone that it leads to.
+    /// The way there. Unless a link of it is missing, also the way back from each zone that it leads to.
     pub ways: Vec<Way>,
     /// The key of the finding about the missing link. `None` if there is none.
     pub finding: Option<String>,
@@ -27,6 +42,55 @@ pub struct Trace {
     pub commands: Vec<Command>,
     /// With a path: the commands that show what the rows cannot.
     pub checks: Vec<Check>,
+}
+
+impl Trace {
+    /// Sets the answer, and the sentence that gives it.
+    pub fn conclude(&mut self, answer: Answer, text: Text) {
+        (self.answer, self.has_path, self.text) = (answer, answer == Answer::Path, text);
+        self.checks.retain(|_| self.has_path);
+    }
+
+    /// Concludes that the answer is unknown. The reason is the second half of a sentence.
+    pub(crate) fn conclude_unknown(&mut self, reason: &Text) {
+        let text = text!(
+            "The rows do not show whether there is a path from {:name} to {:name}: {}.",
+            self.from,
+            self.to,
+            reason
+        );
+        self.conclude(Answer::Unknown, text);
+    }
+
+    /// Returns a critical finding after which the rows of a zone on the way may differ from what the zone does.
+    pub(crate) fn unreliable_rows<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+        use FindingKind::{OvnIcTooOld, TunnelAddressTwice, WritesRejected, ZoneSilent, ZoneTwice};
+        findings.iter().find(|finding| {
+            let legs = self.ways.iter().flat_map(|way| &way.legs);
+            let ends = self.ways.iter().flat_map(|way| [&way.from, &way.to]);
+            let mut zones = ends.chain(legs.map(|leg| &leg.to));
+            [
+                WritesRejected,
+                OvnIcTooOld,
+                TunnelAddressTwice,
+                ZoneTwice,
+                ZoneSilent,
+            ]
+            .contains(&finding.kind)
+                && finding.severity == Severity::Critical
+                && zones.any(|zone| finding.is_about(zone))
+        })
+    }
+
+    /// Takes back a path whose links are all in the rows, if one of these findings makes the rows unreliable.
+    pub fn check_against(&mut self, findings: &[Finding]) {
+        if let Some(finding) = self.unreliable_rows(findings).filter(|_| self.has_path) {
+            self.conclude_unknown(&"a zone on it has a critical finding".into());
+            self.finding = Some(finding.key.clone());
+            self.remedy = text!("{}. {}", finding.what, finding.remedy);
+            self.commands.clone_from(&finding.commands);
+        }
+    }
 }
 
 /// One direction.
@@ -115,6 +179,6 @@ pub struct Check {
 
 impl Check {
     /// The sentence before a list of checks.
-    pub const INTRODUCTION: &str =
-        "If packets are lost, the cause is outside these databases. Check:";
+    pub const INTRODUCTION: &str = "Not looked at: the routes that the zones have learned, their NAT, policies and \
+        ACLs, firewalls, hosts, and the MTU. If packets are lost, check:";
 }

@@ -70,7 +70,8 @@ pub enum Command {
     Doctor(DoctorFlags),
     /// Show the path between two addresses, subnets or zones, and where it breaks
     ///
-    /// Exit status: 0 with a path both ways, 1 without one or without an answer, 2 for invalid arguments.
+    /// Exit status: 0 with a path both ways, 1 with a missing link or without a reply, 2 for invalid arguments, 3 if the
+    /// rows cannot show it, as with routes that were set by hand.
     Trace(TraceFlags),
     /// Protect zones from each other's mistakes: show and set the rules, and enforce them
     Guard(Box<GuardFlags>),

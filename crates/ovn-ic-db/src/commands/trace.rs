@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use ic_node::view::TraceReply;
 use ic_view::terminal;
+use ic_view::view::Answer;
 use ovsdb_daemon::program;
 
 use crate::client::view_query::ViewQuery;
@@ -12,6 +13,9 @@ use crate::screen_output::{print_json, print_screen};
 
 /// Exit status for an end that is no address, subnet or zone. Invalid flags have it too.
 const INVALID: u8 = 2;
+
+/// Exit status if the rows cannot show whether there is a path.
+const UNKNOWN: u8 = 3;
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &TraceFlags) -> ExitCode {
@@ -32,9 +36,9 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
         OutputFormat::Text => print_screen(&terminal::trace(&trace)),
         OutputFormat::Json => print_json(&trace),
     };
-    if trace.has_path {
-        printed
-    } else {
-        ExitCode::FAILURE
+    match trace.answer {
+        Answer::Path => printed,
+        Answer::NoPath => ExitCode::FAILURE,
+        Answer::Unknown => ExitCode::from(UNKNOWN),
     }
 }

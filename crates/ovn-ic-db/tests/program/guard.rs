@@ -356,6 +356,22 @@ fn withheld_routes_are_shown_until_report_publishes_them() -> Result<()> {
 }
 
 #[test]
+fn commands_agree_that_an_ovsdb_server_publishes_withheld_routes() -> Result<()> {
+    let program = with_withheld_route()?;
+    ovn_ic_db_tests::process::require("ovsdb-server", "openvswitch-common")?;
+    let line = "ovn-ic-db backup copy; export S=\"--nb unix:$PWD/other --sb unix:$PWD/other\"
+        ovsdb-server -vconsole:off --unixctl=$PWD/other.ctl --remote=punix:$PWD/other copy/*.db \
+            --run='ovn-ic-db status --all $S; ovn-ic-db trace 10.2.0.2 10.1.0.2 $S; true'";
+    let (_, said) = shell(&program, line)?;
+    ensure!(
+        said.contains("10.1.0.1/24") && !said.contains("withh"),
+        "{said}"
+    );
+    ensure!(said.contains("10.1.0.0/24"), "{said}");
+    Ok(())
+}
+
+#[test]
 fn restore_keeps_the_live_rules_unless_told() -> Result<()> {
     let program = with_withheld_route()?;
     expect(

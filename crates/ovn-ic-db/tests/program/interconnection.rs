@@ -15,7 +15,7 @@ use crate::program::{DEADLINE, Program, tool};
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 /// Connects from an address of this machine.
-fn client_from(address: &str, port: u16) -> Result<Client> {
+pub fn client_from(address: &str, port: u16) -> Result<Client> {
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     let own: SocketAddr = format!("{address}:0").parse()?;
     socket.bind(&own.into())?;

@@ -2,6 +2,7 @@
 
 mod check;
 mod client_hosts;
+mod client_troubles;
 mod cluster_add;
 mod cluster_commands;
 mod cluster_names;

@@ -52,5 +52,34 @@ fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
         trace["finding"] == "unbound-az2" && link["kind"] == "tunnel" && link["is_missing"] == true,
         "{shown}"
     );
+    ensure!(trace["answer"] == "no_path", "{shown}");
     Ok(())
+}
+
+#[test]
+fn routes_by_hand_are_unknown_until_a_link_is_missing() -> Result<()> {
+    let mut program = with_two_zones()?;
+    let mut southbound = program.client("sb")?;
+    let datapath = json!({"transit_switch": "ts", "tunnel_key": 7});
+    southbound.transact(
+        SOUTHBOUND,
+        &[
+            json!({"op": "insert", "table": "Datapath_Binding", "row": datapath}),
+            json!({"op": "delete", "table": "Route", "where": []}),
+        ],
+    )?;
+    let mut wait = |expected: i32, answer: &str| {
+        program.wait(answer, |program| {
+            let (status, shown) = run(program, "trace 10.1.0.2 10.2.0.2 --format json")?;
+            let trace: Value = serde_json::from_str(&shown)?;
+            let is_expected = trace["answer"] == answer && trace["has_path"] == false;
+            Ok((status == expected && is_expected).then_some(()))
+        })
+    };
+    wait(3, "unknown")?;
+    let port = json!([["logical_port", "==", "ts-az2"]]);
+    let unbind =
+        json!({"op": "update", "table": "Port_Binding", "where": port, "row": {"gateway": ""}});
+    southbound.transact(SOUTHBOUND, &[unbind])?;
+    wait(1, "no_path")
 }

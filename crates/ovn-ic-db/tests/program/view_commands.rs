@@ -239,11 +239,19 @@ fn json_is_printed_by_each_command() -> Result<()> {
 #[test]
 fn doctor_finds_overlapping_subnets() -> Result<()> {
     let mut program = with_two_zones()?;
-    let (status, shown) = run(&program, "doctor")?;
-    ensure!(
-        status == 0 && shown.starts_with("No findings.\n"),
-        "{status}: {shown}"
-    );
+    // The switch has no datapath, which an `ovn-ic` would add in a moment.
+    program.wait("a pending finding", |program| {
+        let (status, shown) = run(program, "doctor --format json")?;
+        let pending = &serde_json::from_str::<Value>(&shown)?["pending"];
+        Ok((status == 0 && pending[0]["kind"] == "switch_mismatch").then_some(()))
+    })?;
+    let datapath = json!({"transit_switch": "ts", "tunnel_key": 7});
+    let insert = json!({"op": "insert", "table": "Datapath_Binding", "row": datapath});
+    program.client("sb")?.transact(SOUTHBOUND, &[insert])?;
+    program.wait("no findings", |program| {
+        let (status, shown) = run(program, "doctor")?;
+        Ok((status == 0 && shown.starts_with("No findings.\n")).then_some(()))
+    })?;
     program.client("sb")?.transact(
         SOUTHBOUND,
         &[json!({"op": "update", "table": "Route", "where": [], "row": {"ip_prefix": "10.9.0.1/16"}})],

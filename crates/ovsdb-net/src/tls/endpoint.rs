@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
+use crate::failed_hosts::Caller;
 use crate::tls::bootstrap;
 use crate::tls::bootstrap::BootstrapError;
 use crate::tls::certificate::Certificate;
@@ -192,24 +193,30 @@ impl Tls {
     ///
     /// # Errors
     /// Returns the reason if the handshake takes longer than `timeout`, or if the peer is rejected.
-    /// A rejected peer receives a TLS alert.
+    /// A rejected peer receives a TLS alert, and is among the [failed hosts](crate::failed_hosts).
     pub async fn accept(
         &self,
         socket: TcpStream,
         timeout: Duration,
     ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
         let (config, check) = server_config(&self.current()).map_err(config_error)?;
+        let caller = Caller::of(&socket);
         let accept = TlsAcceptor::from(Arc::new(config))
             .accept(socket)
             .into_fallible();
-        match tokio::time::timeout(timeout, accept).await {
-            Err(_) => Err(HandshakeError::TimedOut(timeout)),
-            Ok(Ok(stream)) => Ok(stream),
+        let error = match tokio::time::timeout(timeout, accept).await {
+            Err(_) => HandshakeError::TimedOut(timeout),
+            Ok(Ok(stream)) => return Ok(stream),
             Ok(Err((error, socket))) => {
                 close_rejected(socket).await;
-                Err(handshake_error(error, &check))
+                handshake_error(error, &check)
             }
+        };
+        // Probes of load balancers connect and close.
+        if let Some(caller) = caller.filter(|_| !matches!(error, HandshakeError::Closed)) {
+            caller.failed(&format!("TLS handshake failed ({error})"));
         }
+        Err(error)
     }
 
     /// Performs the handshake of an incoming connection without asking for a certificate, which

@@ -1,17 +1,23 @@
 //! What a client has done in its session, as far as that tells which program it is and what troubles it.
 
+use std::collections::VecDeque;
 use std::time::Instant;
 
 use ovsdb::json::{Document, Json};
 
 /// Maximum length of a comment or an error's text that is kept, in bytes. The rest is cut off.
 const MAX_TEXT: usize = 2048;
+/// Maximum number of [`Behavior::comments`], and their length together in bytes. The oldest ones are dropped.
+const MAX_COMMENTS: usize = 64;
+const MAX_COMMENT_BYTES: usize = 2 * MAX_TEXT;
 
 /// What a client has done in its session.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Behavior {
     /// The host of the follower that it has connected to, and that has handed it over. `None` if it has connected here.
     pub via: Option<String>,
+    /// The common name of its certificate. `None` if it has shown none.
+    pub certificate: Option<String>,
     /// The last monitor of each database that was requested as Open vSwitch's client library does it.
     pub monitors: Vec<LibraryMonitor>,
     /// Whether the client has enabled `set_db_change_aware`, as daemons do and commands do not.
@@ -20,6 +26,8 @@ pub struct Behavior {
     pub has_requested_lock: bool,
     /// The comment of its last writing transaction. Only kept for change-aware clients of that library.
     pub comment: String,
+    /// The recent comments of any client, each with the sequence number after which its commits have it.
+    pub comments: VecDeque<(u64, String)>,
     /// Why its last writing transaction has failed. `None` if it has succeeded, or if there was none.
     pub rejection: Option<Rejection>,
 }
@@ -30,6 +38,8 @@ pub struct LibraryMonitor {
     pub database: String,
     /// The tables whose columns the request lists. A relay lists none.
     pub tables: Vec<String>,
+    /// Whether it lists the column `nb_ic_cfg`, which tells the release of an `ovn-ic`.
+    pub has_counter: bool,
 }
 
 /// The last of a session's writing transactions that have failed in a row.
@@ -50,6 +60,22 @@ impl Behavior {
     /// Returns the library's monitor of a database, or `None` if there was none.
     pub fn monitor(&self, database: &str) -> Option<&LibraryMonitor> {
         self.monitors.iter().find(|it| it.database == database)
+    }
+
+    /// Returns the comment of the session's commit with a sequence number. Empty if it has none, or if that is unknown.
+    pub fn comment_of(&self, sequence: u64) -> &str {
+        let found = self.comments.iter().rfind(|(after, _)| *after < sequence);
+        found.map_or("", |(_, comment)| comment)
+    }
+
+    pub(crate) fn add_comment(&mut self, sequence: u64, comment: &str) {
+        let comments = &mut self.comments;
+        comments.push_back((sequence, comment.to_owned()));
+        while comments.len() > MAX_COMMENTS
+            || comments.iter().map(|(_, it)| it.len()).sum::<usize>() > MAX_COMMENT_BYTES
+        {
+            comments.pop_front();
+        }
     }
 
     pub(crate) fn add_monitor(&mut self, monitor: LibraryMonitor) {
@@ -95,8 +121,13 @@ impl LibraryMonitor {
         };
         let tables = params.element(2)?.members();
         let tables = tables.filter(|(_, requests)| lists_columns(*requests));
+        let mut has_counter = false;
         let mut tables: Vec<String> = tables
-            .filter_map(|(name, _)| Some(name.string()?.into_owned()))
+            .filter_map(|(name, requests)| {
+                let mut columns = requests.element(0)?.member("columns")?.elements();
+                has_counter |= columns.any(|column| column.is_string("nb_ic_cfg"));
+                Some(name.string()?.into_owned())
+            })
             .collect();
         // A valid request names only tables of the schema, but may name each of them many times.
         tables.sort_unstable();
@@ -105,6 +136,7 @@ impl LibraryMonitor {
         Some(LibraryMonitor {
             database: database.into_owned(),
             tables,
+            has_counter,
         })
     }
 }
@@ -141,6 +173,22 @@ mod tests {
             let params = format!(r#"["D",{id},{{"A":[{{"columns":["a"]}}]}}]"#);
             assert_eq!(tables(&params), None, "{id}");
         }
+    }
+
+    #[test]
+    fn commit_has_the_last_comment_before_it_while_that_is_kept() {
+        let mut behavior = Behavior::default();
+        for (sequence, comment) in [(3, "failed"), (3, "a"), (7, "b")] {
+            behavior.add_comment(sequence, comment);
+        }
+        assert_eq!(
+            [3, 4, 7, 8].map(|it| behavior.comment_of(it)),
+            ["", "a", "a", "b"]
+        );
+        for sequence in [8, 9] {
+            behavior.add_comment(sequence, &"c".repeat(MAX_TEXT));
+        }
+        assert_eq!((behavior.comment_of(8), behavior.comments.len()), ("", 2));
     }
 
     #[test]

@@ -128,15 +128,15 @@ impl SessionRegistry {
         sessions.collect()
     }
 
-    /// Returns the address of a session that is open or has just ended.
-    pub(crate) fn peer(&self, id: SessionId) -> Option<String> {
+    /// Returns a session that is open or has just ended.
+    pub(crate) fn session(&self, id: SessionId) -> Option<ClientSession> {
         // A session is never in neither of them: it is added to the ended ones first.
         if let Some(stats) = self.get(id) {
-            return Some(stats.peer.clone());
+            return Some(stats.describe(id, Instant::now()));
         }
         let ended = self.ended.lock();
         let found = ended.iter().rev().find(|(ended, ..)| *ended == id);
-        found.map(|(.., stats)| stats.peer.clone())
+        found.map(|(_, end, stats)| stats.describe(id, *end))
     }
 }
 
@@ -202,10 +202,10 @@ mod tests {
         assert_eq!(peers(2, 7), (vec![p(1, 0), p(2, 9)], 3));
         drop(registrations);
         assert_eq!(peers(2, 1), (vec![], 0));
-        assert_eq!(registry.peer(2).as_deref(), Some("p2"));
+        assert_eq!(registry.session(2).map(|it| it.id), Some(2));
         for id in 10..10 + MAX_ENDED as u64 {
             registry.enter(id, "later");
         }
-        assert_eq!(registry.peer(2), None);
+        assert_eq!(registry.session(2), None);
     }
 }

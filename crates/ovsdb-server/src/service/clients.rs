@@ -38,10 +38,9 @@ pub fn client_host(peer: &str) -> String {
 }
 
 impl Service {
-    /// Returns the host of a client whose session is open or has just ended.
-    pub fn host_of(&self, session: SessionId) -> Option<String> {
-        let peer = self.session_registry.peer(session)?;
-        Some(client_host(&peer))
+    /// Returns a session that is open or has just ended.
+    pub fn client_session(&self, session: SessionId) -> Option<ClientSession> {
+        self.session_registry.session(session)
     }
 
     /// Returns the open sessions, in the order of their start.

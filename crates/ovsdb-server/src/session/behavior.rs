@@ -3,9 +3,13 @@
 use std::time::Instant;
 
 use ovsdb::json::Json;
+use ovsdb_engine::Transaction;
+use ovsdb_net::failed_hosts::Caller;
 
 use super::Session;
+use crate::counters::SessionEnd;
 use crate::report::behavior::{LibraryMonitor, bounded};
+use crate::service::{LOCAL_SOCKET, client_host};
 
 /// What a session knows of its recorded behavior without a lock.
 #[derive(Default)]
@@ -16,6 +20,8 @@ pub(super) struct BehaviorFlags {
     is_rejected: bool,
     /// The recorded comment as JSON text. Empty if it was too long.
     comment: Vec<u8>,
+    /// The last one of the recorded comments of commits.
+    commit_comment: String,
 }
 
 impl Session {
@@ -43,6 +49,36 @@ impl Session {
             self.behavior.comment.extend(comment.source());
         }
         self.registration.record(|it| it.comment = kept.to_owned());
+    }
+
+    /// Records the comment that the session's commits after the version `sequence` have, if it is another one.
+    pub(super) fn record_commit_comment(&mut self, transaction: &Transaction, sequence: u64) {
+        let comment = bounded(transaction.comments().last().unwrap_or_default());
+        if comment == self.behavior.commit_comment {
+            return;
+        }
+        // The next commit may be that of an earlier transaction, which must not get this comment.
+        let comment = if self.transactions.count() == 0 {
+            comment
+        } else {
+            ""
+        };
+        if comment != self.behavior.commit_comment {
+            comment.clone_into(&mut self.behavior.commit_comment);
+            self.registration
+                .record(|it| it.add_comment(sequence, comment));
+        }
+    }
+
+    /// Records why the session is dropped, if that is the fault of a client on the network.
+    pub(super) fn record_failure(&self, end: SessionEnd, why: &str) {
+        let host = client_host(&self.peer);
+        // Clients that exit without ending TLS cause I/O errors.
+        if !matches!(end, SessionEnd::IoError | SessionEnd::Server) && host != LOCAL_SOCKET {
+            let own = self.stream.tcp().and_then(|it| it.local_addr().ok());
+            let port = own.map_or(0, |address| address.port());
+            Caller { host, port }.failed(why);
+        }
     }
 
     /// Records the results of a writing transaction.

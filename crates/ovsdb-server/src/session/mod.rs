@@ -229,15 +229,18 @@ pub(crate) async fn run(
         supervised,
         service: service.clone(),
     };
-    if let Some(via) = introduction.via {
-        session.registration.record(|it| it.via = Some(via));
-    }
+    session.registration.record(|it| {
+        (it.via, it.certificate) = (introduction.via, introduction.certificate);
+    });
     // Dropped before the connection is closed, so that a client that sees it closed finds the locks free.
     let _guard = SessionGuard { service, id };
     let Err(exit) = task::serve(&mut session).await;
     session.service.counters.session_ends.count(exit.kind());
     match exit {
-        SessionExit::Because(_, why) => session.log_dropped(&why),
+        SessionExit::Because(end, why) => {
+            session.record_failure(end, &why);
+            session.log_dropped(&why);
+        }
         SessionExit::Closed(_) => session.log_disconnected(),
     }
     session.free_memory();

@@ -98,6 +98,7 @@ impl Session {
         }
         served.transactions.count();
         self.record_comment(request.params);
+        self.record_commit_comment(&transaction, commit.version.sequence());
         let number = self.transactions.begin(request, &served, arrived, true);
         if self.transactions.has_max_blocked() {
             let details = format!("a session may have at most {MAX_BLOCKED} waiting transactions");

@@ -113,6 +113,6 @@ impl<'a> FreeAddresses<'a> {
 
 /// Returns a locally administered MAC address that depends on a port's name alone.
 pub fn mac_for(port: &str) -> Clash {
-    let [a, b, c, d] = super::named_zones::hash(port).to_be_bytes();
+    let [a, b, c, d] = crate::hashes::fnv(port.bytes()).to_be_bytes();
     Clash::Mac([0x02, 0x1c, a, b, c, d])
 }

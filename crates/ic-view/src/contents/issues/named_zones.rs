@@ -6,6 +6,7 @@ use super::list;
 use crate::contents::Contents;
 use crate::contents::name_order::compare_names;
 use crate::finding::{Issue, key, key_name};
+use crate::hashes::fnv;
 use crate::input::RowId;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Platform, Severity, Subject};
@@ -94,13 +95,6 @@ pub fn text_key(text: &str) -> String {
     // "fd00::/64" and "ts 10.0.0.1" become "fd00...64" and "ts.10.0.0.1".
     key_name(
         &text.replace([':', '/', ' '], "."),
-        RowId::from(hash(text)) << 96,
+        RowId::from(fnv(text.bytes())) << 96,
     )
-}
-
-/// Returns the FNV-1a hash of a text, which is the same in each member and each version.
-pub fn hash(text: &str) -> u32 {
-    text.bytes().fold(0x811c_9dc5, |hash, byte| {
-        (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
-    })
 }

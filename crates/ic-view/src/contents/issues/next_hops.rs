@@ -7,12 +7,13 @@ use ipnet::{IpNet, Ipv6Net};
 use ovsdb_util::text::shell_word;
 
 use super::mend::{self, FreeAddresses, MAX_MENDED};
-use super::named_zones::{NamedZone, hash};
+use super::named_zones::NamedZone;
 use super::{CONFLICT_GRACE, MISSING_GRACE, list};
 use crate::contents::paths::{HopFault, TransitPort};
 use crate::contents::routes::Entrance;
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument};
+use crate::hashes::fnv;
 use crate::input::RowId;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity};
@@ -193,6 +194,6 @@ impl AddedAddresses<'_, '_> {
 
 /// Returns a unique local network that depends on the name of a switch alone.
 fn private_network(switch: &str) -> IpNet {
-    let address = 0xfd1c << 112 | u128::from(hash(switch)) << 80;
+    let address = 0xfd1c << 112 | u128::from(fnv(switch.bytes())) << 80;
     Ipv6Net::new_assert(Ipv6Addr::from_bits(address), 64).into()
 }

@@ -1,6 +1,6 @@
 //! Subnets of different zones that overlap.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::mend::{self, MAX_MENDED};
 use super::named_zones::{NamedZone, names, zones_key};
@@ -10,8 +10,9 @@ use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
 use crate::contents::routes::{Origin, Route};
 use crate::finding::Issue;
+use crate::input::RowId;
 use crate::text::{Span, Text, text};
-use crate::view::{Command, FindingKind, Platform, Severity, Subject};
+use crate::view::{Command, FindingKind, Severity, Subject};
 
 /// Maximum number of subnets that an issue marks. Each zone has at least one.
 const MAX_SUBNETS: usize = 1000;
@@ -43,6 +44,24 @@ fn issue(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap], first: 
         Some(inner) => inner.issue(contents, zones, overlaps),
         None => same_subnets(contents, zones, overlaps),
     };
+    // A name in the first sentence would void stored acceptances, and `doctor` does not print the evidence.
+    let switches = switches(contents, overlaps).into_iter();
+    let noun = if switches.len() == 1 {
+        "switch"
+    } else {
+        "switches"
+    };
+    let switches = list(
+        Text::new(),
+        switches.map(|it| Span::Name(it.to_owned())),
+        "switches",
+    );
+    issue.remedy = text!(
+        "{} The routes meet on transit {} {}.",
+        issue.remedy,
+        noun,
+        switches
+    );
     issue.key = zones_key("overlap", zones, first);
     issue.grace = CONFLICT_GRACE;
     let max_subnets = (MAX_SUBNETS / zones.len().max(1)).max(1);
@@ -109,16 +128,15 @@ impl<'a> Inner<'a> {
                 changed.name,
                 network
             ),
-            // OVN's filter also matches all prefixes within, so the zone would learn none of the others' subnets.
-            None if changes_outer && changed.platform != Platform::KubeOvn => text!(
+            None if changes_outer => text!(
                 "Give {:name} a smaller subnet in the place of {:address}.",
                 changed.name,
                 outer
             ),
-            None => hide_subnet(
-                text!("Give {:name} another subnet, or ", changed.name),
-                changed.platform,
-                "this one",
+            None => text!(
+                "Give {:name} another subnet in the place of {:address}.",
+                changed.name,
+                network
             ),
         };
         let mut issue = Issue::new(
@@ -159,9 +177,6 @@ impl<'a> Inner<'a> {
                     .platform
                     .commands([changed.command(mend::EDIT_ROUTES)], [remove])
             }
-            None if changes_outer && changed.platform != Platform::KubeOvn => {
-                vec![changed.command("ovn-nbctl --columns=name,networks list Logical_Router_Port")]
-            }
             None => commands(changed, overlaps),
         };
         issue
@@ -186,21 +201,20 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
         "subnets",
     );
     let remedy = Text::from(if is_pair {
-        "Give one of them another subnet, or "
+        "Give one of them another subnet."
     } else {
-        "Give all but one of them another subnet, or "
+        "Give all but one of them another subnet."
     });
     // The zone with the fewest routes keeps the subnet, as it may have no other.
     let mut changed: Vec<&NamedZone> = zones.iter().collect();
     changed.sort_by_key(|zone| contents.zones.get(&zone.id).map(|rows| rows.routes.len()));
     let changed = changed.get(1..).unwrap_or_default();
-    let platform = Platform::common(changed.iter().map(|zone| zone.platform));
     let mut issue = Issue::new(
         FindingKind::SubnetOverlap,
         Severity::Critical,
         String::new(),
         what,
-        hide_subnet(remedy, platform, "it"),
+        remedy,
     );
     issue.evidence = Text::from(if is_pair {
         "Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP)."
@@ -237,30 +251,42 @@ fn static_route<'a>(
     route.filter(|route| route.origin == Origin::Static)
 }
 
-/// Appends how a zone does not advertise a subnet.
-fn hide_subnet(text: Text, platform: Platform, subnet: &str) -> Text {
-    let kube_ovn = text!("set `disableInterConnection: true` on {}", subnet);
-    let other = text!("exclude {} with `ic-route-blacklist`", subnet);
-    let hide = match platform {
-        Platform::KubeOvn => kube_ovn,
-        Platform::Incus | Platform::Ovn => other,
-        Platform::Unknown => text!("{} (with Kube-OVN: {})", other, kube_ovn),
-    };
-    text!("{}{}.", text, hide)
+/// Returns the transit switches on which routes of different zones meet. A zone can have the same subnet on another
+/// switch, for another tenant, where it meets none.
+fn switches<'a>(contents: &'a Contents, overlaps: &[Overlap]) -> BTreeSet<&'a str> {
+    let mut switches = BTreeSet::new();
+    for overlap in overlaps {
+        let networks: BTreeSet<&Network> = overlap.zones.values().flatten().collect();
+        let mut zones: BTreeMap<(&str, &str), BTreeSet<RowId>> = BTreeMap::new();
+        for network in networks {
+            let Network::Prefix(prefix) = network else {
+                continue;
+            };
+            let routes = contents.routes.at(*prefix);
+            for route in routes.filter(|it| overlap.zones.contains_key(&it.zone)) {
+                let place = (&*route.entrance.table, &*route.entrance.switch);
+                zones.entry(place).or_default().insert(route.zone);
+            }
+        }
+        for (&(table, switch), own) in &zones {
+            let joined = contents.topology.joined.with(switch);
+            let mut others = joined.filter_map(|it| zones.get(&(table, it))).flatten();
+            if others.any(|zone| Some(zone) != own.first()) {
+                switches.insert(switch);
+            }
+        }
+    }
+    switches
 }
 
-/// Returns the commands after which a zone does not advertise its subnets that take part.
+/// Returns the commands that show where a zone has its subnets that take part. None changes anything: the deny list,
+/// which `disableInterConnection` fills too, holds for all routers of a zone and also stops learning, so it would cut off
+/// paths that work.
 fn commands(zone: &NamedZone, overlaps: &[Overlap]) -> Vec<Command> {
-    let networks = networks_of(zone, overlaps, MAX_MENDED);
-    let networks: Vec<String> = networks.iter().map(ToString::to_string).collect();
-    let kube_ovn = networks.iter().map(|network| {
-        let name = format!("$(kubectl get subnet | grep -wF {network} | cut -d' ' -f1)");
-        zone.command(format!("kubectl edit subnet {name}"))
-    });
-    // What is excluded already stays so. It comes last, as older versions stop at an empty item.
-    let (option, networks) = ("NB_Global . options:ic-route-blacklist", networks.join(","));
-    let other = format!(
-        "ovn-nbctl set {option}=\"{networks},$(ovn-nbctl --if-exists get {option} | xargs)\""
-    );
-    zone.platform.commands(kube_ovn, [zone.command(other)])
+    let networks = networks_of(zone, overlaps, MAX_MENDED).into_iter();
+    let patterns: String = networks.map(|network| format!(" -e {network}")).collect();
+    zone.platform.commands(
+        [zone.command(format!("kubectl get subnet | grep -wF{patterns}"))],
+        [zone.command("ovn-nbctl --columns=name,networks list Logical_Router_Port")],
+    )
 }

@@ -188,7 +188,7 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
             ),
             text!("Upgrade it, or add `external_ids:lr-id` to its routes."),
         );
-        issue.effect = "Zones with OVN 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
+        issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
         issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
         issue.commands = zones[0].platform.commands(
             [zones[0].command(

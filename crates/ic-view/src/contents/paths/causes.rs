@@ -7,12 +7,6 @@ use crate::finding::Issue;
 use crate::input::RowId;
 use crate::view::{FindingKind, Subject};
 
-/// Returns an issue about a zone whose subnets the rows do not show.
-pub fn unknown_subnets(issues: &[Issue]) -> Option<&Issue> {
-    let kinds = [FindingKind::NoSubnet, FindingKind::NoPort];
-    issues.iter().find(|issue| kinds.contains(&issue.kind))
-}
-
 /// Returns the issue that is about the missing link of a direction.
 pub fn cause<'a>(
     contents: &Contents,

@@ -2,7 +2,7 @@
 
 use super::links::{GatewayFault, HopFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
 use super::topology::{TransitGateway, TransitPort};
-use super::walk::{Fault, Step};
+use super::walk::{Fault, Site, Step};
 use super::wording::network_text;
 use crate::contents::Contents;
 use crate::contents::routes::Origin;
@@ -83,19 +83,18 @@ impl Contents {
 
     /// Returns the commands that show what the rows do not show of a step.
     pub(super) fn checks(&self, step: &Step) -> Vec<Check> {
-        let mut checks = self.route_checks(step);
+        let mut checks = self.route_checks(Site::of(step.from));
         checks.extend(self.tunnel(step).iter().flat_map(unseen::tunnel_checks));
         checks
     }
 
-    /// Returns the commands that show whether the router has learned the route of a step.
-    pub(super) fn route_checks(&self, step: &Step) -> Vec<Check> {
-        let zone = step.from.zone;
+    /// Returns the commands that show the routes that a router has.
+    pub(super) fn route_checks(&self, Site { zone, router }: Site) -> Vec<Check> {
         let platform = self
             .zones
             .get(&zone)
             .map_or(Platform::Unknown, |rows| self.platform(rows));
-        unseen::route_checks(&self.zone_name(zone), platform, &step.from.router)
+        unseen::route_checks(&self.zone_name(zone), platform, router.unwrap_or_default())
     }
 
     /// Returns a missing link as the end of the headline, and as a line of its own.

@@ -18,6 +18,7 @@
 //! A trace applies these checks to one pair of zones. Findings and the verdict apply them to all, without looking at
 //! pairs: zones with the same network or the same tunnels on a switch form a class, and classes are compared.
 
+mod by_hand;
 mod causes;
 mod endpoint;
 mod legs;

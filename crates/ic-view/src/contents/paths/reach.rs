@@ -21,9 +21,9 @@ const MAX_LOOKUPS: usize = 20;
 /// The best that the rows prove about the paths between the zones.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Reach {
-    /// Each zone has a path to all subnets of the others.
+    /// Each zone is offered all subnets of the others, over links that are there.
     All,
-    /// Zones that share a switch have paths to each other.
+    /// Zones that share a switch are offered routes to each other.
     Neighbors,
     /// No link is missing, but there are no routes: if packets flow, their routes were set by hand.
     NoRoutes,

@@ -12,6 +12,7 @@ use super::walk::{Outcome, Site, Walk};
 use crate::contents::Contents;
 use crate::contents::network::Address;
 use crate::contents::routes::{Entrance, Origin, Route};
+use crate::finding::Issue;
 use crate::input::RowId;
 use crate::text::Text;
 use crate::view::{Timestamp, Trace};
@@ -26,6 +27,7 @@ const MAX_SUBNETS: usize = 1000;
 const MAX_STEPS: usize = 1000;
 
 /// An end of a trace, with what the rows have of it.
+#[derive(Clone)]
 pub struct End<'a> {
     pub endpoint: Endpoint,
     /// The routes that make a zone the owner of the address, the longest first. Empty for a zone.
@@ -34,12 +36,19 @@ pub struct End<'a> {
     ports: Vec<&'a TransitPort>,
     /// The zones that it belongs to. Several for anycast, for separate VPCs, or by mistake.
     pub owners: BTreeSet<RowId>,
+    /// For a zone: the address that is assumed to lie in it, as no zone advertises it. `None` if the zone was typed.
+    pub assumed: Option<IpNet>,
 }
 
 impl End<'_> {
     /// Returns whether only static routes cover it, such as a summary. They do not show where it is.
     pub fn is_only_static(&self) -> bool {
         !self.routes.is_empty() && self.routes.iter().all(|it| it.origin == Origin::Static)
+    }
+
+    /// Returns the prefixes that make zones its owners.
+    pub fn prefixes(&self) -> impl Iterator<Item = IpNet> {
+        self.routes.iter().filter_map(|it| it.offered_prefix())
     }
 }
 
@@ -54,7 +63,7 @@ pub struct Direction<'a> {
     pub subnets: Option<(usize, usize)>,
 }
 
-/// Both directions. The ways back are only followed if the way there is whole.
+/// Both directions. The ways back are only followed if the way there has no missing link.
 pub struct Journey<'a> {
     pub there: Direction<'a>,
     pub back: Vec<Direction<'a>>,
@@ -83,29 +92,36 @@ impl Contents {
         }
         let issues = self.issues();
         let (from, to) = (self.end(endpoints.0), self.end(endpoints.1));
-        let sources = self.sources(&from, &to);
+        let offered = self.trace_ends(&from, &to, &issues);
+        let trace = self.allow_for_routes_by_hand(offered, &from, &to, &issues);
+        Ok(Trace { time: now, ..trace })
+    }
+
+    /// Traces between two ends, each of which is taken to lie where its routes lead.
+    pub(super) fn trace_ends(&self, from: &End, to: &End, issues: &[Issue]) -> Trace {
+        let sources = self.sources(from, to);
         let (local, remote): (Vec<Site>, Vec<Site>) =
-            sources.iter().partition(|it| self.is_local(**it, &to));
-        let journeys = remote.iter().map(|site| self.journey(*site, &from, &to));
-        let are_zones = matches!(endpoints, (Endpoint::Zone(_), Endpoint::Zone(_)));
+            sources.iter().partition(|it| self.is_local(**it, to));
+        let journeys = remote.iter().map(|site| self.journey(*site, from, to));
+        let is_zone =
+            |end: &End| matches!(end.endpoint, Endpoint::Zone(_)) && end.assumed.is_none();
+        let are_zones = is_zone(from) && is_zone(to);
         // Between zones, each VPC counts. Of several VPCs with the same address, the one with a path is meant.
         let journey = journeys.min_by_key(|journey| {
             let outcome = journey.outcome();
             (are_zones && outcome != Outcome::Broken, outcome)
         });
         let journey = journey.filter(|it| local.is_empty() || it.outcome() != Outcome::Unrouted);
-        let mut trace = match (journey, local.first()) {
-            (None, Some(site)) => self.describe_local(&from, &to, site.zone),
+        match (journey, local.first()) {
+            (None, Some(site)) => self.describe_local(from, to, site.zone),
             (Some(journey), _) if !to.owners.is_empty() => {
-                self.describe(&from, &to, &journey, &issues)
+                self.describe(from, to, &journey, issues)
             }
-            _ => self.describe_unadvertised(&from, &to),
-        };
-        self.add_doubt(&mut trace, [&from, &to], &issues);
-        Ok(Trace { time: now, ..trace })
+            _ => self.describe_unadvertised(from, to),
+        }
     }
 
-    fn end(&self, endpoint: Endpoint) -> End<'_> {
+    pub(super) fn end(&self, endpoint: Endpoint) -> End<'_> {
         let (mut routes, mut ports) = (Vec::new(), Vec::new());
         let mut owners = BTreeSet::new();
         match endpoint {
@@ -132,6 +148,7 @@ impl Contents {
             routes,
             ports,
             owners,
+            assumed: None,
         }
     }
 
@@ -242,7 +259,7 @@ impl Contents {
             .walk
             .arrivals
             .iter()
-            .filter(|_| there.outcome == Outcome::Arrived);
+            .filter(|_| there.outcome <= Outcome::Unknown);
         let arrivals = arrivals.take(MAX_SITES);
         let back = arrivals
             .map(|site| self.direction(*site, from, family))
@@ -277,7 +294,10 @@ impl Contents {
                 return direction(Some(target), self.walk_to_ports(start, ports));
             }
         };
-        let subnets = self.subnets(zone, family);
+        let subnets = match to.assumed {
+            Some(_) => BTreeSet::new(),
+            None => self.subnets(zone, family),
+        };
         let (mut tried, mut arrived, mut steps, mut is_broken) = (0, 0, 0, false);
         let walks = subnets.iter().map_while(|subnet| {
             // The rest would only be counted, at the cost of a step for each zone that has the same subnet.
@@ -295,9 +315,16 @@ impl Contents {
             // Routes that were set by hand would take these links.
             let ports = self.topology.routed(zone).map(AsRef::as_ref);
             let ports = ports
-                .filter_map(|port: &TransitPort| Some((port, port.addresses.ips().next()?.into())));
+                .filter(|port: &&TransitPort| {
+                    to.assumed.is_none() || !self.advertises_on(zone, &port.switch)
+                })
+                .filter_map(|port| Some((port, port.addresses.ips().next()?.into())));
             let mut unrouted = direction(None, self.walk_to_ports(start, ports));
-            unrouted.outcome = unrouted.outcome.max(Outcome::Broken);
+            let mut steps = unrouted.walk.steps.iter();
+            unrouted.outcome = match steps.any(|step| self.may_be_routed_by_hand(step, to)) {
+                true => Outcome::Unknown,
+                false => unrouted.outcome.max(Outcome::Broken),
+            };
             return unrouted;
         };
         Direction {

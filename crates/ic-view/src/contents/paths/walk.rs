@@ -81,6 +81,8 @@ pub struct Step<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Arrived,
+    /// No route is offered, and one that was set by hand would find all its links.
+    Unknown,
     /// A path is there, with a missing link.
     Broken,
     /// No route leads there, which can be as intended.

@@ -2,7 +2,7 @@
 
 use ipnet::IpNet;
 
-use super::causes::{cause, unknown_subnets};
+use super::causes::cause;
 use super::endpoint::Endpoint;
 use super::trace::{Direction, End, Journey};
 use super::walk::{Fault, Outcome, Step};
@@ -11,28 +11,28 @@ use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::text::{Text, text};
-use crate::view::{Command, Trace, Way};
+use crate::view::{Answer, Command, Severity, Trace, Way};
 
 /// Maximum number of legs that a way shows. Those with a missing link go first.
 const MAX_LEGS: usize = 64;
 
 impl Contents {
     /// Returns a trace without ways.
-    fn headline(&self, from: &End, to: &End, has_path: bool, text: Text) -> Trace {
+    fn headline(&self, from: &End, to: &End, answer: Answer, text: Text) -> Trace {
         let (from, to) = (
             self.end_text(from).to_string(),
             self.end_text(to).to_string(),
         );
-        Trace {
+        let mut trace = Trace {
             from,
             to,
-            has_path,
-            text,
             ..Trace::default()
-        }
+        };
+        trace.conclude(answer, text);
+        trace
     }
 
-    fn end_text(&self, end: &End) -> Text {
+    pub(super) fn end_text(&self, end: &End) -> Text {
         match end.endpoint {
             Endpoint::Zone(zone) => self.zone_text(zone),
             Endpoint::Network(network) => network_text(network),
@@ -44,21 +44,26 @@ impl Contents {
     }
 
     pub(super) fn describe_local(&self, from: &End, to: &End, zone: RowId) -> Trace {
-        if let Some(end) = [from, to].into_iter().find(|it| it.is_only_static()) {
-            let text = text!(
-                "The rows lead to {} for both, but no zone advertises {}",
-                self.zone_text(zone),
-                self.end_text(end)
-            );
-            return self.headline(from, to, true, text!("{} as its own.", text));
+        let zone = self.zone_text(zone);
+        let text = text!(
+            "Both are in {}: packets between them do not leave that zone.",
+            zone
+        );
+        let mut trace = self.headline(from, to, Answer::Path, text);
+        for end in [from, to] {
+            let is_contested = |prefix| !self.overlaps.conflicts_at(prefix).is_empty();
+            if end.is_only_static() {
+                let reason = text!(
+                    "only a static route of {} covers {}",
+                    zone,
+                    self.end_text(end)
+                );
+                trace.conclude_unknown(&reason);
+            } else if end.prefixes().any(is_contested) {
+                trace.conclude_unknown(&text!("subnets overlap at {}", self.end_text(end)));
+            }
         }
-        let text = text!("Both are in {}", self.zone_text(zone));
-        self.headline(
-            from,
-            to,
-            true,
-            text!("{}: packets between them do not leave that zone.", text),
-        )
+        trace
     }
 
     pub(super) fn describe_unadvertised(&self, from: &End, to: &End) -> Trace {
@@ -75,7 +80,7 @@ impl Contents {
         let mut trace = self.headline(
             from,
             to,
-            false,
+            Answer::NoPath,
             text!("{}: no zone advertises a subnet that contains it.", text),
         );
         trace.remedy = match inner {
@@ -98,81 +103,66 @@ impl Contents {
         let source = there.start.zone;
         let goal = self.goal(there, to);
         let between = text!("from {} to {}", self.zone_text(source), goal);
-        let broken_back = back.iter().find(|it| it.outcome != Outcome::Arrived);
-        let (text, broken) = match (there.outcome, broken_back) {
-            (Outcome::Arrived, None) => (text!("There is a path {}, and back", between), None),
-            (Outcome::Arrived, Some(back)) => {
-                let but = if is_partial(back) {
-                    ", but a part of the way back is broken: "
-                } else {
-                    ", but none back: "
-                };
-                (
-                    text!("There is a path {}{}", between, but),
-                    Some((back, from)),
-                )
-            }
-            _ if matches!(there.walk.fault(), Some((_, Fault::Table))) => (
-                text!(
-                    "The rows do not show whether there is a path from {} to {}: ",
-                    self.zone_text(source),
-                    self.end_text(to)
-                ),
-                Some((there, to)),
-            ),
-            _ if is_partial(there) => (
-                text!("Only a part of the paths {} works: ", between),
-                Some((there, to)),
-            ),
-            _ => (text!("There is no path {}: ", between), Some((there, to))),
-        };
-        let reason = broken.map(|(direction, end)| self.reason(direction, end));
-        let text = text!("{}{}.", text, reason.unwrap_or_default());
-        let mut trace = self.headline(from, to, broken.is_none(), text);
+        let text = text!("There is a path {}, and back.", between);
+        let mut trace = self.headline(from, to, Answer::Path, text);
         trace.ways.push(self.way(there, to, goal.to_string()));
         trace.ways.extend(
             back.iter()
                 .map(|it| self.way(it, from, self.zone_name(source))),
         );
-        match broken {
-            None => {
-                trace.checks = there
+        let directions = std::iter::once((there, to)).chain(back.iter().map(|it| (it, from)));
+        let open = directions.filter(|(it, _)| it.outcome != Outcome::Arrived);
+        // A missing link decides, even if the other direction is unknown.
+        let Some((direction, end)) = open.min_by_key(|(it, _)| it.outcome == Outcome::Unknown)
+        else {
+            trace.checks.extend(
+                there
                     .walk
                     .steps
-                    .first()
-                    .map(|it| self.checks(it))
-                    .unwrap_or_default()
+                    .iter()
+                    .take(1)
+                    .flat_map(|it| self.checks(it)),
+            );
+            return trace;
+        };
+        let (reason, issue) = (
+            self.reason(direction, end),
+            cause(self, direction, end, issues),
+        );
+        let is_critical = issue.is_some_and(|it| it.severity == Severity::Critical);
+        let is_unknown = match (direction.outcome, direction.walk.fault()) {
+            (Outcome::Unknown, _) | (_, Some((_, Fault::Table))) => true,
+            (Outcome::Unrouted, None) => !is_critical && self.may_have_detour(direction, end),
+            _ => false,
+        };
+        if is_unknown {
+            trace.conclude_unknown(&reason);
+            trace.remedy = "See whether the routers have routes to each other.".into();
+            let routers = std::iter::once(there).chain(back).map(|it| it.start);
+            let checks = routers.flat_map(|router| self.route_checks(router));
+            trace.commands = checks.map(|it| Command::new(it.at, it.line)).collect();
+            return trace;
+        }
+        let text = match (there.outcome, is_partial(direction)) {
+            (Outcome::Arrived, true) => text!(
+                "There is a path {}, but a part of the way back is broken: {}.",
+                between,
+                reason
+            ),
+            (Outcome::Arrived, false) => {
+                text!("There is a path {}, but none back: {}.", between, reason)
             }
-            Some((direction, end)) => {
-                if let Some(issue) = cause(self, direction, end, issues) {
-                    trace.finding = Some(issue.key.clone());
-                    trace.remedy = issue.remedy.clone();
-                    trace.commands.clone_from(&issue.commands);
-                } else if let Some((step, Fault::Table)) = direction.walk.fault() {
-                    trace.remedy = "See whether the router has learned one of them.".into();
-                    let checks = self.route_checks(step).into_iter();
-                    trace.commands = checks.map(|it| Command::new(it.at, it.line)).collect();
-                }
-            }
+            (Outcome::Unknown, _) => text!("The path {} has no way back: {}.", between, reason),
+            (_, true) => text!("Only a part of the paths {} works: {}.", between, reason),
+            (_, false) => text!("There is no path {}: {}.", between, reason),
+        };
+        trace.conclude(Answer::NoPath, text);
+        if let Some(issue) = issue {
+            trace.finding = Some(issue.key.clone());
+            trace.remedy = issue.remedy.clone();
+            trace.commands.clone_from(&issue.commands);
         }
         trace
-    }
-
-    /// Adds a doubt to a path: an end that only a static route covers may lie in a zone that advertises nothing.
-    pub(super) fn add_doubt(&self, trace: &mut Trace, ends: [&End; 2], issues: &[Issue]) {
-        let end = ends
-            .into_iter()
-            .find(|it| trace.has_path && it.is_only_static());
-        if let (Some(end), Some(issue)) = (end, unknown_subnets(issues)) {
-            trace.remedy = text!(
-                "Only a static route covers {}, so it may lie in another zone: {}. {}",
-                self.end_text(end),
-                issue.what,
-                issue.remedy
-            );
-            trace.commands.clone_from(&issue.commands);
-            trace.checks.clear();
-        }
     }
 
     /// Returns the zones that a direction leads to or is meant to: `az2`, `az2 and az3`.
@@ -202,7 +192,11 @@ impl Contents {
 
     /// Returns why a direction has no path, as the second half of a sentence.
     fn reason(&self, direction: &Direction, to: &End) -> Text {
-        match direction.walk.fault() {
+        match direction
+            .walk
+            .fault()
+            .filter(|_| direction.outcome != Outcome::Unknown)
+        {
             Some((step, fault)) => self.fault_texts(step, fault).0,
             None => self.missing_route(direction, to),
         }
@@ -214,8 +208,12 @@ impl Contents {
                 .owners
                 .iter()
                 .any(|zone| self.entrances(*zone).next().is_some());
-            let of_family = if has_others { " of that family" } else { "" };
-            return text!("{} advertises no subnet{}", self.end_text(to), of_family);
+            let zone = self.end_text(to);
+            return match to.assumed {
+                _ if !has_others => text!("{} advertises no subnet", zone),
+                Some(it) => text!("{} does not advertise {}", zone, network_text(it)),
+                None => text!("{} advertises no subnet of that family", zone),
+            };
         };
         let (start, walk) = (direction.start.zone, &direction.walk);
         let is_near = |zone: &RowId| self.topology.are_neighbors(start, *zone);

@@ -36,10 +36,10 @@ fn nested_subnets_are_a_critical_overlap() {
         join az4 44 10.16.128.1/17 10.24.0.0/24";
     let expected = "
         overlap-az1-az4 (critical): Subnets of az1 and az4 overlap
-          Give az4 another subnet, or set disableInterConnection: true on this one.
+          Give az4 another subnet in the place of 10.16.128.0/17. The routes meet on transit switch ts.
           Traffic to 10.16.128.0/17 is sent to az4, even from az1’s own subnets.
           10.16.128.0/17 of az4 lies within 10.16.0.0/16 of az1, and the longer prefix wins.
-          az4$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.16.128.0/17 | cut -d' ' -f1)
+          az4$ kubectl get subnet | grep -wF -e 10.16.128.0/17
           about az1 10.16.0.0/16, az4 10.16.128.0/17";
     check(rows, expected);
 }
@@ -53,10 +53,10 @@ fn subnet_contains_those_of_several_zones() {
         join hub 44 10.0.0.0/8 10.9.0.0/16";
     let expected = "
         overlap-10.0.0.0.8 (critical): Subnets of az1, az2 and 2 more zones overlap
-          Give hub another subnet, or set disableInterConnection: true on this one.
+          Give hub a smaller subnet in the place of 10.0.0.0/8. The routes meet on transit switch ts.
           Traffic to 10.1.0.0/16 is sent to az1, even from hub’s own subnets.
           10.1.0.0/16 of az1 lies within 10.0.0.0/8 of hub, and the longer prefix wins. 2 more zones have subnets there.
-          hub$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.0.0.0/8 | cut -d' ' -f1)
+          hub$ kubectl get subnet | grep -wF -e 10.0.0.0/8
           about az1 10.1.0.0/16, az2 10.2.0.0/16, az3 10.3.0.0/16, az3 10.4.0.0/16, hub 10.0.0.0/8";
     check(rows, expected);
 }
@@ -69,10 +69,10 @@ fn two_zones_advertise_the_same_subnet() {
         join az31 71 10.46.0.254/16";
     let expected = "
         overlap-az8-az31 (critical): az8 and az31 both advertise 10.46.0.0/16
-          Give one of them another subnet, or set disableInterConnection: true on it.
+          Give one of them another subnet. The routes meet on transit switch ts.
           Other zones send half of the connections to az8 and half to az31.
           Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP).
-          az31$ kubectl edit subnet $(kubectl get subnet | grep -wF 10.46.0.0/16 | cut -d' ' -f1)
+          az31$ kubectl get subnet | grep -wF -e 10.46.0.0/16
           about az8 10.46.0.0/16, az31 10.46.0.0/16";
     check(rows, expected);
 }
@@ -310,10 +310,10 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
         route b ts 10.16.1.0/24 169.254.100.41";
     let expected = "
         overlap-az1-b (critical): Subnets of az1 and b overlap
-          Give b another subnet, or exclude this one with ic-route-blacklist.
+          Give b another subnet in the place of 10.16.1.0/24. The routes meet on transit switch ts.
           Traffic to 10.16.1.0/24 is sent to b, even from az1’s own subnets.
           10.16.1.0/24 of b lies within 10.16.0.0/16 of az1, and the longer prefix wins.
-          b$ ovn-nbctl set NB_Global . options:ic-route-blacklist=\"10.16.1.0/24,$(ovn-nbctl --if-exists get NB_Global . options:ic-route-blacklist | xargs)\"
+          b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway
           Set ovn-is-interconn=true on the chassis of its router port.

@@ -20,11 +20,12 @@ fn output(contents: &mut Contents, line: &str) -> String {
         ["trace", from, to] => match contents.trace(0, from, to) {
             Ok(trace) => {
                 let screen = anstream::adapter::strip_str(&terminal::trace(&trace)).to_string();
+                let screen = format!("{:?}: {screen}", trace.answer);
                 // The checks are alike in most traces.
                 match line.contains("10.16.0.2 10.17.0.2") {
                     true => screen,
                     false => screen
-                        .split("\nIf packets are lost")
+                        .split("\nNot looked at")
                         .next()
                         .unwrap_or_default()
                         .to_owned(),

@@ -98,6 +98,6 @@ fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Opt
 
 fn certificates(now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
     let end = reports.iter().filter_map(|it| it.certificate_end).min()?;
-    let text = "No certificate expires within 30 days";
+    let text = "No server's certificate expires within 30 days";
     (end > now.saturating_add(CERTIFICATE_WARNING)).then(|| text.to_owned())
 }

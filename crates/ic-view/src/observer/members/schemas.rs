@@ -101,23 +101,16 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
 /// A schema that Incus cannot open is not a finding: traffic does not depend on it, and the rows do not show which
 /// version of Incus runs.
 pub fn notes(members: &Members) -> Vec<Text> {
-    let Some(own) = members.own_report().and_then(|it| it.schemas.as_ref()) else {
-        return Vec::new();
-    };
-    let setting = "OVN_IC_DB_SCHEMA=25.03";
-    let note = match own.incus_opens {
-        Some(true) if own.settings.is_empty() => Text::from(
-            "The rows show Incus, so the schemas are not converted past those of OVN 25.03: Incus cannot open the \
-             latest one. To keep them when the last peering is gone, set ",
-        ),
+    match members.own_report().and_then(|it| it.schemas.as_ref()) {
         // With the setting, the conversion is due, or its failure is a finding.
-        Some(false) if !own.settings.contains("25.03") => Text::from(
-            "The rows show Incus, which cannot open this southbound schema. If it fails to create or delete a peering, \
-             set ",
-        ),
-        _ => return Vec::new(),
-    };
-    vec![text!("{}{:code} on all nodes.", note, setting)]
+        Some(own) if own.incus_opens == Some(false) && !own.settings.contains("incus") => {
+            vec![text!(
+                "The rows show Incus, which cannot open this southbound schema. If it fails to create or delete a peering, \
+             set `OVN_IC_DB_SCHEMA=incus` on all nodes."
+            )]
+        }
+        _ => Vec::new(),
+    }
 }
 
 #[cfg(test)]

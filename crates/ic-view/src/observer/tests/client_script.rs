@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use super::script::{self, DAY, pass_time, read_time};
 use super::world::{Client, World};
-use crate::clients::{Rejection, Side, Visit};
+use crate::clients::{ClientChange, HostFailure, Rejection, Side, Visit};
+use crate::input::Row;
 
 /// Runs a command that [`script::execute`] does not know.
 pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
@@ -46,6 +47,61 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 first: former.map_or(now, |former| former.first),
                 last: now,
             });
+        }
+        [name, "asks", "for", "the", "lock", end @ ..] => {
+            let client = client(world, name);
+            client.northbound = None;
+            client.session.is_for_lock = true;
+            client.session.owns_lock = end == ["and", "owns", "it"];
+        }
+        [name, "knows", "roll", "calls"] => client(world, name).session.knows_roll_call = true,
+        [host, "fails", "at", server, "with", reason @ ..] => {
+            let server = world.server(server);
+            let server = &mut world.servers[server];
+            let former = server.failures.extract_if(.., |it| it.host == *host).next();
+            server.failures.push(HostFailure {
+                host: (*host).to_owned(),
+                port: 6646,
+                reason: reason.join(" "),
+                count: former.as_ref().map_or(1, |former| former.count + 1),
+                first: former.map_or(now, |former| former.first),
+                last: now,
+            });
+            server.observer.failures(server.failures.clone());
+        }
+        [
+            host,
+            verb @ ("adds" | "deletes"),
+            "switch",
+            name,
+            "at",
+            server,
+        ] => {
+            let switch = Row::Switch {
+                name: (*name).to_owned(),
+                is_router: false,
+                subnets: String::new(),
+                platform: crate::view::Platform::Unknown,
+            };
+            let row = Some(switch).filter(|_| *verb == "adds");
+            let change = ClientChange {
+                time: now,
+                host: (*host).to_owned(),
+                certificate: "admin".to_owned(),
+                rows: format!("{verb} {name}"),
+                command: "a tool".to_owned(),
+                deleted_switches: Vec::from_iter(row.is_none().then(|| (*name).to_owned())),
+                ..ClientChange::default()
+            };
+            let datapath = format!("datapath {name}");
+            world.write(
+                host,
+                vec![(format!("switch {name}"), row), (datapath, None)],
+            );
+            let server = world.server(server);
+            world.servers[server]
+                .observer
+                .client_changes(now, vec![change]);
         }
         [name, "succeeds"] => client(world, name).session.rejection = None,
         [host, verb @ ("leaves" | "stays_at"), server] => {

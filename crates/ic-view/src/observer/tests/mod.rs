@@ -2,9 +2,11 @@
 //! servers report then. With `UPDATE_TESTDATA=1`, the files are written instead of compared.
 
 mod client_script;
+mod fingerprints;
 mod joining;
 mod operator;
 mod script;
+mod trace;
 mod world;
 
 use std::path::{Path, PathBuf};
@@ -12,6 +14,7 @@ use std::{env, fs};
 
 use super::*;
 use crate::input::{DatabaseReport, RaftMember, RaftReport};
+use crate::view::FindingKind;
 
 #[test]
 fn scripts_have_the_expected_events_and_views() {
@@ -23,7 +26,7 @@ fn scripts_have_the_expected_events_and_views() {
     let mut wrong = Vec::new();
     for file in files {
         let expected = fs::read_to_string(&file).expect("a script");
-        let actual = script::run(&expected);
+        let (actual, _) = script::run(&expected);
         if env::var_os("UPDATE_TESTDATA").is_some() {
             fs::write(&file, &actual).expect("a script is written");
         } else if actual != expected {

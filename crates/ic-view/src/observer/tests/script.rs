@@ -5,13 +5,15 @@ use std::fmt::Write as _;
 use super::world::World;
 use crate::format::{age, utc};
 use crate::input::{Election, Row};
-use crate::view::{Connection, Evidence, Timestamp, View, Zone};
+use crate::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
 
 /// 2026-12-18, the day of all scripts.
 pub const DAY: Timestamp = 1_797_552_000_000;
 
-/// Runs a script, and returns it with what the first server reports. Lines that begin with a space are replaced.
-pub fn run(script: &str) -> String {
+/// Runs a script, and returns it with what the first server reports, and the findings at each `show`. Lines that begin
+/// with a space are replaced.
+pub fn run(script: &str) -> (String, Vec<Finding>) {
+    let mut findings = Vec::new();
     let mut out = String::new();
     let mut world = World::new(DAY, &["192.168.65.3"]);
     // Comments belong to the next command, which lets time pass first.
@@ -36,10 +38,13 @@ pub fn run(script: &str) -> String {
                 out.push_str(&std::mem::take(&mut comments));
                 writeln!(out, "{line}").expect("a line");
                 execute(&mut world, command, &mut out);
+                if command == ["show"] {
+                    findings.extend(world.servers[0].observer.view(world.now).findings);
+                }
             }
         }
     }
-    out
+    (out, findings)
 }
 
 pub fn read_time(text: &str) -> Timestamp {
@@ -364,6 +369,9 @@ fn show(view: &View) -> String {
                 writeln!(out, "      {text}").expect("a line");
             }
         }
+    }
+    for finding in &view.pending {
+        writeln!(out, "  ? {}", finding.what).expect("a line");
     }
     out
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::clients::{Counters, Session, Side};
+use crate::clients::{Counters, HostFailure, Session, Side};
 use crate::clock_step::ClockStep;
 use crate::input::{
     Commit, DatabaseReport, Election, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange,
@@ -47,6 +47,7 @@ pub struct Server {
     pub program: String,
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
+    pub failures: Vec<HostFailure>,
 }
 
 /// An `ovn-ic` with its session at the southbound database.
@@ -93,6 +94,7 @@ impl World {
             program: "ovn-ic-db 0.1.0".to_owned(),
             certificate_end: None,
             silent_since: 0,
+            failures: Vec::new(),
         });
         World {
             now,

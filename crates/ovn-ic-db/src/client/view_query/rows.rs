@@ -29,7 +29,8 @@ pub(super) async fn read_view(
     limit: Duration,
 ) -> Result<View, String> {
     let replies = query::query_all(servers, limit).await;
-    let rows = read_both(servers, &replies, limit).await;
+    let mut rows = read_both(servers, &replies, limit).await;
+    publish_withheld(&mut rows);
     make_view(rows, &Summary::of_both(&replies), zone)
 }
 
@@ -80,6 +81,15 @@ async fn read_server(server: &Address, database: &str) -> anyhow::Result<Vec<Row
     Ok(rows)
 }
 
+/// Turns withheld routes into ordinary ones. A server without the view has no guard either, and publishes the marked routes.
+pub fn publish_withheld([_, southbound]: &mut [RowsResult; 2]) {
+    for (_, row) in southbound.iter_mut().flat_map(|it| &mut it.rows) {
+        if let Some(Row::Withheld(route)) = row {
+            *row = Some((**route).clone());
+        }
+    }
+}
+
 /// Returns the current time.
 pub(super) fn now() -> Timestamp {
     Timestamp::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0)
@@ -95,12 +105,6 @@ pub fn make_view(
     zone: Option<&str>,
 ) -> Result<View, String> {
     let mut rows = southbound?.rows;
-    // A server without the view has no guard either, and publishes the marked routes.
-    for (_, row) in &mut rows {
-        if let Some(Row::Withheld(route)) = row {
-            *row = Some((**route).clone());
-        }
-    }
     let reports = Reports::of(summaries);
     let mut observer = Observer::new(reports.own.host.clone());
     match northbound {

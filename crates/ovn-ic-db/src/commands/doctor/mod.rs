@@ -44,8 +44,8 @@ fn show(flags: &QueryFlags, roll_call: Option<&RollCall>) -> ExitCode {
             print_screen(&(answers + &terminal::doctor(&view)))
         }
         OutputFormat::Json => print_json(&json!({
-            "findings": view.findings, "accepted": view.accepted, "checks": view.checks,
-            "notes": view.notes, "roll_call": roll_call
+            "findings": view.findings, "pending": view.pending, "accepted": view.accepted,
+            "checks": view.checks, "notes": view.notes, "roll_call": roll_call
         })),
     };
     exit_status(&view.findings)

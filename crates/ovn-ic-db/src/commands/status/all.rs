@@ -75,14 +75,17 @@ impl FullStatus {
 
         let [_, southbound] = &replies;
         let replied = by_usefulness(southbound, servers.of(IcDatabase::Southbound));
-        let server_view = query.server_view(&replied, None).await.ok().flatten();
+        let server_view = query.server_view(&replied, None).await;
 
-        let rows = rows::read_both(servers, &replies, *limit).await;
+        let mut rows = rows::read_both(servers, &replies, *limit).await;
+        if matches!(server_view, Ok(None)) {
+            rows::publish_withheld(&mut rows);
+        }
         let [northbound, southbound] = &rows;
         let listing = Listing::of(northbound, southbound);
         let view = match server_view {
-            Some(reply) => Some(reply.view),
-            None => rows::make_view(rows, &summaries, None).ok(),
+            Ok(Some(reply)) => Some(reply.view),
+            _ => rows::make_view(rows, &summaries, None).ok(),
         };
         FullStatus {
             replies,

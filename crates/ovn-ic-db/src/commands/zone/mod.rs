@@ -41,13 +41,12 @@ fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     Ok(match flags.query.format {
         OutputFormat::Text => print_screen(&terminal::zone_show(&view, name)),
         OutputFormat::Json => {
-            let findings = view
-                .findings
-                .iter()
-                .filter(|finding| finding.is_about(name));
-            let findings = Vec::from_iter(findings);
+            let [findings, pending] = [&view.findings, &view.pending]
+                .map(|all| Vec::from_iter(all.iter().filter(|it| it.is_about(name))));
             let accepted = Vec::from_iter(view.acceptances_about(name));
-            print_json(&json!({"zone": zone, "findings": findings, "accepted": accepted}))
+            print_json(&json!({
+                "zone": zone, "findings": findings, "pending": pending, "accepted": accepted
+            }))
         }
     })
 }

@@ -40,7 +40,7 @@ impl GuardClient {
 }
 
 /// Returns the IP address of a host, without the scope of a link-local one.
-pub(super) fn address_of(host: &str) -> Option<IpAddr> {
+pub(crate) fn address_of(host: &str) -> Option<IpAddr> {
     host.split('%').next()?.parse().ok()
 }
 

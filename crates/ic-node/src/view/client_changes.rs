@@ -1,0 +1,143 @@
+//! Describes the commits of clients that are no `ovn-ic`: who has changed what, with which command line.
+//!
+//! All texts come from the client, and go to the log, the page and other members. So they are escaped and cut here.
+
+use ic_view::clients::ClientChange;
+use ic_view::format::counted;
+use ic_view::view::Timestamp;
+use ovsdb_engine::{PastCommit, RowChange};
+use ovsdb_server::service::ClientSession;
+use ovsdb_util::text::line;
+
+/// Maximum length of a name, in characters. The middle of a longer one is left out.
+const MAX_NAME: usize = 64;
+/// The same for a command line, and for the description of the rows.
+const MAX_TEXT: usize = 240;
+/// Maximum number of deleted transit switches that a change names. Further ones are only counted.
+const MAX_SWITCHES: usize = 16;
+/// What OVN's tools write before their command line.
+const TOOL_PREFIXES: [&str; 2] = ["ovs-ic_nbctl: ", "ovs-ic_sbctl: "];
+/// Parts of the names of settings whose values are secret.
+const SECRET_NAMES: [&str; 6] = [
+    "passw",
+    "passphrase",
+    "secret",
+    "token",
+    "credential",
+    "psk",
+];
+
+/// Returns what a commit of a session has changed.
+pub fn describe(now: Timestamp, session: &ClientSession, commit: &PastCommit) -> ClientChange {
+    let (mut parts, mut deleted_switches) = (Vec::new(), Vec::new());
+    for verb in ["deleted", "inserted", "updated"] {
+        for changes in &commit.changes.tables {
+            let table = commit.changes.schema.table(changes.table);
+            let name = |change: &RowChange| {
+                let row = change.old.as_ref().or(change.new.as_ref())?;
+                let name = row.get(table.find("name")?).atoms().first()?.as_str()?;
+                Some(shortened(&line(name), MAX_NAME))
+            };
+            let rows = changes.rows.iter().filter(|it| verb_of(it) == verb);
+            let first = rows.clone().next().and_then(name);
+            match (rows.clone().count(), first) {
+                (0, _) => {}
+                (1, Some(name)) => parts.push(format!("{verb} {} {name}", table.name)),
+                (count, _) => {
+                    parts.push(format!(
+                        "{verb} {} of {}",
+                        counted(count, "row"),
+                        table.name
+                    ));
+                }
+            }
+            if verb == "deleted" && &*table.name == "Transit_Switch" {
+                deleted_switches.extend(rows.filter_map(name).take(MAX_SWITCHES));
+            }
+        }
+    }
+    let certificate = session.behavior.certificate.as_deref().unwrap_or_default();
+    ClientChange {
+        number: 0,
+        time: now,
+        host: session.host.clone(),
+        certificate: shortened(&line(certificate), MAX_NAME),
+        rows: shortened(&parts.join(", "), MAX_TEXT),
+        command: command_line(session.behavior.comment_of(commit.sequence)),
+        deleted_switches,
+    }
+}
+
+fn verb_of(change: &RowChange) -> &'static str {
+    match (&change.old, &change.new) {
+        (_, None) => "deleted",
+        (None, _) => "inserted",
+        _ => "updated",
+    }
+}
+
+/// Returns a comment as one short line without secrets.
+fn command_line(comment: &str) -> String {
+    let mut prefixes = TOOL_PREFIXES.iter();
+    let command = prefixes.find_map(|prefix| comment.strip_prefix(prefix));
+    let mut command = line(command.unwrap_or(comment)).into_owned();
+    // Where a value ends depends on the quoting of an unknown program, so all that follows its name is left out.
+    let lower = command.to_ascii_lowercase();
+    let value_after = |start: usize| {
+        let end = start + lower[start..].find(['=', ':', ' '])?;
+        let word = lower[..start].rsplit(' ').next().unwrap_or_default();
+        // A space ends the name of a flag, but also that of a switch or a file.
+        (!lower[end..].starts_with(' ') || word.starts_with('-')).then_some(end + 1)
+    };
+    let names = SECRET_NAMES.iter().flat_map(|it| lower.match_indices(it));
+    if let Some(value) = names.filter_map(|(start, _)| value_after(start)).min() {
+        command.replace_range(value.., "(hidden)");
+    }
+    shortened(&command, MAX_TEXT)
+}
+
+/// Returns a text without its middle if it has more than `max` characters. A command line has its flags there.
+fn shortened(text: &str, max: usize) -> String {
+    let length = text.chars().count();
+    if length <= max {
+        return text.to_owned();
+    }
+    let (head, tail) = (max / 4, max - max / 4 - 1);
+    let (start, end) = (text.chars().take(head), text.chars().skip(length - tail));
+    start.chain(['…']).chain(end).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn command_line_has_no_secret_and_no_control_character() {
+        for (comment, expected) in [
+            (
+                "ovs-ic_nbctl: ovn-ic-nbctl ts-del ts",
+                "ovn-ic-nbctl ts-del ts",
+            ),
+            ("a\nb\u{1b}[2J\u{202e}", r"a\nb\u{1b}[2J\u{202e}"),
+            (
+                "set-ssl -----BEGIN PRIVATE KEY-----\nabc",
+                "set-ssl (PEM text)",
+            ),
+            (
+                "set T é \"ids:API_Token=a b\" c",
+                "set T é \"ids:API_Token=(hidden)",
+            ),
+            ("tool --password a", "tool --password (hidden)"),
+            (r#"{"secret":"a"}"#, r#"{"secret":(hidden)"#),
+            (
+                "-p /run/secrets/key ts-del token",
+                "-p /run/secrets/key ts-del token",
+            ),
+        ] {
+            assert_eq!(command_line(comment), expected);
+        }
+        let long = command_line(&format!("tool {} ts-del ts", "é".repeat(2000)));
+        assert!(long.starts_with("tool ") && long.ends_with(" ts-del ts"));
+        assert_eq!(long.chars().count(), MAX_TEXT);
+    }
+}

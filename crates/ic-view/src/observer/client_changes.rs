@@ -1,0 +1,49 @@
+//! The changes by clients that are no `ovn-ic`, as events. Only the member that a client has connected to knows it, so it
+//! reports them to the others.
+
+use super::Observer;
+use crate::clients::ClientChange;
+use crate::text::{Text, text};
+use crate::view::Timestamp;
+
+/// Maximum number of changes in a report. The oldest one is dropped.
+pub const MAX_CHANGES: usize = 100;
+
+/// How long a change is reported, in milliseconds. A member that does not ask in this time lacks its event.
+const REPORT_TIME: u64 = 60_000;
+
+impl Observer {
+    /// Takes the changes by clients of this server since the last call.
+    pub fn client_changes(&mut self, now: Timestamp, changes: Vec<ClientChange>) {
+        for mut change in changes {
+            // So a client that writes all the time does not displace the changes of others.
+            if self.add_change_event(now, &change) || !change.deleted_switches.is_empty() {
+                let last = self.own_changes.last().map_or(0, |it| it.number);
+                // Numbers also grow over a restart.
+                change.number = now.max(last.saturating_add(1));
+                self.own_changes.push(change);
+            }
+        }
+        let changes = &mut self.own_changes;
+        changes.drain(..changes.len().saturating_sub(MAX_CHANGES));
+        changes.retain(|change| now.saturating_sub(change.time) <= REPORT_TIME);
+    }
+
+    /// Adds the event of a change. Returns false if its host has too many.
+    pub(super) fn add_change_event(&mut self, now: Timestamp, change: &ClientChange) -> bool {
+        let what = text!("{}{}", change.rows, means(change));
+        self.events
+            .add_limited(now, change.time, &change.host, what)
+    }
+}
+
+/// Returns what follows a change in a sentence: the client's certificate and command line, as far as it has them.
+pub fn means(change: &ClientChange) -> Text {
+    let (certificate, command) = (&change.certificate, &change.command);
+    match (certificate.is_empty(), command.is_empty()) {
+        (true, true) => Text::new(),
+        (true, false) => text!(": {:code}", command),
+        (false, true) => text!(" (certificate {:name})", certificate),
+        (false, false) => text!(" (certificate {:name}): {:code}", certificate, command),
+    }
+}

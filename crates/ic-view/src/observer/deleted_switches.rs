@@ -1,0 +1,305 @@
+//! Transit switches that were deleted, and the ports that the zones have lost with them.
+//!
+//! Each `ovn-ic` deletes its zone's copy of the switch with the ports on it, and does not make them again when the switch
+//! is back. The router's own port stays. The rows show none of this afterwards, so it is remembered.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use ipnet::IpNet;
+use ovsdb_util::text::shell_word;
+use serde::{Deserialize, Serialize};
+
+use super::client_changes::means;
+use super::zone_issues::listed;
+use super::zone_list::ZoneList;
+use crate::clients::ClientChange;
+use crate::contents::{Contents, uuid};
+use crate::finding::{Issue, column_argument, key_of};
+use crate::input::{Row, RowChange};
+use crate::text::text;
+use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp, Zone};
+
+/// Maximum number of switches, and of the ports of each. Further ones are not remembered.
+const MAX_SWITCHES: usize = 32;
+const MAX_PORTS: usize = 1_000;
+
+/// By how much the two databases, or the reports of members, may be out of step, in milliseconds.
+const SKEW: u64 = 3_000;
+
+/// A zone may delete its port for this time after the switch is back, in milliseconds.
+const REACTION_TIME: u64 = 30_000;
+
+/// A port that nothing has missed for this time is forgotten, in milliseconds. A restore brings it back for a moment only.
+const MEMORY: u64 = 60_000;
+
+/// How long a zone's controller may take to make a port again, in milliseconds.
+const GRACE: u64 = 10_000;
+
+/// The switches whose deletion still matters.
+#[derive(Debug, Default)]
+pub struct DeletedSwitches {
+    pub switches: Vec<DeletedSwitch>,
+    /// The ports that were deleted a moment ago, each with its switch.
+    recent_ports: VecDeque<(String, LostPort)>,
+}
+
+/// A switch that was deleted. This form is stored data.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DeletedSwitch {
+    name: String,
+    /// When it was deleted.
+    pub time: Timestamp,
+    /// Its subnets, as its row had them.
+    subnets: String,
+    platform: Platform,
+    /// The change that has deleted it. `None` if no member has reported one.
+    change: Option<ClientChange>,
+    ports: Vec<LostPort>,
+    /// When it was last missing in the northbound database.
+    #[serde(skip)]
+    missed: Timestamp,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct LostPort {
+    /// See [`Zone::id`]. Kube-OVN gives a zone another one when it makes its ports anew.
+    zone: String,
+    name: String,
+    /// The addresses of the router's port behind it.
+    mac: String,
+    network: String,
+    /// When it was deleted, or has been back since. 0 while it is missed.
+    #[serde(skip)]
+    since: Timestamp,
+}
+
+impl DeletedSwitches {
+    /// Takes what was kept over a restart.
+    pub fn restore(&mut self, mut switches: Vec<DeletedSwitch>) {
+        switches.truncate(MAX_SWITCHES);
+        (switches.iter_mut()).for_each(|switch| switch.ports.truncate(MAX_PORTS));
+        self.switches = switches;
+    }
+
+    /// Takes changed rows, before `contents` has them.
+    pub fn commit(&mut self, time: Timestamp, contents: &Contents, rows: &[RowChange]) {
+        let kept = std::cell::LazyCell::new(|| {
+            let names = rows.iter().filter_map(|(_, row)| match row {
+                Some(Row::Switch { name, .. }) => Some(name),
+                _ => None,
+            });
+            names.collect::<HashSet<_>>()
+        });
+        for (id, new) in rows {
+            match contents.row(*id) {
+                // Incus deletes a switch with the last peering, and makes it again for the next one.
+                Some(Row::Switch {
+                    name,
+                    is_router: false,
+                    subnets,
+                    platform,
+                }) if *platform != Platform::Incus && !kept.contains(name) => {
+                    let former = self.switches.extract_if(.., |it| it.name == *name).next();
+                    if self.switches.len() < MAX_SWITCHES {
+                        self.switches.push(DeletedSwitch {
+                            name: name.clone(),
+                            time,
+                            subnets: subnets.clone(),
+                            platform: *platform,
+                            change: None,
+                            ports: former.map(|it| it.ports).unwrap_or_default(),
+                            missed: time,
+                        });
+                    }
+                }
+                Some(Row::Port {
+                    zone: Some(zone),
+                    name,
+                    switch,
+                    address,
+                    ..
+                }) if new.is_none() => {
+                    let mut words = address.split_whitespace();
+                    // Only the port of a router has a network.
+                    let (Some(mac), Some(network)) =
+                        (words.next(), words.find(|it| it.parse::<IpNet>().is_ok()))
+                    else {
+                        continue;
+                    };
+                    if self.recent_ports.len() >= MAX_PORTS {
+                        self.recent_ports.pop_front();
+                    }
+                    let port = LostPort {
+                        zone: uuid(*zone),
+                        name: name.clone(),
+                        mac: mac.to_owned(),
+                        network: network.to_owned(),
+                        since: time,
+                    };
+                    self.recent_ports.push_back((switch.clone(), port));
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Returns an issue for each switch that zones miss a port on. `changes` are the recent ones at all members.
+    pub fn issues<'a>(
+        &mut self,
+        now: Timestamp,
+        contents: &Contents,
+        zones: &ZoneList,
+        changes: impl Iterator<Item = &'a ClientChange> + Clone,
+    ) -> Vec<Issue> {
+        let zones = std::cell::LazyCell::new(|| {
+            let zones = zones.iter().map(|zone| (zone.id.as_str(), zone));
+            zones.collect::<HashMap<_, _>>()
+        });
+        let mut issues = Vec::new();
+        self.switches.retain_mut(|switch| {
+            let exists = contents.has_switch(&switch.name);
+            if !exists {
+                switch.missed = now;
+            }
+            switch.take_ports(&self.recent_ports);
+            let mut deletions = changes.clone().filter(|change| {
+                change.deleted_switches.contains(&switch.name)
+                    && change.time.abs_diff(switch.time) <= GRACE
+            });
+            switch.change = switch.change.take().or_else(|| deletions.next().cloned());
+            let mut lost = Vec::new();
+            switch.ports.retain_mut(|port| {
+                // A switch that stays away was meant to, unless that has cut the zone off.
+                let zone = zones.get(port.zone.as_str()).filter(|zone| match exists {
+                    true => zone.ports.iter().all(|it| it.switch != switch.name),
+                    false => zone.ports.is_empty(),
+                });
+                lost.extend(zone.map(|zone| (*zone, port.clone())));
+                port.since = match (zone, port.since) {
+                    (Some(_), _) => 0,
+                    (None, 0) => now,
+                    (None, since) => since,
+                };
+                zone.is_some() || now.saturating_sub(port.since) <= MEMORY
+            });
+            issues.extend(switch.issue(exists, lost));
+            !switch.ports.is_empty() || now.saturating_sub(switch.time) <= MEMORY
+        });
+        self.recent_ports
+            .retain(|(_, port)| now.saturating_sub(port.since) <= SKEW);
+        issues
+    }
+}
+
+impl DeletedSwitch {
+    /// Adds those of the deleted ports that were lost with the switch.
+    fn take_ports(&mut self, deleted: &VecDeque<(String, LostPort)>) {
+        let times = self.time.saturating_sub(SKEW)..=self.missed.saturating_add(REACTION_TIME);
+        for (switch, port) in deleted {
+            if *switch == self.name && times.contains(&port.since) {
+                self.ports.retain(|it| it.name != port.name);
+                self.ports.truncate(MAX_PORTS - 1);
+                self.ports.push(port.clone());
+            }
+        }
+    }
+
+    fn issue(&self, exists: bool, mut lost: Vec<(&Zone, LostPort)>) -> Option<Issue> {
+        lost.sort_by(|a, b| (&a.0.name, &a.1.name).cmp(&(&b.0.name, &b.1.name)));
+        let mut zones: Vec<String> = lost.iter().map(|(zone, _)| zone.name.clone()).collect();
+        zones.dedup();
+        let names = listed(&zones, |it| text!("{:name}", it), "and");
+        let what = match lost.len() {
+            0 => return None,
+            1 => text!(
+                "Transit switch {:name} was deleted, and with it the port of {}",
+                self.name,
+                names
+            ),
+            _ => text!(
+                "Transit switch {:name} was deleted, and with it the ports of {}",
+                self.name,
+                names
+            ),
+        };
+        let remedy = match exists {
+            true => text!(
+                "It exists again. In each zone, connect it to the port that the router still has."
+            ),
+            false => text!(
+                "Create it again. Then, in each zone, connect it to the port that the router still has."
+            ),
+        };
+        let (kind, key) = (FindingKind::SwitchDeleted, key_of("deleted", &self.name));
+        let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+        issue.effect = text!(
+            "No traffic passes between these zones over it. A restore does not bring the ports back."
+        );
+        issue.evidence = match &self.change {
+            Some(change) => text!(
+                "A client at {:address} deleted it{}.",
+                change.host,
+                means(change)
+            ),
+            None => text!(
+                "Its row of Transit_Switch was deleted. No member has reported by which client."
+            ),
+        };
+        issue.commands = Vec::from_iter((!exists).then(|| self.creation()));
+        for (zone, port) in &lost {
+            issue.commands.extend(self.reconnection(exists, zone, port));
+        }
+        issue.subjects = vec![Subject::Switch(self.name.clone())];
+        issue.subjects.extend(zones.into_iter().map(Subject::Zone));
+        (issue.since, issue.grace) = (Some(self.time), GRACE);
+        Some(issue)
+    }
+
+    /// Returns the command that makes the switch with the keys that Kube-OVN needs.
+    fn creation(&self) -> Command {
+        let name = shell_word(&self.name);
+        let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
+        let vendor = if self.platform == Platform::KubeOvn {
+            "kube-ovn"
+        } else {
+            ""
+        };
+        for (key, value) in [
+            ("external_ids:subnet", &*self.subnets),
+            ("external_ids:vendor", vendor),
+        ] {
+            if !value.is_empty() {
+                line += &format!(
+                    " -- set Transit_Switch {name} {}",
+                    column_argument(key, value)
+                );
+            }
+        }
+        Command::new("", line)
+    }
+
+    /// Returns the commands that give the router's port its peer again. They fail as a whole if it has none with these
+    /// addresses.
+    fn reconnection(&self, exists: bool, zone: &Zone, port: &LostPort) -> Vec<Command> {
+        let (switch, name) = (shell_word(&self.name), shell_word(&port.name));
+        let wait = match exists {
+            true => String::new(),
+            false => format!(" --timeout=60 -- wait-until Logical_Switch {switch}"),
+        };
+        let mac = column_argument("mac", &port.mac);
+        let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));
+        let command = |nbctl: &str| {
+            let find =
+                format!("{nbctl} --bare --columns=name find Logical_Router_Port {mac} {network}");
+            let line = format!(
+                "{nbctl}{wait} -- --may-exist lsp-add {switch} {name} -- set Logical_Switch_Port {name} \
+                 type=router addresses=router options:router-port=\"$({find})\""
+            );
+            [Command::new(&zone.name, line)]
+        };
+        zone.platform
+            .commands(command("kubectl ko nbctl"), command("ovn-nbctl"))
+    }
+}

@@ -1,0 +1,137 @@
+//! Connections that have failed at any port of any member: as a part of the findings about a zone or node, and as a
+//! finding of their own.
+
+use std::collections::{BTreeMap, HashMap};
+
+use super::zone_list::ZoneList;
+use crate::clients::HostFailure;
+use crate::finding::{Issue, key_of};
+use crate::format::{age, count};
+use crate::input::Sighting;
+use crate::text::{Text, text};
+use crate::view::{FindingKind, Member, Severity, Subject, Timestamp};
+
+/// Maximum number of hosts in a report. Further ones are ignored.
+pub const MAX_HOSTS: usize = 1_024;
+
+/// Maximum number of hosts that are findings, and of those that another finding names.
+const MAX_FINDINGS: usize = 20;
+const MAX_NAMED: usize = 3;
+
+/// A host keeps failing after so many failures over so many milliseconds.
+const MIN_COUNT: u64 = 3;
+const MIN_DURATION: u64 = 20_000;
+
+/// A host has stopped trying after this time, in milliseconds. OVN's programs pause for 8 s at most.
+const MAX_PAUSE: u64 = 20_000;
+
+/// The last failure of each host at any member, with the count of all members.
+pub struct Failures<'a>(BTreeMap<&'a str, HostFailure>);
+
+impl<'a> Failures<'a> {
+    pub fn new(now: Timestamp, all: impl Iterator<Item = &'a HostFailure>) -> Failures<'a> {
+        let mut hosts: BTreeMap<&str, HostFailure> = BTreeMap::new();
+        let mut all: Vec<&HostFailure> = all.collect();
+        all.sort_by_key(|it| std::cmp::Reverse(it.last));
+        for failure in all {
+            match hosts.get_mut(failure.host.as_str()) {
+                None => drop(hosts.insert(&failure.host, failure.clone())),
+                // A client tries one member after the other.
+                Some(last) if now.saturating_sub(failure.last) <= 3 * MAX_PAUSE => {
+                    last.count = last.count.saturating_add(failure.count);
+                    last.first = last.first.min(failure.first);
+                }
+                Some(_) => {}
+            }
+        }
+        Failures(hosts)
+    }
+
+    /// Returns an issue for each host that keeps failing. Members have findings of their own.
+    pub fn issues(
+        &self,
+        now: Timestamp,
+        zones: &ZoneList,
+        members: &[Member],
+        sightings: &[Sighting],
+    ) -> Vec<Issue> {
+        let failing = self.0.values().filter(|failure| {
+            let is_back = |it: &Sighting| it.connected_since > Some(failure.last);
+            failure.count >= MIN_COUNT
+                && failure.last.saturating_sub(failure.first) >= MIN_DURATION
+                && now.saturating_sub(failure.last) <= MAX_PAUSE
+                && !members.iter().any(|member| member.host == failure.host)
+                && !(sightings.iter()).any(|it| it.host == failure.host && is_back(it))
+        });
+        let issue = |failure: &HostFailure| {
+            let host = &failure.host;
+            let mut issue = Issue::new(
+                FindingKind::HostFailing,
+                Severity::Warning,
+                key_of("failing", &host.replace(':', ".")),
+                text!("Connections from {:address} keep failing", host),
+                text!(
+                    "{} Correct the certificate or the address that its client uses, or stop that client.",
+                    sentence(now, failure)
+                ),
+            );
+            issue.effect = text!("If it is the ovn-ic of a zone, that zone learns no changes.");
+            let zones = zones.at(host);
+            issue.subjects = zones.map(|it| Subject::Zone(it.name.clone())).collect();
+            issue.since = Some(failure.first);
+            issue
+        };
+        failing.take(MAX_FINDINGS).map(issue).collect()
+    }
+
+    /// Adds to each issue how the hosts of its zones and nodes have failed last, unless that was before it. That goes
+    /// before the remedy, as a terminal shows no evidence.
+    pub fn add_to(&self, now: Timestamp, zones: &ZoneList, issues: &mut [Issue]) {
+        if self.0.is_empty() {
+            return;
+        }
+        let zones: HashMap<&str, _> = zones.iter().map(|it| (&*it.name, &it.writers)).collect();
+        for issue in issues
+            .iter_mut()
+            .filter(|it| it.kind != FindingKind::HostFailing)
+        {
+            let start = issue.since.unwrap_or(now).saturating_sub(MAX_PAUSE);
+            let hosts = issue.subjects.iter().flat_map(|subject| {
+                let writers = subject.zone().and_then(|zone| zones.get(zone).copied());
+                let node = match subject {
+                    Subject::Member(host) => Some(host),
+                    _ => None,
+                };
+                let writers = writers.into_iter().flatten();
+                writers.map(|writer| &writer.host).chain(node)
+            });
+            let failures = hosts.filter_map(|host| self.0.get_key_value(host.as_str()));
+            let failures: BTreeMap<_, _> = failures.filter(|(_, it)| it.last >= start).collect();
+            for failure in failures.values().take(MAX_NAMED) {
+                issue.remedy = text!("{} {}", sentence(now, failure), issue.remedy);
+            }
+        }
+    }
+}
+
+fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
+    let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
+    let age = age(now, failure.last);
+    match failure.count {
+        0 | 1 => text!(
+            "A connection from {:address} to port {} failed {} ago: {}.",
+            host,
+            port,
+            age,
+            reason
+        ),
+        number => text!(
+            "{} connections from {:address} have failed, the last one {} ago at port {}: {}.",
+            count(number),
+            host,
+            age,
+            port,
+            reason
+        ),
+    }
+}
