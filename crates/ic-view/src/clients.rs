@@ -1,6 +1,7 @@
 //! What the clients of a server show beside their commits: sessions, rejections, short visits, and the counters that
 //! `ovn-ic` answers.
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 use crate::view::Timestamp;
@@ -137,6 +138,30 @@ pub struct ClientReport {
     pub changes: Vec<ClientChange>,
     /// The host of the `ovn-ic` that owns the lock `ovn_ic_sb` here, if any.
     pub lock_owner: Option<String>,
+    /// `None` if the member's version does not know them.
+    pub withdrawals: Option<Vec<Withdrawal>>,
+}
+
+/// A subnet that its zone has withdrawn right after an overlap began. This form is stored data.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Withdrawal {
+    pub zone: String,
+    pub subnet: IpNet,
+    pub rivals: Vec<Rival>,
+    /// The first of the zone's other subnets at that time, in order.
+    pub kept: Vec<IpNet>,
+}
+
+/// A route of another zone that has overlapped a subnet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Rival {
+    pub zone: String,
+    /// Its prefix, with the host bits that its row has.
+    pub prefix: IpNet,
+    /// Whether it came after the subnet.
+    pub is_newer: bool,
 }
 
 /// A session of an `ovn-ic` whose last transaction has failed.

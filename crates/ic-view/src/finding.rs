@@ -1,6 +1,7 @@
 //! Findings before they have a number and a start, and the keys that identify them.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use crate::hashes::{digest, fnv};
 use crate::input::RowId;
@@ -35,8 +36,8 @@ pub struct Issue {
     /// What tells it from another trouble with the same key, beyond its subjects and the names and addresses in `what`.
     /// An acceptance does not cover a detail that the issue did not have.
     pub details: Vec<String>,
-    /// How long it must last before it counts, in milliseconds.
-    pub grace: u64,
+    /// How long it must last before it counts.
+    pub grace: Duration,
     /// When it began. `None` if it began when it was first seen.
     pub since: Option<Timestamp>,
 }
@@ -61,7 +62,7 @@ impl Issue {
             commands: Vec::new(),
             subjects: Vec::new(),
             details: Vec::new(),
-            grace: 0,
+            grace: Duration::ZERO,
             since: None,
         }
     }

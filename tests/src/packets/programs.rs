@@ -10,7 +10,8 @@ use crate::process::require;
 use crate::world::newer_ovn;
 
 /// Programs with their Debian packages.
-const TOOLS: [(&str, &str); 4] = [
+const TOOLS: [(&str, &str); 5] = [
+    ("pkill", "procps"),
     ("arping", "iputils-arping"),
     ("ip", "iproute2"),
     ("ping", "iputils-ping"),

@@ -97,6 +97,7 @@ impl Sandbox {
             init,
         };
         sandbox.write("steps.sh", include_str!("steps.sh"))?;
+        sandbox.write("kube_ovn.sh", include_str!("kube_ovn.sh"))?;
         sandbox.write("bin/on", include_str!("on.sh"))?;
         sandbox.link("nsenter", sandbox.nsenter.clone())?;
         Ok(sandbox)

@@ -16,6 +16,8 @@ OVS_SYSLOG_METHOD=null
 set +a
 [[ $- != *i* ]] || PS1="$HOST\$ "
 
+. /run/world/kube_ovn.sh
+
 # Repeats a command until it succeeds. The caller of the shell has a deadline.
 await() {
     until "$@" >/dev/null 2>&1; do sleep 0.05; done
@@ -97,6 +99,7 @@ systemctl() {
     case $* in
     "stop ovn-ic") stop ovn-ic ;;
     "stop ovn-controller") stop_controller ;;
+    "restart ovn-ic") stop ovn-ic && start_ic ;;
     "start ovn-ic") is_running ovn-ic || start_ic ;;
     "start ovn-controller") is_running ovn-controller || start_controller ;;
     *) echo "the world has no systemctl $*" >&2 && false ;;
@@ -231,6 +234,17 @@ address add $address/$length dev eth0
 route add default via $router
 END
     ovs-vsctl add-port br-int "$pod" -- set Interface "$pod" external_ids:iface-id="$pod"
+}
+
+# add_tenant NUMBER...: connects the routers `tenant` of these zones by a switch of that name. The pod tenantN has
+# 10.11N.0.2.
+add_tenant() {
+    local number
+    on db1 add_switch tenant
+    for number; do
+        on "az$number" bash -ec 'ovn-nbctl lr-add tenant; ROUTER=tenant
+            add_subnet "tenant$NUMBER" "10.11$NUMBER.0.1/16" "10.11$NUMBER.0.2"; join_switch tenant "169.254.150.$NUMBER/24"'
+    done
 }
 
 # filter_routes PREFIXES: the zone neither advertises nor learns these. The option has its second name since OVN 24.09.

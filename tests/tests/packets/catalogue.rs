@@ -6,23 +6,50 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 use ovn_ic_db_tests::packets::{Options, Ovn, World, in_parallel};
 
-use crate::entry::{Class, Entry, Script, catalogue};
+use crate::entry::{Class, Entry, Manager, Script, catalogue};
 use crate::judge;
 
 /// One entry or a pair, and its world.
 struct Round<'a> {
     entries: Vec<&'a Entry>,
+    manager: Manager,
     options: Options,
 }
 
-impl Round<'_> {
+impl<'a> Round<'a> {
+    /// Returns a round for each manager that all entries are played with.
+    fn all(entries: &[&'a Entry], options: &Options) -> Vec<Self> {
+        let managers = entries[0].managers.iter();
+        let managers =
+            managers.filter(|it| entries.iter().all(|entry| entry.managers.contains(it)));
+        let round = |&manager| {
+            let mut options = options.clone();
+            if entries.iter().any(|entry| entry.needs_cluster) {
+                options.nodes = 3;
+            }
+            if manager != Manager::Operator {
+                options.variables.push(("TS_NAME", "ts".to_owned()));
+            }
+            Self {
+                entries: entries.to_vec(),
+                manager,
+                options,
+            }
+        };
+        managers.map(round).collect()
+    }
+
     /// Plays the round in a new world, so that nothing of an earlier round can decide it. Prints the result.
     fn play(&self) -> bool {
         let names: Vec<&str> = self.entries.iter().map(|entry| entry.name).collect();
         let Options { ovn, nodes, .. } = self.options;
-        let name = format!("{} (OVN {ovn}, nodes: {nodes})", names.join("+"));
+        let name = format!(
+            "{} ({:?}, OVN {ovn}, nodes: {nodes})",
+            names.join("+"),
+            self.manager
+        );
         let start = Instant::now();
-        let result = Script::of(&self.entries).and_then(|script| {
+        let result = Script::of(&self.entries, self.manager).and_then(|script| {
             World::start(&self.options)?.with_logs(|world| judge::play(world, &script))
         });
         let seconds = start.elapsed().as_secs();
@@ -55,12 +82,12 @@ fn play(rounds: &[Round<'_>], jobs: usize) -> Result<()> {
 fn play_quick(is_chosen: impl Fn(Class) -> bool) -> Result<()> {
     let entries = catalogue()?;
     let quick = (entries.iter()).filter(|entry| entry.is_quick && is_chosen(entry.class));
-    let round = |(entry, ovn)| Round {
-        entries: vec![entry],
-        options: Options {
+    let round = |(entry, ovn)| {
+        let options = Options {
             ovn,
             ..Options::default()
-        },
+        };
+        Round::all(&[entry], &options).swap_remove(0)
     };
     let releases = [Ovn::Installed, Ovn::Newer].into_iter().cycle();
     play(&quick.zip(releases).map(round).collect::<Vec<_>>(), 1)
@@ -104,6 +131,7 @@ fn choose(entries: &[Entry]) -> Result<Vec<Vec<&Entry>>> {
     let mut chosen: Vec<_> = singles.map(|entry| vec![entry]).collect();
     let mut random = fastrand::Rng::with_seed(number("CATALOGUE_SEED", 1)?);
     let mut pairable: Vec<&Entry> = entries.iter().filter(|entry| !entry.is_alone).collect();
+    pairable.retain(|entry| entry.managers.contains(&Manager::Operator));
     for _ in 0..number("CATALOGUE_PAIRS", 20)? {
         random.shuffle(&mut pairable);
         chosen.push(pairable[..2].to_vec());
@@ -124,10 +152,7 @@ fn whole() -> Result<()> {
                 nodes: nodes.parse().context("CATALOGUE_NODES")?,
                 ..Options::default()
             };
-            rounds.extend(chosen.iter().map(|entries| Round {
-                entries: entries.clone(),
-                options: options.clone(),
-            }));
+            rounds.extend(chosen.iter().flat_map(|it| Round::all(it, &options)));
         }
     }
     rounds.retain(|round| {

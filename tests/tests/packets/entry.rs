@@ -3,7 +3,8 @@
 use anyhow::{Context, Result, bail, ensure};
 use ovn_ic_db_tests::packets::Ovn;
 
-const FILES: [(Class, &str); 3] = [
+const FILES: [(Class, &str); 4] = [
+    (Class::Mistake, include_str!("catalogue/kube-ovn.txt")),
     (Class::Mistake, include_str!("catalogue/mistakes.txt")),
     (Class::Unseen, include_str!("catalogue/unseen.txt")),
     (Class::Healthy, include_str!("catalogue/healthy.txt")),
@@ -28,8 +29,27 @@ pub struct Entry {
     pub is_alone: bool,
     /// The only release of OVN that behaves so, or `None` if both do.
     pub release: Option<Ovn>,
+    /// What manages the zones, in each world that it is played in.
+    pub managers: Vec<Manager>,
+    /// Whether it needs three nodes.
+    pub needs_cluster: bool,
     lines: Vec<&'static str>,
 }
+
+/// What manages the zones, which decides the commands that are typed there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Manager {
+    #[default]
+    Operator,
+    /// The model of Kube-OVN's controller, with its release line.
+    KubeOvn(&'static str),
+}
+
+const MANAGERS: [(&str, Manager); 3] = [
+    ("plain", Manager::Operator),
+    ("kube-ovn", Manager::KubeOvn("master")),
+    ("kube-ovn-1.14", Manager::KubeOvn("1.14")),
+];
 
 /// A command line, and the host where it is typed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,6 +83,11 @@ pub struct Probe {
 /// What is done to a world and expected of it: one entry, or a pair.
 #[derive(Clone, Debug, Default)]
 pub struct Script {
+    pub manager: Manager,
+    /// The two zones between which another tenant has a switch of its own, such as `1 2`.
+    pub tenant: Option<String>,
+    /// The pods and addresses whose pings must all be answered while the remedy is typed.
+    pub bystanders: Vec<(String, String)>,
     pub steps: Vec<Step>,
     pub probes: Vec<Probe>,
     /// The zones that a critical finding must name.
@@ -77,7 +102,7 @@ pub struct Script {
     pub placeholders: Vec<(String, String)>,
     /// Whether the remedy's commands only look, so that pings and findings must stay as they are.
     pub only_looks: bool,
-    /// What a remedy asks for in words, as no command could do it everywhere.
+    /// What the operator does by hand after commands that only look.
     pub mends: Vec<Step>,
 }
 
@@ -94,7 +119,15 @@ pub fn catalogue() -> Result<Vec<Entry>> {
             };
             let (name, marks) = head.split_once(' ').unwrap_or((head, ""));
             let marks: Vec<&str> = marks.split_whitespace().collect();
-            let is_known = |mark: &&str| ["quick", "alone", "23.03", "25.03"].contains(mark);
+            let managers = MANAGERS.iter().filter(|(mark, _)| marks.contains(mark));
+            let mut managers = Vec::from_iter(managers.map(|(_, manager)| *manager));
+            if managers.is_empty() {
+                managers.push(Manager::Operator);
+            }
+            let is_known = |mark: &&str| {
+                ["quick", "alone", "cluster", "23.03", "25.03"].contains(mark)
+                    || MANAGERS.iter().any(|(known, _)| known == mark)
+            };
             ensure!(marks.iter().all(is_known), "unknown mark in: {line}");
             ensure!(entries.iter().all(|it| it.name != name), "{name} twice");
             entries.push(Entry {
@@ -103,6 +136,8 @@ pub fn catalogue() -> Result<Vec<Entry>> {
                 is_quick: marks.contains(&"quick"),
                 is_alone: marks.contains(&"alone"),
                 release: marks.iter().find_map(|mark| Ovn::parse(mark).ok()),
+                managers,
+                needs_cluster: marks.contains(&"cluster"),
                 lines: Vec::new(),
             });
         }
@@ -112,8 +147,11 @@ pub fn catalogue() -> Result<Vec<Entry>> {
 
 impl Script {
     /// Returns the script of one entry, which happens to az2, or of two, which happen to az2 and az3.
-    pub fn of(entries: &[&Entry]) -> Result<Self> {
-        let mut script = Self::default();
+    pub fn of(entries: &[&Entry], manager: Manager) -> Result<Self> {
+        let mut script = Self {
+            manager,
+            ..Self::default()
+        };
         for (entry, number) in entries.iter().zip(2..) {
             for line in &entry.lines {
                 let line = (line.replace("{N}", &number.to_string()))
@@ -124,7 +162,19 @@ impl Script {
         if matches!(entries, [entry] if !entry.is_alone) {
             script.add("passes pod1 10.18.0.2")?;
         }
+        // The other entry of a pair may cut the tenant off.
+        script.tenant.take_if(|_| entries.len() > 1);
+        if let Some((from, to)) = script.tenant.as_deref().map(two_words).transpose()? {
+            script.add(&format!("spares tenant{from} 10.11{to}.0.2"))?;
+        }
+        let passing = script.probes.iter().filter(|probe| probe.passes);
+        (script.bystanders).extend(passing.map(|probe| probe.pings[0].clone()));
         Ok(script)
+    }
+
+    /// Returns whether a finding must explain the lost pings.
+    pub fn has_finding(&self) -> bool {
+        !self.blamed.is_empty() || self.kind.is_some()
     }
 
     fn add(&mut self, line: &str) -> Result<()> {
@@ -136,6 +186,7 @@ impl Script {
             "untraced" => (true, &[Answer::Path, Answer::NoPath, Answer::Unknown]),
             "lost" | "unrouted" => (false, &[Answer::NoPath]),
             "lost-unknown" => (false, &[Answer::Unknown]),
+            "lost-unseen" => (false, &[Answer::Path, Answer::NoPath, Answer::Unknown]),
             "flaps" => (false, &[Answer::NoPath, Answer::Unknown]),
             "unseen" => (false, &[Answer::Path]),
             _ => {
@@ -144,6 +195,8 @@ impl Script {
                     "by" => self.kind = Some(rest.to_owned()),
                     "at" => self.typed_at = Some(rest.to_owned()),
                     "tolerates" => self.tolerated.extend(words()),
+                    "tenant" => self.tenant = Some(rest.to_owned()),
+                    "spares" => self.bystanders.push(two_words(rest)?),
                     "fill" => self.placeholders.push(two_words(rest)?),
                     "remedy" if rest == "looks" => self.only_looks = true,
                     "mend" => self.mends.push(Step::parse(rest)?),
@@ -157,7 +210,7 @@ impl Script {
             pings,
             passes,
             answers,
-            is_blamed: matches!(word, "lost" | "lost-unknown" | "flaps"),
+            is_blamed: matches!(word, "lost" | "lost-unknown" | "lost-unseen" | "flaps"),
         });
         Ok(())
     }
@@ -184,16 +237,16 @@ impl Step {
 #[test]
 fn each_entry_expects_what_its_class_means() -> Result<()> {
     for entry in catalogue()? {
-        let script = Script::of(&[&entry])?;
+        let script = Script::of(&[&entry], entry.managers[0])?;
         let loses = script.probes.iter().any(|probe| !probe.passes);
         let name = entry.name;
         assert!(!script.steps.is_empty(), "{name}");
         assert_eq!(loses, entry.class != Class::Healthy, "{name}");
-        assert_eq!(
-            script.blamed.is_empty(),
-            entry.class != Class::Mistake,
-            "{name}"
-        );
+        let is_mistake = entry.class == Class::Mistake;
+        assert_eq!(script.has_finding(), is_mistake, "{name}");
+        assert!(!is_mistake || !script.bystanders.is_empty(), "{name}");
+        // A remedy that changes anything has to do all of it.
+        assert!(script.mends.is_empty() || script.only_looks, "{name}");
     }
     Ok(())
 }

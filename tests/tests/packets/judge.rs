@@ -6,11 +6,11 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::packets::{World, eventually, in_parallel};
+use ovn_ic_db_tests::packets::{Pings, World, ZONES, eventually, in_parallel};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::entry::{Answer, Probe, Script};
+use crate::entry::{Answer, Manager, Probe, Script};
 
 /// The node that is asked.
 const NODE: &str = "db1";
@@ -43,6 +43,10 @@ struct Command {
 }
 
 impl Finding {
+    fn is_due(&self, script: &Script) -> bool {
+        script.kind.as_ref() == Some(&self.kind) || script.blamed.iter().any(|it| self.names(it))
+    }
+
     fn names(&self, zone: &str) -> bool {
         let subjects = self.subjects.iter();
         let mut rows = subjects.flat_map(|it| [it, &it["port"], &it["subnet"]]);
@@ -52,12 +56,19 @@ impl Finding {
 
 /// Plays a script, and returns the keys of the findings that it caused.
 pub fn play(world: &World, script: &Script) -> Result<Vec<String>> {
+    if let Manager::KubeOvn(line) = script.manager {
+        let start = format!("start_kube_ovn {line}");
+        in_parallel(&ZONES, |n| world.run(&format!("az{n}"), &start))?;
+    }
+    if let Some(zones) = &script.tenant {
+        world.run(NODE, &format!("add_tenant {zones}"))?;
+    }
     for step in &script.steps {
         world.run(&step.host, &step.line)?;
     }
     eventually(|| check_pings(world, &script.probes)).context("the entry is wrong")?;
     let findings = judge(world, script).with_context(|| doctor(world))?;
-    if !script.blamed.is_empty() {
+    if script.has_finding() {
         let before = doctor(world);
         mend(world, script, &findings).with_context(|| {
             format!("before the remedy:\n{before}\nafter it:\n{}", doctor(world))
@@ -110,9 +121,11 @@ fn check_findings(script: &Script, findings: &[Finding]) -> Result<()> {
             "no critical finding names {zone}"
         );
     }
+    if let Some(kind) = &script.kind {
+        ensure!(findings.iter().any(|it| it.kind == *kind), "no {kind}");
+    }
     for finding in findings {
-        let is_due = script.blamed.iter().any(|zone| finding.names(zone));
-        let is_true = is_due || script.tolerated.contains(&finding.kind);
+        let is_true = finding.is_due(script) || script.tolerated.contains(&finding.kind);
         ensure!(is_true, "the finding {} is false", finding.key);
     }
     Ok(())
@@ -141,23 +154,40 @@ fn check_trace(world: &World, probe: &Probe) -> Result<()> {
     Ok(())
 }
 
-/// Types the commands of all findings, and waits until the lost pings are back and the findings are gone.
-fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
-    let due = (findings.iter()).filter(|it| script.blamed.iter().any(|zone| it.names(zone)));
+/// Types the commands that fit the zones' manager, in their order.
+fn type_commands(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
     let mut typed = HashSet::new();
-    for command in due.flat_map(|finding| &finding.commands) {
-        // `kubectl` is for zones of Kube-OVN, and nobody types a line again because another finding has it too.
-        if command.line.starts_with("kubectl") || !typed.insert(command) {
-            continue;
+    for finding in findings.iter().filter(|it| it.is_due(script)) {
+        // Nobody types a line again because another finding has it too.
+        for command in finding.commands.iter().filter(|it| !typed.contains(it)) {
+            let is_at_node = matches!(command.at.as_str(), "" | "any node");
+            let is_for_kube_ovn = command.line.starts_with("kubectl");
+            if !is_at_node && is_for_kube_ovn == (script.manager == Manager::Operator) {
+                continue;
+            }
+            let fill = |line: String, (word, value): &(String, String)| line.replace(word, value);
+            let line = script.placeholders.iter().fold(command.line.clone(), fill);
+            let hosts = match command.at.as_str() {
+                _ if is_at_node => vec![NODE],
+                "each zone" => vec!["az1", "az2", "az3"],
+                at => vec![script.typed_at.as_deref().unwrap_or(at)],
+            };
+            let quoted = line.replace('\'', r"'\''");
+            for host in hosts {
+                world.run(host, &format!("TYPED='{quoted}'\n{line}"))?;
+            }
         }
-        let fill = |line: String, (word, value): &(String, String)| line.replace(word, value);
-        let line = script.placeholders.iter().fold(command.line.clone(), fill);
-        let host = match command.at.as_str() {
-            "" => NODE,
-            at => script.typed_at.as_deref().unwrap_or(at),
-        };
-        world.run(host, &line)?;
+        typed.extend(&finding.commands);
     }
+    Ok(())
+}
+
+/// Types the commands of all findings, and waits until the lost pings are back and the findings are gone. No bystander
+/// may lose a ping meanwhile.
+fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
+    let start = |(pod, address): &(String, String)| world.start_pings(pod, address);
+    let mut bystanders = in_parallel(&script.bystanders, start)?;
+    type_commands(world, script, findings)?;
     if script.only_looks {
         ensure!(
             judge(world, script)? == findings,
@@ -168,7 +198,7 @@ fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
         world.run(&step.host, &step.line)?;
     }
     let mut mended = script.clone();
-    mended.blamed.clear();
+    (mended.blamed, mended.kind) = (Vec::new(), None);
     for probe in mended.probes.iter_mut().filter(|probe| probe.is_blamed) {
         probe.passes = true;
         if probe.answers != [Answer::Unknown] {
@@ -177,5 +207,6 @@ fn mend(world: &World, script: &Script, findings: &[Finding]) -> Result<()> {
         probe.pings.truncate(1);
     }
     eventually(|| check_pings(world, &mended.probes))?;
-    judge(world, &mended).map(drop)
+    judge(world, &mended)?;
+    bystanders.iter_mut().try_for_each(Pings::check_none_lost)
 }

@@ -195,6 +195,29 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn switch_has_the_uuid_of_its_name_unless_a_renamed_one_has_it() {
+        let schema =
+            Schema::from_text(IcDatabase::Northbound.schema().as_bytes()).expect("a schema");
+        let version = Version::empty(Arc::new(schema));
+        let database = Database::new(version, Box::new(InMemoryLog), Box::new(|| {}));
+        let wanted = DesiredSwitches::Number {
+            count: 1,
+            families: crate::transit_switches::plan::Families::V4,
+        };
+        let mut reconciler = SwitchReconciler::new(database.clone(), wanted, Duration::ZERO);
+        reconciler.start().await;
+        let version = database.committed().version.clone();
+        let rows = read_switches(&version).expect("the table");
+        assert_eq!(rows[0].uuid, "ac13af14-af0e-5d4a-9086-2660ee7ad015");
+
+        let rename = r#"["OVN_IC_Northbound",{"op":"update","table":"Transit_Switch","where":[],"row":{"name":"old"}}]"#;
+        let renamed = own_transaction::execute(&database, &version, rename.to_owned()).await;
+        renamed.expect("results");
+        reconciler.start().await;
+        assert_eq!(names(&database), ["old", "ts"]);
+    }
+
+    #[tokio::test]
     async fn number_of_switches_follows_settings() {
         let schema =
             Schema::from_text(IcDatabase::Northbound.schema().as_bytes()).expect("a schema");

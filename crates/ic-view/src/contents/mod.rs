@@ -11,6 +11,7 @@ mod network;
 mod overlaps;
 mod paths;
 mod platforms;
+mod rivals;
 mod routes;
 mod switches;
 #[cfg(test)]
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use claims::Claims;
+pub use issues::create_switch;
 use name_order::OrderedName;
 pub use name_order::compare_names;
 use network::Address;
@@ -123,6 +125,7 @@ impl Contents {
                             },
                         ),
                         network: Network::new(&prefix),
+                        written: prefix.parse().ok(),
                         origin: Origin::new(&origin),
                         names_router,
                     };
@@ -309,6 +312,11 @@ impl Contents {
     /// Returns whether the northbound database has a transit switch or router.
     pub fn has_switch(&self, name: &str) -> bool {
         self.switches.is_wanted(name)
+    }
+
+    /// Returns whether the northbound database is known to have no transit switch or router.
+    pub fn has_no_switch(&self) -> bool {
+        !self.is_northbound_unknown && self.switches.is_empty()
     }
 
     pub fn switches_without_datapath(&self) -> Vec<String> {

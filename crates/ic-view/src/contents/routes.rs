@@ -72,6 +72,8 @@ pub struct Route {
     pub zone: RowId,
     pub entrance: Arc<Entrance>,
     pub network: Network,
+    /// The prefix with its host bits, as the zones learn it. `None` if it has no length.
+    pub written: Option<IpNet>,
     pub origin: Origin,
     pub names_router: Option<bool>,
 }

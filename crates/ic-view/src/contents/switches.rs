@@ -83,6 +83,11 @@ impl Switches {
             .is_some_and(|it| !it.northbound.is_empty())
     }
 
+    /// Returns whether the northbound database has neither a switch nor a router.
+    pub fn is_empty(&self) -> bool {
+        self.switches.values().all(|it| it.northbound.is_empty())
+    }
+
     /// Returns the switches of the northbound database, without its routers.
     pub fn wanted(&self) -> impl Iterator<Item = &str> {
         let switches = self.switches.iter().filter(|(name, switch)| {

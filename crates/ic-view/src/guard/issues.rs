@@ -1,5 +1,7 @@
 //! The findings of the guard.
 
+use std::time::Duration;
+
 use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
 
 use super::refusals::REFUSAL_TIME;
@@ -8,12 +10,13 @@ use super::wording;
 use crate::finding::{Issue, key_of, shell_argument};
 use crate::format::{counted, duration};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject};
 
-/// A command writes the two copies of the rules one after the other. They may differ for this long, in milliseconds.
-const COPY_GRACE: u64 = 10_000;
-/// A member announces the guard a moment after it has connected. It may take this long, in milliseconds.
-const ANNOUNCEMENT_GRACE: u64 = 5_000;
+/// A command writes the two copies of the rules one after the other. They may differ for this long.
+const COPY_GRACE: Duration = Duration::from_secs(10);
+/// A member announces the guard a moment after it has connected. It may take this long.
+const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of broken rules of a database that are findings.
 const MAX_BROKEN: usize = 20;
 /// Maximum number of withheld prefixes that a finding names.
@@ -137,7 +140,7 @@ pub fn refused(refusal: &Refusal) -> Issue {
     issue.evidence = text!(
         "Seen: {}. The finding ends {} after the last attempt.",
         wording::refusal(refusal),
-        duration(REFUSAL_TIME)
+        duration(0.plus(REFUSAL_TIME))
     );
     // The zone whose rows were protected has no problem.
     if let [zone] = &refusal.zones[..] {

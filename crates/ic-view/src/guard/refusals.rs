@@ -1,24 +1,26 @@
 //! What the guards of all members report.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ic_guard::rules::{Mode, Rules};
 
 use crate::guard_report::{GuardClient, GuardReport, address_of};
+use crate::time::Time;
 use crate::view::{Refusal, RefusalKind, Timestamp};
 
-/// A refusal is shown for this long after its last repetition, in milliseconds.
-pub const REFUSAL_TIME: u64 = 300_000;
+/// A refusal is shown for this long after its last repetition.
+pub const REFUSAL_TIME: Duration = Duration::from_secs(300);
 /// Maximum number of refusals that are shown. Refused writes come before unknown hosts, then the oldest.
 const MAX_SHOWN: usize = 50;
 /// Maximum number of members whose reports are kept. Further ones are ignored.
 const MAX_MEMBERS: usize = 100;
 /// Maximum number of refusals, and of clients, that are kept of a report.
 const MAX_ENTRIES: usize = 8192;
-/// The clients and members in a report are forgotten after this time, in milliseconds.
-const MAX_REPORT_AGE: u64 = 15_000;
-/// Clocks that differ by less are taken for equal, in milliseconds.
-const MIN_CLOCK_DIFFERENCE: u64 = 5_000;
+/// The clients and members in a report are forgotten after this time.
+const MAX_REPORT_AGE: Duration = Duration::from_secs(15);
+/// Clocks that differ by less are taken for equal.
+const MIN_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// The last report of each member, with the time of its arrival.
 #[derive(Debug, Default)]
@@ -27,14 +29,14 @@ pub struct GuardReports(BTreeMap<String, (Timestamp, GuardReport)>);
 impl GuardReports {
     /// Takes a report that was made when the member's clock showed `clock`.
     pub fn add(&mut self, now: Timestamp, host: &str, clock: Timestamp, mut report: GuardReport) {
-        (self.0).retain(|_, (time, _)| now.saturating_sub(*time) <= REFUSAL_TIME);
+        (self.0).retain(|_, (time, _)| now.since(*time) <= REFUSAL_TIME);
         if self.0.len() >= MAX_MEMBERS && !self.0.contains_key(host) {
             return;
         }
         report.refusals.truncate(MAX_ENTRIES);
         report.clients.truncate(MAX_ENTRIES);
         report.unguarded_members.truncate(MAX_MEMBERS);
-        if clock.abs_diff(now) >= MIN_CLOCK_DIFFERENCE {
+        if clock.apart(now) >= MIN_CLOCK_DIFFERENCE {
             for refusal in &mut report.refusals {
                 for time in [&mut refusal.first, &mut refusal.last] {
                     *time = now.saturating_sub(clock.saturating_sub(*time));
@@ -46,7 +48,7 @@ impl GuardReports {
 
     fn recent(&self, now: Timestamp) -> impl Iterator<Item = (&String, &GuardReport)> {
         (self.0.iter())
-            .filter(move |(_, (time, _))| now.saturating_sub(*time) <= MAX_REPORT_AGE)
+            .filter(move |(_, (time, _))| now.since(*time) <= MAX_REPORT_AGE)
             .map(|(host, (_, report))| (host, report))
     }
 
@@ -102,5 +104,5 @@ fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
         (RefusalKind::Write, Some(grant)) => grant.zones.iter().eq(&refusal.zones),
         (RefusalKind::Write, None) => refusal.zones.is_empty(),
     };
-    rules.mode() == mode && is_same_client && now.saturating_sub(refusal.last) <= REFUSAL_TIME
+    rules.mode() == mode && is_same_client && now.since(refusal.last) <= REFUSAL_TIME
 }

@@ -26,7 +26,11 @@ const HIDES: &[Rule] = &[
         &[NoGateway, NoPort, NoSubnet, SwitchMismatch, LockOwnerStalls, ZoneSilent]),
     (&[LockOwnerStalls], |_| true, &[SwitchMismatch]),
     // Their remedies would give the router a second port.
-    (&[SwitchDeleted], |_| true, &[NoPort, NoPath, UnknownNextHop]),
+    (&[SwitchDeleted], |_| true, &[NoPort, NoPath, UnknownNextHop, SwitchMismatch]),
+    (&[NoSwitch], |_| true, &[NoGateway, NoPort]),
+    (&[RegistrationLoop], |_| true, &[NoGateway, NoPort, NoSubnet, ZoneGone]),
+    // Its remedy would turn on what is on.
+    (&[SubnetWithdrawn], |_| true, &[NoSubnet]),
     // These name the failure themselves.
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
     (&[RoutesWithheld], |_| true, &[NoSubnet]),

@@ -1,16 +1,19 @@
 //! The changes by clients that are no `ovn-ic`, as events. Only the member that a client has connected to knows it, so it
 //! reports them to the others.
 
+use std::time::Duration;
+
 use super::Observer;
 use crate::clients::ClientChange;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::Timestamp;
 
 /// Maximum number of changes in a report. The oldest one is dropped.
 pub const MAX_CHANGES: usize = 100;
 
-/// How long a change is reported, in milliseconds. A member that does not ask in this time lacks its event.
-const REPORT_TIME: u64 = 60_000;
+/// How long a change is reported. A member that does not ask in this time lacks its event.
+const REPORT_TIME: Duration = Duration::from_secs(60);
 
 impl Observer {
     /// Takes the changes by clients of this server since the last call.
@@ -26,7 +29,7 @@ impl Observer {
         }
         let changes = &mut self.own_changes;
         changes.drain(..changes.len().saturating_sub(MAX_CHANGES));
-        changes.retain(|change| now.saturating_sub(change.time) <= REPORT_TIME);
+        changes.retain(|change| now.since(change.time) <= REPORT_TIME);
     }
 
     /// Adds the event of a change. Returns false if its host has too many.

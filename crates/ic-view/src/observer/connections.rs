@@ -44,6 +44,7 @@ impl Observer {
             visits: self.visits.report(),
             failures: self.own_failures.clone(),
             changes: self.own_changes.clone(),
+            withdrawals: Some(self.withdrawals.all.clone()),
             lock_owner: self.writers.lock_owner().map(str::to_owned),
         }
     }

@@ -1,6 +1,7 @@
 //! Zones that several clusters write.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::twins::twins;
 use super::writers::Writers;
@@ -8,10 +9,11 @@ use super::written::{WrittenRow, WrittenRows};
 use crate::contents::Contents;
 use crate::input::{Origin, Sighting};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Timestamp, Writer};
 
-/// A zone with one writer for so long is not contested any more, in milliseconds.
-const END_TIME: u64 = 10_000;
+/// A zone with one writer for so long is not contested any more.
+const END_TIME: Duration = Duration::from_secs(10);
 
 /// Zones with several writers, by name.
 #[derive(Debug, Default)]
@@ -125,7 +127,7 @@ impl Contests {
         }
         self.zones.retain(|zone, contest| {
             contest.rows.expire(now);
-            let is_over = now.saturating_sub(contest.seen) >= END_TIME;
+            let is_over = now.since(contest.seen) >= END_TIME;
             if is_over {
                 events.push((
                     zone.clone(),

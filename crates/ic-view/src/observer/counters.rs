@@ -4,6 +4,7 @@
 //! that equals the northbound's. The last zone to arrive makes the two equal.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
@@ -11,21 +12,22 @@ use crate::clients::Counters;
 use crate::finding::Issue;
 use crate::input::Sighting;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{
     Command, Connection, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp,
 };
 
-/// A zone whose counter has not changed for this time does not count any more, in milliseconds.
-const MAX_PAUSE: u64 = 5_000;
+/// A zone whose counter has not changed for this time does not count any more.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// How long zones must count past the northbound's counter before that is a finding, in milliseconds.
-const RUNAWAY_GRACE: u64 = 5_000;
+/// How long zones must count past the northbound's counter before that is a finding.
+const RUNAWAY_GRACE: Duration = Duration::from_secs(5);
 
-/// How long a zone may be late, in milliseconds.
-const LATE_GRACE: u64 = 15_000;
+/// How long a zone may be late.
+const LATE_GRACE: Duration = Duration::from_secs(15);
 
-/// How long a zone may take to answer a roll call, in milliseconds. `doctor` waits for 5 s before it shows the findings.
-const SILENT_GRACE: u64 = 3_000;
+/// How long a zone may take to answer a roll call. `doctor` waits for 5 s before it shows the findings.
+const SILENT_GRACE: Duration = Duration::from_secs(3);
 
 /// Maximum number of silent zones that have a command.
 const MAX_LOGS: usize = 3;
@@ -43,8 +45,7 @@ impl CounterWatch {
     pub fn update(&mut self, now: Timestamp, counters: Counters) {
         let former = std::mem::replace(&mut self.counters, counters);
         let former: HashMap<String, i64> = former.zones.into_iter().collect();
-        self.changes
-            .retain(|_, time| now.saturating_sub(*time) <= MAX_PAUSE);
+        self.changes.retain(|_, time| now.since(*time) <= MAX_PAUSE);
         for (zone, value) in &self.counters.zones {
             if former.get(zone).is_some_and(|former| former < value) {
                 self.changes.insert(zone.clone(), now);
@@ -180,11 +181,10 @@ fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
         _ => "each zone",
     };
     let lines = ["ovn-ic --version", "ovn-appctl -t ovn-ic status"];
-    let in_pod = |line| format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {line}");
-    issue.commands = platform.commands(
-        lines.map(|line| Command::new(at, in_pod(line))),
-        lines.map(|line| Command::new(at, line)),
-    );
+    issue.commands = lines
+        .iter()
+        .flat_map(|it| platform.beside_ovn_ic(at, it))
+        .collect();
     issue.grace = LATE_GRACE;
     issue
 }

@@ -4,14 +4,16 @@
 //! not connected, as any of them may be the standby of another zone. `waiting` and `returned` have the two exceptions.
 
 use std::collections::{BTreeSet, HashMap};
+use std::time::Duration;
 
 use super::location::{Census, KnownZone, Location};
 use crate::input::Sighting;
+use crate::time::Time;
 use crate::view::Timestamp;
 
-/// A session that has begun this long before another one was seen to end can still have replaced it, in milliseconds:
+/// A session that has begun this long before another one was seen to end can still have replaced it:
 /// ends are noticed late, and clocks differ.
-const END_TOLERANCE: u64 = 5_000;
+const END_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Maximum number of hosts that are named for a zone or a group.
 const MAX_HOSTS: usize = 4;
@@ -69,7 +71,7 @@ impl<'a> Group<'a> {
             return Vec::new();
         };
         let settled = zones[last_needed].identified.max(self.since());
-        by_end.retain(|&zone| zones[zone].identified > settled.saturating_add(END_TOLERANCE));
+        by_end.retain(|&zone| zones[zone].identified > settled.plus(END_TOLERANCE));
         for zone in &by_end {
             self.zones.remove(zone);
         }
@@ -121,7 +123,7 @@ pub fn count<'a>(
     // A second session from a zone's host is its standby, unless it has appeared when another zone's was gone.
     let needy = short.iter().flat_map(|it| &it.zones).chain(&rest.zones);
     let first_end = needy.map(|&zone| zones[zone].identified).min();
-    let is_new = |it: &&Sighting| Some(start(it).saturating_add(END_TOLERANCE)) >= first_end;
+    let is_new = |it: &&Sighting| Some(start(it).plus(END_TOLERANCE)) >= first_end;
     rest.sessions.extend(extras.into_iter().filter(is_new));
     let elsewhere = rest.hosts();
     if rest.sessions.is_empty() {

@@ -4,6 +4,7 @@
 //! is back. The router's own port stays. The rows show none of this afterwards, so it is remembered.
 
 use std::collections::{HashMap, HashSet, VecDeque};
+use std::time::Duration;
 
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
@@ -13,27 +14,28 @@ use super::client_changes::means;
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::ClientChange;
-use crate::contents::{Contents, uuid};
+use crate::contents::{Contents, create_switch, uuid};
 use crate::finding::{Issue, column_argument, key_of};
 use crate::input::{Row, RowChange};
-use crate::text::text;
-use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp, Zone};
+use crate::text::{Text, text};
+use crate::time::Time;
+use crate::view::{Command, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
 /// Maximum number of switches, and of the ports of each. Further ones are not remembered.
 const MAX_SWITCHES: usize = 32;
 const MAX_PORTS: usize = 1_000;
 
-/// By how much the two databases, or the reports of members, may be out of step, in milliseconds.
-const SKEW: u64 = 3_000;
+/// By how much the two databases, or the reports of members, may be out of step.
+const SKEW: Duration = Duration::from_secs(3);
 
-/// A zone may delete its port for this time after the switch is back, in milliseconds.
-const REACTION_TIME: u64 = 30_000;
+/// A zone may delete its port for this time after the switch is back.
+const REACTION_TIME: Duration = Duration::from_secs(30);
 
-/// A port that nothing has missed for this time is forgotten, in milliseconds. A restore brings it back for a moment only.
-const MEMORY: u64 = 60_000;
+/// A port that nothing has missed for this time is forgotten. A restore brings it back for a moment only.
+const MEMORY: Duration = Duration::from_secs(60);
 
-/// How long a zone's controller may take to make a port again, in milliseconds.
-const GRACE: u64 = 10_000;
+/// How long a zone's controller may take to make a port again.
+const GRACE: Duration = Duration::from_secs(10);
 
 /// The switches whose deletion still matters.
 #[derive(Debug, Default)]
@@ -150,14 +152,14 @@ impl DeletedSwitches {
         &mut self,
         now: Timestamp,
         contents: &Contents,
-        zones: &ZoneList,
+        list: &ZoneList,
         changes: impl Iterator<Item = &'a ClientChange> + Clone,
     ) -> Vec<Issue> {
         let zones = std::cell::LazyCell::new(|| {
-            let zones = zones.iter().map(|zone| (zone.id.as_str(), zone));
+            let zones = list.iter().map(|zone| (zone.id.as_str(), zone));
             zones.collect::<HashMap<_, _>>()
         });
-        let mut issues = Vec::new();
+        let (mut issues, has_none) = (Vec::new(), contents.has_no_switch());
         self.switches.retain_mut(|switch| {
             let exists = contents.has_switch(&switch.name);
             if !exists {
@@ -166,7 +168,7 @@ impl DeletedSwitches {
             switch.take_ports(&self.recent_ports);
             let mut deletions = changes.clone().filter(|change| {
                 change.deleted_switches.contains(&switch.name)
-                    && change.time.abs_diff(switch.time) <= GRACE
+                    && change.time.apart(switch.time) <= GRACE
             });
             switch.change = switch.change.take().or_else(|| deletions.next().cloned());
             let mut lost = Vec::new();
@@ -182,21 +184,47 @@ impl DeletedSwitches {
                     (None, 0) => now,
                     (None, since) => since,
                 };
-                zone.is_some() || now.saturating_sub(port.since) <= MEMORY
+                zone.is_some() || now.since(port.since) <= MEMORY
             });
             issues.extend(switch.issue(exists, lost));
-            !switch.ports.is_empty() || now.saturating_sub(switch.time) <= MEMORY
+            has_none || !switch.ports.is_empty() || now.since(switch.time) <= MEMORY
         });
+        if has_none && issues.is_empty() {
+            issues.extend(self.no_switch(list));
+        }
         self.recent_ports
-            .retain(|(_, port)| now.saturating_sub(port.since) <= SKEW);
+            .retain(|(_, port)| now.since(port.since) <= SKEW);
         issues
+    }
+
+    /// Returns the issue that the last switch was deleted, if zones seem to lack a gateway for that reason. Kube-OVN has
+    /// then registered them anew, and makes their ports by itself.
+    fn no_switch(&self, zones: &ZoneList) -> Option<Issue> {
+        zones
+            .iter()
+            .find(|it| it.gateways.is_empty() && it.platform.may_be_kube_ovn())?;
+        let last = self.switches.last()?;
+        let what = text!(
+            "Transit switch {:name} was deleted, and no other one is left",
+            last.name
+        );
+        let (kind, key) = (FindingKind::NoSwitch, "no-switch".to_owned());
+        let remedy =
+            text!("Create it again. Kube-OVN then gives the zones their gateways and ports.");
+        let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+        issue.effect = text!("No zone reaches another one.");
+        issue.evidence = last.evidence();
+        issue.commands = self.switches.iter().map(DeletedSwitch::creation).collect();
+        issue.subjects = Vec::from_iter(zones.iter().map(|it| Subject::Zone(it.name.clone())));
+        issue.grace = GRACE;
+        Some(issue)
     }
 }
 
 impl DeletedSwitch {
     /// Adds those of the deleted ports that were lost with the switch.
     fn take_ports(&mut self, deleted: &VecDeque<(String, LostPort)>) {
-        let times = self.time.saturating_sub(SKEW)..=self.missed.saturating_add(REACTION_TIME);
+        let times = self.time.minus(SKEW)..=self.missed.plus(REACTION_TIME);
         for (switch, port) in deleted {
             if *switch == self.name && times.contains(&port.since) {
                 self.ports.retain(|it| it.name != port.name);
@@ -229,7 +257,7 @@ impl DeletedSwitch {
                 "It exists again. In each zone, connect it to the port that the router still has."
             ),
             false => text!(
-                "Create it again. Then, in each zone, connect it to the port that the router still has."
+                "It is missing in the northbound database. Create it again. Then, in each zone, connect it to the port that the router still has."
             ),
         };
         let (kind, key) = (FindingKind::SwitchDeleted, key_of("deleted", &self.name));
@@ -237,16 +265,7 @@ impl DeletedSwitch {
         issue.effect = text!(
             "No traffic passes between these zones over it. A restore does not bring the ports back."
         );
-        issue.evidence = match &self.change {
-            Some(change) => text!(
-                "A client at {:address} deleted it{}.",
-                change.host,
-                means(change)
-            ),
-            None => text!(
-                "Its row of Transit_Switch was deleted. No member has reported by which client."
-            ),
-        };
+        issue.evidence = self.evidence();
         issue.commands = Vec::from_iter((!exists).then(|| self.creation()));
         for (zone, port) in &lost {
             issue.commands.extend(self.reconnection(exists, zone, port));
@@ -257,27 +276,21 @@ impl DeletedSwitch {
         Some(issue)
     }
 
-    /// Returns the command that makes the switch with the keys that Kube-OVN needs.
-    fn creation(&self) -> Command {
-        let name = shell_word(&self.name);
-        let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
-        let vendor = if self.platform == Platform::KubeOvn {
-            "kube-ovn"
-        } else {
-            ""
-        };
-        for (key, value) in [
-            ("external_ids:subnet", &*self.subnets),
-            ("external_ids:vendor", vendor),
-        ] {
-            if !value.is_empty() {
-                line += &format!(
-                    " -- set Transit_Switch {name} {}",
-                    column_argument(key, value)
-                );
-            }
+    fn evidence(&self) -> Text {
+        match &self.change {
+            Some(it) => text!("A client at {:address} deleted it{}.", it.host, means(it)),
+            None => text!(
+                "Its row of Transit_Switch was deleted. No member has reported by which client."
+            ),
         }
-        Command::new("", line)
+    }
+
+    fn creation(&self) -> Command {
+        create_switch(
+            &self.name,
+            &self.subnets,
+            self.platform == Platform::KubeOvn,
+        )
     }
 
     /// Returns the commands that give the router's port its peer again. They fail as a whole if it has none with these
@@ -290,16 +303,13 @@ impl DeletedSwitch {
         };
         let mac = column_argument("mac", &port.mac);
         let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));
-        let command = |nbctl: &str| {
+        zone.platform.nbctl(&zone.name, |nbctl| {
             let find =
                 format!("{nbctl} --bare --columns=name find Logical_Router_Port {mac} {network}");
-            let line = format!(
+            format!(
                 "{nbctl}{wait} -- --may-exist lsp-add {switch} {name} -- set Logical_Switch_Port {name} \
                  type=router addresses=router options:router-port=\"$({find})\""
-            );
-            [Command::new(&zone.name, line)]
-        };
-        zone.platform
-            .commands(command("kubectl ko nbctl"), command("ovn-nbctl"))
+            )
+        })
     }
 }

@@ -4,16 +4,18 @@
 //! outlasts the restart of any of them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::wording;
 use crate::finding::Issue;
 use crate::input::{Election, MemberReport};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, FindingKind, Severity, Timestamp};
 
 /// How long an election counts, in minutes.
 const WINDOW_MINUTES: u64 = 10;
-const WINDOW: u64 = WINDOW_MINUTES * 60_000;
+const WINDOW: Duration = Duration::from_secs(WINDOW_MINUTES * 60);
 /// Number of elections of one database from which they are a finding. Killing three nodes in turn causes fewer.
 const MIN_ELECTIONS: usize = 4;
 /// Maximum number of elections that are kept. The oldest ones make room.
@@ -28,11 +30,11 @@ impl Elections {
     pub fn report(&mut self, now: Timestamp, report: &mut MemberReport) {
         // Kept for longer than they count: each report makes an election seem a little later, so members could pass
         // one back and forth for ever.
-        (self.0).retain(|_, time| now.saturating_sub(*time) < 2 * WINDOW);
+        (self.0).retain(|_, time| now.since(*time) < 2 * WINDOW);
         let elections = std::mem::take(&mut report.elections).into_iter();
         for mut election in elections.take(MAX_ELECTIONS) {
             let age = report.time.saturating_sub(election.time);
-            if age < WINDOW {
+            if Duration::from_millis(age) < WINDOW {
                 wording::shorten(&mut election.database, 100);
                 let key = (election.database, election.term);
                 self.0.entry(key).or_insert(now.saturating_sub(age));
@@ -48,7 +50,7 @@ impl Elections {
     /// Returns the elections that count.
     pub fn recent(&self, now: Timestamp) -> impl Iterator<Item = Election> {
         let all = self.0.iter();
-        let recent = all.filter(move |(_, time)| now.saturating_sub(**time) < WINDOW);
+        let recent = all.filter(move |(_, time)| now.since(**time) < WINDOW);
         recent.map(|((database, term), time)| Election {
             database: database.clone(),
             term: *term,

@@ -1,12 +1,14 @@
 //! The list of what has happened.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use super::history::History;
 use super::wording;
 use crate::clock_step::ClockStep;
 use crate::format;
 use crate::text::{Span, Text};
+use crate::time::Time;
 use crate::view::{Event, Timestamp};
 
 /// Number of events that are kept. Older ones are dropped, and are in the log.
@@ -15,8 +17,8 @@ pub const MAX_EVENTS: usize = 500;
 /// Maximum number of events about one subject in [`LIMIT_TIME`]. The others are counted, and one event has their number.
 const MAX_PER_SUBJECT: u32 = 30;
 
-/// See [`MAX_PER_SUBJECT`], in milliseconds.
-const LIMIT_TIME: u64 = 600_000;
+/// See [`MAX_PER_SUBJECT`].
+const LIMIT_TIME: Duration = Duration::from_secs(600);
 
 /// Maximum number of subjects that are limited one by one. Beyond it, all others share a limit.
 const MAX_SUBJECTS: usize = 2_000;
@@ -27,8 +29,8 @@ const MAX_TEXT: usize = 300;
 /// Maximum length of a whole text, in characters. The parts beyond it are left out.
 const MAX_WHOLE_TEXT: usize = 600;
 
-/// Maximum difference between the times of an event and its repetition, in milliseconds.
-const REPETITION_TOLERANCE: u64 = 1_000;
+/// Maximum difference between the times of an event and its repetition.
+const REPETITION_TOLERANCE: Duration = Duration::from_secs(1);
 
 /// What has happened lately. It is told the observer's times, and keeps times of day.
 #[derive(Debug, Default)]
@@ -109,7 +111,7 @@ impl EventLog {
         let time_of_day = self.step.apply(time);
         let is_same = |event: &Event| {
             event.number <= self.inherited
-                && event.time.abs_diff(time_of_day) <= REPETITION_TOLERANCE
+                && event.time.apart(time_of_day) <= REPETITION_TOLERANCE
                 && (event.subject.as_str(), &event.what) == (subject, &what)
         };
         // Numbers are times, so a later change cannot be a repetition.
@@ -136,7 +138,7 @@ impl EventLog {
 
     /// Reports how many events were left out, once their time is over.
     pub fn tick(&mut self, now: Timestamp) {
-        let is_over = |limit: &Limit| now.saturating_sub(limit.began) >= LIMIT_TIME;
+        let is_over = |limit: &Limit| now.since(limit.began) >= LIMIT_TIME;
         let mut over = Vec::new();
         self.limits.retain(|subject, limit| {
             if is_over(limit) && limit.left_out > 0 {
@@ -233,12 +235,13 @@ mod tests {
         }
         events.add_limited(100_000, 100_000, "az2", Text::from("advertises"));
         assert_eq!(events.take_new().len(), 31);
-        events.tick(LIMIT_TIME);
+        let end = 0.plus(LIMIT_TIME);
+        events.tick(end);
         let [event] = events.take_new().try_into().expect("an event");
         assert_eq!(event.subject, "az1");
         let text = "70 more events in 10 min, which are not listed";
         assert_eq!(event.what.to_string(), text);
-        events.add_limited(LIMIT_TIME, LIMIT_TIME, "az1", Text::from("advertises"));
+        events.add_limited(end, end, "az1", Text::from("advertises"));
         assert_eq!(events.take_new().len(), 1);
     }
 

@@ -2,6 +2,7 @@
 //! finding of their own.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use super::zone_list::ZoneList;
 use crate::clients::HostFailure;
@@ -9,6 +10,7 @@ use crate::finding::{Issue, key_of};
 use crate::format::{age, count};
 use crate::input::Sighting;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{FindingKind, Member, Severity, Subject, Timestamp};
 
 /// Maximum number of hosts in a report. Further ones are ignored.
@@ -20,10 +22,10 @@ const MAX_NAMED: usize = 3;
 
 /// A host keeps failing after so many failures over so many milliseconds.
 const MIN_COUNT: u64 = 3;
-const MIN_DURATION: u64 = 20_000;
+const MIN_DURATION: Duration = Duration::from_secs(20);
 
-/// A host has stopped trying after this time, in milliseconds. OVN's programs pause for 8 s at most.
-const MAX_PAUSE: u64 = 20_000;
+/// A host has stopped trying after this time. OVN's programs pause for 8 s at most.
+const MAX_PAUSE: Duration = Duration::from_secs(20);
 
 /// The last failure of each host at any member, with the count of all members.
 pub struct Failures<'a>(BTreeMap<&'a str, HostFailure>);
@@ -37,7 +39,7 @@ impl<'a> Failures<'a> {
             match hosts.get_mut(failure.host.as_str()) {
                 None => drop(hosts.insert(&failure.host, failure.clone())),
                 // A client tries one member after the other.
-                Some(last) if now.saturating_sub(failure.last) <= 3 * MAX_PAUSE => {
+                Some(last) if now.since(failure.last) <= 3 * MAX_PAUSE => {
                     last.count = last.count.saturating_add(failure.count);
                     last.first = last.first.min(failure.first);
                 }
@@ -58,8 +60,8 @@ impl<'a> Failures<'a> {
         let failing = self.0.values().filter(|failure| {
             let is_back = |it: &Sighting| it.connected_since > Some(failure.last);
             failure.count >= MIN_COUNT
-                && failure.last.saturating_sub(failure.first) >= MIN_DURATION
-                && now.saturating_sub(failure.last) <= MAX_PAUSE
+                && failure.last.since(failure.first) >= MIN_DURATION
+                && now.since(failure.last) <= MAX_PAUSE
                 && !members.iter().any(|member| member.host == failure.host)
                 && !(sightings.iter()).any(|it| it.host == failure.host && is_back(it))
         });
@@ -95,7 +97,7 @@ impl<'a> Failures<'a> {
             .iter_mut()
             .filter(|it| it.kind != FindingKind::HostFailing)
         {
-            let start = issue.since.unwrap_or(now).saturating_sub(MAX_PAUSE);
+            let start = issue.since.unwrap_or(now).minus(MAX_PAUSE);
             let hosts = issue.subjects.iter().flat_map(|subject| {
                 let writers = subject.zone().and_then(|zone| zones.get(zone).copied());
                 let node = match subject {

@@ -5,17 +5,19 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use super::counting::{self, Group, Unnamed};
 use crate::input::Sighting;
+use crate::time::Time;
 use crate::view::{Evidence, Timestamp, Zone};
 
-/// A session without a write counts after this time, in milliseconds. Members of earlier versions also report
+/// A session without a write counts after this time. Members of earlier versions also report
 /// commands such as `ovn-ic-sbctl show`.
-const MIN_QUIET_SESSION: u64 = 2_000;
+const MIN_QUIET_SESSION: Duration = Duration::from_secs(2);
 
-/// Writes that are no further apart are made at the same time, in milliseconds.
-const SAME_TIME: u64 = 10_000;
+/// Writes that are no further apart are made at the same time.
+const SAME_TIME: Duration = Duration::from_secs(10);
 
 /// What is known of a zone before its sessions are looked at.
 #[derive(Debug)]
@@ -68,7 +70,7 @@ pub fn locate<'a>(now: Timestamp, zones: &[KnownZone], sightings: &'a [Sighting]
     let indexes: HashMap<&str, usize> = names.zip(0..).collect();
     let mut located = writers(zones.len(), &indexes, sightings);
     let quiet = sightings.iter().filter(|sighting| {
-        let age = sighting.connected_since.map(|it| now.saturating_sub(it));
+        let age = sighting.connected_since.map(|it| now.since(it));
         sighting.zone.is_empty() && age >= Some(MIN_QUIET_SESSION)
     });
     let mut by_origin: BTreeMap<(&str, &[String]), Vec<&Sighting>> = BTreeMap::new();
@@ -149,7 +151,7 @@ fn writers<'a>(
     let writer = |sessions: Vec<&'a Sighting>| {
         let last = sessions.iter().map(|it| it.last_write).max()?;
         let recent = sessions.into_iter();
-        let recent = recent.filter(|it| it.last_write.saturating_add(SAME_TIME) >= last);
+        let recent = recent.filter(|it| it.last_write.plus(SAME_TIME) >= last);
         let writer = recent.min_by_key(|it| (it.connected_since, Reverse(it.last_write)))?;
         Some(open(writer, Evidence::Write))
     };

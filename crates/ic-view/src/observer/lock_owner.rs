@@ -1,14 +1,16 @@
 //! The owner of the lock `ovn_ic_sb` that does not do its work. In the newest releases of OVN only that `ovn-ic` creates
 //! datapaths, and it keeps the lock for as long as it is connected.
 
+use std::time::Duration;
+
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::finding::Issue;
 use crate::text::text;
 use crate::view::{FindingKind, Severity, Subject};
 
-/// How long a switch may lack its datapath, in milliseconds.
-const GRACE: u64 = 30_000;
+/// How long a switch may lack its datapath.
+const GRACE: Duration = Duration::from_secs(30);
 
 /// Returns the issue that the owner at `host` has not made the datapaths of `switches`, or `None` if there are none.
 pub fn issue(host: &str, switches: &[String], zones: &ZoneList) -> Option<Issue> {

@@ -31,6 +31,7 @@ mod members;
 mod northbound;
 mod peers;
 mod presence;
+mod registrations;
 mod rejected_zones;
 mod rejections;
 mod remembered;
@@ -43,6 +44,7 @@ mod twins;
 mod twins_issue;
 mod verdict;
 mod visits;
+mod withdrawals;
 mod wording;
 mod write_loops;
 mod writers;
@@ -52,6 +54,7 @@ mod zone_issues;
 mod zone_list;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::time::Duration;
 
 use crate::clients::{ClientChange, HostFailure, Session};
 use crate::clock_step::ClockStep;
@@ -60,7 +63,8 @@ use crate::finding::Issue;
 use crate::guard::GuardObserver;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
 use crate::text::Text;
-use crate::view::{Connection, Event, Timestamp, Verdict, View};
+use crate::time::Time;
+use crate::view::{Connection, Event, Role, Timestamp, Verdict, View};
 use acceptances::Acceptances;
 use contests::Contests;
 use events::EventLog;
@@ -79,11 +83,11 @@ use zone_list::ZoneList;
 pub use history::{History, HistoryChange, OpenFinding};
 pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
 
-/// How long after the start the findings of before are taken for the same, in milliseconds.
-const START_TIME: u64 = 60_000;
+/// How long after the start the findings of before are taken for the same.
+const START_TIME: Duration = Duration::from_secs(60);
 
 /// Follows the interconnection over time.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Observer {
     host: String,
     contents: Contents,
@@ -97,6 +101,8 @@ pub struct Observer {
     own_failures: Vec<HostFailure>,
     own_changes: Vec<ClientChange>,
     deleted_switches: deleted_switches::DeletedSwitches,
+    withdrawals: withdrawals::Withdrawals,
+    registrations: registrations::Registrations,
     counters: counters::CounterWatch,
     write_loops: write_loops::WriteLoops,
     contests: Contests,
@@ -128,34 +134,7 @@ impl Observer {
         Observer {
             members: Members::new(host.clone()),
             host,
-            contents: Contents::new(),
-            writers: Writers::default(),
-            peers: Peers::default(),
-            presence: Presence::default(),
-            shortages: Vec::new(),
-            visits: visits::Visits::default(),
-            own_failures: Vec::new(),
-            own_changes: Vec::new(),
-            deleted_switches: deleted_switches::DeletedSwitches::default(),
-            counters: counters::CounterWatch::default(),
-            write_loops: write_loops::WriteLoops::default(),
-            contests: Contests::default(),
-            rejections: Rejections::default(),
-            changes: ZoneChanges::default(),
-            last_changes: HashMap::new(),
-            former_names: BTreeSet::new(),
-            zones: ZoneList::default(),
-            guard: GuardObserver::default(),
-            tracker: Tracker::default(),
-            acceptances: Acceptances::default(),
-            finding_events: FindingEvents::default(),
-            former_findings: Vec::new(),
-            events: EventLog::default(),
-            member_events: MemberEvents::default(),
-            elections: elections::Elections::default(),
-            load: LoadHistory::default(),
-            step: ClockStep::default(),
-            started: None,
+            ..Observer::default()
         }
     }
 
@@ -182,6 +161,8 @@ impl Observer {
             return;
         }
         self.deleted_switches.commit(time, &self.contents, &rows);
+        self.registrations.commit(time, &self.contents, &rows);
+        let added = self.withdrawals.before(time, &self.contents, &rows);
         let zones = self.changed_zones(&rows);
         for &zone in &zones {
             self.changes.begin(&self.contents, time, zone);
@@ -196,6 +177,7 @@ impl Observer {
         let written = has_contest.then(|| written::written_rows(&rows));
         let repeatable = write_loops::written_row(&rows);
         self.contents.apply(rows);
+        self.withdrawals.after(time, &self.contents, &added);
 
         let names = zones.iter().filter_map(|id| self.contents.zone_of(*id));
         let names: Vec<&str> = names.map(|(_, name)| name).collect();
@@ -252,6 +234,12 @@ impl Observer {
         if report.host == self.host {
             self.load.add(now, &report);
         } else {
+            let withdrawals = report.clients.as_mut().and_then(|it| it.withdrawals.take());
+            if let Some(all) =
+                withdrawals.filter(|_| peers::southbound_role(&report) == Some(Role::Leader))
+            {
+                self.withdrawals.replace(all);
+            }
             for change in self.peers.report(now, &mut report) {
                 // The events of before a restart may have an earlier one.
                 if self.started.is_some_and(|started| change.time >= started) {
@@ -350,7 +338,7 @@ impl Observer {
         self.zones
             .update(&zones, &self.presence, &self.contests, &self.last_changes);
 
-        let is_start = now.saturating_sub(started) < START_TIME;
+        let is_start = now.since(started) < START_TIME;
         if !is_start {
             self.former_findings.clear();
         }

@@ -1,12 +1,14 @@
 //! What other members have seen of the zones, and since when they know of findings.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::members::MAX_REPORT_AGE;
 use super::{client_changes, failures, visits};
 use crate::clients::{ClientChange, ClientReport, Side};
 use crate::clock_step::HasTimes;
 use crate::input::{FindingStart, MemberReport, Sighting};
+use crate::time::Time;
 use crate::view::{Role, Timestamp};
 
 /// Maximum number of members whose reports are kept.
@@ -18,8 +20,8 @@ const MAX_SIGHTINGS: usize = 20_000;
 /// Maximum number of findings of a member.
 const MAX_FINDINGS: usize = 1_000;
 
-/// Clocks that differ by less are taken for equal, in milliseconds: it is not known how long a report took to arrive.
-const MIN_CLOCK_DIFFERENCE: u64 = 5_000;
+/// Clocks that differ by less are taken for equal: it is not known how long a report took to arrive.
+const MIN_CLOCK_DIFFERENCE: Duration = Duration::from_secs(5);
 
 /// The reports of the other members.
 #[derive(Debug, Default)]
@@ -61,14 +63,14 @@ impl Peers {
                 clients.changes.truncate(client_changes::MAX_CHANGES);
             }
             // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.
-            None if is_southbound_follower(report) => {
+            None if southbound_role(report).is_some_and(|it| it != Role::Leader) => {
                 peer.sightings.retain(|sighting| !sighting.zone.is_empty());
             }
             None => {}
         }
         let difference = report.time.abs_diff(now);
         let is_ahead = report.time > now;
-        if difference >= MIN_CLOCK_DIFFERENCE {
+        if Duration::from_millis(difference) >= MIN_CLOCK_DIFFERENCE {
             // Whole seconds, as each report takes a different time to arrive.
             let difference = difference / 1000 * 1000;
             let convert = |time: &mut Timestamp| {
@@ -98,7 +100,7 @@ impl Peers {
 
     /// Ends the sessions of members that are not asked any more, as they were removed.
     pub fn expire(&mut self, now: Timestamp) {
-        let is_old = |time| now.saturating_sub(time) > MAX_REPORT_AGE;
+        let is_old = |time| now.since(time) > MAX_REPORT_AGE;
         let silent = self
             .peers
             .iter()
@@ -147,9 +149,10 @@ impl Peers {
     }
 }
 
-fn is_southbound_follower(report: &MemberReport) -> bool {
+/// Returns a member's role in the southbound database. `None` if that is not clustered.
+pub fn southbound_role(report: &MemberReport) -> Option<Role> {
     let databases = report.databases.iter();
     let southbound = databases.filter(|it| Side::Southbound.is_named(&it.name));
     let mut rafts = southbound.flat_map(|database| &database.raft);
-    rafts.any(|raft| raft.role != Role::Leader)
+    rafts.next().map(|raft| raft.role)
 }

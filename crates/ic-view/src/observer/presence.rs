@@ -1,19 +1,21 @@
 //! Since when each zone is connected or not, and what is told about it.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::remembered::RememberedZone;
+use crate::time::Time;
 use crate::view::{Connection, Evidence, Timestamp};
 
-/// An interruption that is shorter does not end a connection, in milliseconds. `ovn-ic` needs up to 15 s to find a new
+/// An interruption that is shorter does not end a connection. `ovn-ic` needs up to 15 s to find a new
 /// leader.
-pub const MAX_INTERRUPTION: u64 = 30_000;
+pub const MAX_INTERRUPTION: Duration = Duration::from_secs(30);
 
-/// Time in which the first reports of the other members arrive, in milliseconds.
-const CATCH_UP_TIME: u64 = 5_000;
+/// Time in which the first reports of the other members arrive.
+const CATCH_UP_TIME: Duration = Duration::from_secs(5);
 
-/// Time over which interruptions are counted, in milliseconds.
-const COUNT_TIME: u64 = 600_000;
+/// Time over which interruptions are counted.
+const COUNT_TIME: Duration = Duration::from_secs(600);
 
 /// So many interruptions in that time are an event.
 const MIN_COUNT: u32 = 3;
@@ -52,16 +54,32 @@ pub struct ZonePresence {
     pub lost: Option<Timestamp>,
     /// When a session was last known to be its. 0 if none was since startup.
     pub identified: Timestamp,
-    /// Since when it has lacked a session at the northbound database, if that is longer than an interruption.
-    pub northbound_lost: Option<Timestamp>,
-    /// The same from its first moment.
-    without_northbound: Option<Timestamp>,
+    pub northbound: Northbound,
     /// When it was last seen to be connected, or possibly so.
     seen: Timestamp,
-    /// Whether it was connected when that was last certain. `None` if it never was certain.
-    announced: Option<bool>,
-    interruptions: u32,
-    counted_since: Timestamp,
+    announced: Announced,
+    /// The number of interruptions, and since when they are counted.
+    interruptions: (u32, Timestamp),
+}
+
+/// The northbound session of a zone that has a southbound one.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Northbound {
+    /// It is there, or the southbound one is not.
+    #[default]
+    NotMissed,
+    /// It has been missing since then, for less than [`MAX_INTERRUPTION`].
+    Interrupted(Timestamp),
+    Lost(Timestamp),
+}
+
+/// What a zone was when that was last certain.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Announced {
+    #[default]
+    Nothing,
+    Connected,
+    Gone,
 }
 
 /// What the sessions show of a zone now.
@@ -132,7 +150,9 @@ impl Presence {
             counted_hosts: zone.counted_hosts.into_iter().take(MAX_HOSTS).collect(),
             since: zone.connected_since,
             lost: zone.gone_since,
-            announced: Some(zone.gone_since.is_none()),
+            announced: zone
+                .gone_since
+                .map_or(Announced::Connected, |_| Announced::Gone),
             ..ZonePresence::default()
         };
         self.zones.insert(zone.name, presence);
@@ -141,14 +161,14 @@ impl Presence {
     /// Returns whether the sessions of the zones have only just become visible.
     pub fn is_catching_up(&self, now: Timestamp) -> bool {
         self.visible_since
-            .is_none_or(|since| now.saturating_sub(since) <= CATCH_UP_TIME)
+            .is_none_or(|since| now.since(since) <= CATCH_UP_TIME)
     }
 
     /// Records that another member has reported a zone as not connected, unless a session is known to be its.
     pub fn set_reported(&mut self, zone: &str, since: Timestamp) {
         let presence = self.zones.entry(zone.to_owned()).or_default();
         if !presence.is_reported() && presence.evidence.is_none_or(|it| it == Evidence::Count) {
-            (presence.announced, presence.lost) = (Some(false), Some(since));
+            (presence.announced, presence.lost) = (Announced::Gone, Some(since));
         }
     }
 
@@ -163,7 +183,9 @@ impl Presence {
         self.visible_since = None;
         for presence in self.zones.values_mut() {
             // It was connected until now as far as is known, so the interruption begins at its end.
-            if presence.connection != Connection::Unknown && presence.announced == Some(true) {
+            if presence.connection != Connection::Unknown
+                && presence.announced == Announced::Connected
+            {
                 presence.lost = None;
             }
             presence.connection = Connection::Unknown;
@@ -189,12 +211,12 @@ impl Presence {
                 changes.push(PresenceChange { zone, time, kind });
             };
             presence.observe(now, observation, visible_since, &mut report);
-            if now.saturating_sub(presence.counted_since) >= COUNT_TIME {
-                if presence.interruptions >= MIN_COUNT {
-                    report(now, PresenceChangeKind::Interrupted(presence.interruptions));
+            let (count, counted_since) = presence.interruptions;
+            if now.since(counted_since) >= COUNT_TIME {
+                if count >= MIN_COUNT {
+                    report(now, PresenceChangeKind::Interrupted(count));
                 }
-                presence.interruptions = 0;
-                presence.counted_since = now;
+                presence.interruptions = (0, now);
             }
         }
         changes
@@ -214,19 +236,21 @@ impl ZonePresence {
 
     /// Returns whether the zone was gone for longer than an interruption, and has not been connected since.
     pub fn is_reported(&self) -> bool {
-        self.announced == Some(false)
+        self.announced == Announced::Gone
     }
 
     /// Returns its connection to both databases.
     pub fn shown_connection(&self) -> Connection {
-        let lost = self.northbound_lost;
-        lost.map_or(self.connection, |since| Connection::Gone { since })
+        match self.northbound {
+            Northbound::Lost(since) => Connection::Gone { since },
+            _ => self.connection,
+        }
     }
 
     fn clear_details(&mut self) {
         (self.evidence, self.via) = (None, None);
         self.possible_hosts.clear();
-        (self.without_northbound, self.northbound_lost) = (None, None);
+        self.northbound = Northbound::NotMissed;
     }
 
     fn observe(
@@ -237,7 +261,10 @@ impl ZonePresence {
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
         let owned = |hosts: &[&str]| hosts.iter().map(|&host| host.to_owned()).collect();
-        let without_northbound = self.without_northbound;
+        let northbound_missed = match self.northbound {
+            Northbound::NotMissed => now,
+            Northbound::Interrupted(since) | Northbound::Lost(since) => since,
+        };
         self.clear_details();
         match observation {
             Observation::Connected {
@@ -259,13 +286,14 @@ impl ZonePresence {
                     self.members.insert(0, member.to_owned());
                 }
                 self.via = via.map(str::to_owned);
-                self.without_northbound = without_northbound.or(Some(now));
-                self.without_northbound.take_if(|_| !lacks_northbound);
-                let is_long = |since: &Timestamp| now.saturating_sub(*since) >= MAX_INTERRUPTION;
-                self.northbound_lost = self.without_northbound.filter(is_long);
-                match self.northbound_lost {
-                    Some(_) => self.possible_hosts = owned(&hosts),
-                    None => self.evidence = Some(evidence),
+                self.northbound = match now.since(northbound_missed) >= MAX_INTERRUPTION {
+                    _ if !lacks_northbound => Northbound::NotMissed,
+                    true => Northbound::Lost(northbound_missed),
+                    false => Northbound::Interrupted(northbound_missed),
+                };
+                match self.northbound {
+                    Northbound::Lost(_) => self.possible_hosts = owned(&hosts),
+                    _ => self.evidence = Some(evidence),
                 }
             }
             Observation::Ambiguous => {
@@ -285,7 +313,11 @@ impl ZonePresence {
                 }
                 self.possible_hosts = owned(&possible_hosts);
                 // A zone that has never had a session is missed from now on.
-                let never = if self.announced.is_none() { now } else { 0 };
+                let never = if self.announced == Announced::Nothing {
+                    now
+                } else {
+                    0
+                };
                 // The session that ended last may have written nothing.
                 let ended = at.unwrap_or(visible_since.max(never)).max(self.seen);
                 self.disconnect(now, missed_since.unwrap_or(ended), visible_since, report);
@@ -303,22 +335,20 @@ impl ZonePresence {
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
         // A session that began long before was a standby, or could not be named.
-        let time = match now.saturating_sub(session) {
-            0..=MAX_INTERRUPTION => session,
-            _ => now,
-        };
+        let is_recent = now.since(session) <= MAX_INTERRUPTION;
+        let time = if is_recent { session } else { now };
         let mut is_same = true;
         if !matches!(self.connection, Connection::Connected { .. }) {
             let interruption_began = self.lost.unwrap_or(self.seen).max(visible_since);
-            is_same = self.announced == Some(true)
-                && session <= interruption_began.saturating_add(MAX_INTERRUPTION);
+            is_same = self.announced == Announced::Connected
+                && session <= interruption_began.plus(MAX_INTERRUPTION);
             if is_same && matches!(self.connection, Connection::Gone { .. }) {
-                self.interruptions += 1;
+                self.interruptions.0 += 1;
             }
         }
         if let Some(host) = host {
             // What began long before this server saw it is no news.
-            if !is_same && session.saturating_add(MAX_INTERRUPTION) >= visible_since {
+            if !is_same && session.plus(MAX_INTERRUPTION) >= visible_since {
                 report(time, PresenceChangeKind::Connected(host.to_owned()));
             }
             if self.host() != Some(host) {
@@ -336,7 +366,7 @@ impl ZonePresence {
         let since = self.since.filter(|_| is_same);
         let since = since.map_or(session, |since| since.min(session));
         (self.since, self.lost, self.seen) = (Some(since), None, now);
-        self.announced = Some(true);
+        self.announced = Announced::Connected;
         self.connection = Connection::Connected { since };
     }
 
@@ -348,12 +378,14 @@ impl ZonePresence {
         report: &mut impl FnMut(Timestamp, PresenceChangeKind),
     ) {
         let lost = *self.lost.get_or_insert(ended);
-        let may_return = now < lost.max(visible_since).saturating_add(MAX_INTERRUPTION);
+        let may_return = now < lost.max(visible_since).plus(MAX_INTERRUPTION);
         if !self.is_reported() && may_return && self.connection == Connection::Unknown {
             // After a start, zones need a moment to connect again.
             return;
         }
-        if !may_return && self.announced.replace(false) == Some(true) {
+        if !may_return
+            && std::mem::replace(&mut self.announced, Announced::Gone) == Announced::Connected
+        {
             report(lost, PresenceChangeKind::Disconnected);
         }
         self.connection = Connection::Gone { since: lost };

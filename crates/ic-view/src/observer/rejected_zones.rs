@@ -3,25 +3,28 @@
 //! An `ovn-ic` sends all its changes in one transaction. So one row that cannot be written holds back all others, and a
 //! transaction that succeeds shows that the trouble is over.
 
+use std::time::Duration;
+
 use super::zone_issues;
 use super::zone_list::ZoneList;
 use crate::clients::{RejectedSession, Rejection};
 use crate::contents::Contents;
-use crate::finding::{Issue, key_of, shell_argument};
+use crate::finding::{Issue, column_argument, key_of, shell_argument};
 use crate::input::RowId;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};
 
-/// Rejections count when the first one is this old, in milliseconds. Zones that race for a tunnel key succeed sooner.
-const MIN_AGE: u64 = 8_000;
+/// Rejections count when the first one is this old. Zones that race for a tunnel key succeed sooner.
+const MIN_AGE: Duration = Duration::from_secs(8);
 
-/// Rejections count only if the transaction was repeated for this time, in milliseconds.
-const MIN_DURATION: u64 = 2_000;
+/// Rejections count only if the transaction was repeated for this time.
+const MIN_DURATION: Duration = Duration::from_secs(2);
 
-/// Limits of the pause after which an `ovn-ic` has nothing to write any more, in milliseconds. It repeats a transaction
+/// Limits of the pause after which an `ovn-ic` has nothing to write any more. It repeats a transaction
 /// whenever it wakes, which its probes cause every 5 s unless they are set otherwise.
-const MIN_PAUSE: u64 = 15_000;
-const MAX_PAUSE: u64 = 150_000;
+const MIN_PAUSE: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(150);
 
 /// Maximum number of characters of an error's text in a finding.
 const MAX_DETAILS: usize = 300;
@@ -68,15 +71,15 @@ impl Duplicate<'_> {
 /// Returns whether the client still repeats its transaction.
 pub fn is_current(now: Timestamp, rejection: &Rejection) -> bool {
     let duration = rejection.last.saturating_sub(rejection.first);
-    let usual = duration / rejection.count.saturating_sub(1).max(1);
+    let usual = Duration::from_millis(duration / rejection.count.saturating_sub(1).max(1));
     let pause = usual.saturating_mul(3).clamp(MIN_PAUSE, MAX_PAUSE);
-    now.saturating_sub(rejection.last) <= pause
+    now.since(rejection.last) <= pause
 }
 
 /// Returns the finding about a session whose transactions are rejected, or `None` if that has not lasted yet.
 pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -> Option<Issue> {
     let rejection = &session.rejection;
-    if rejection.last.saturating_sub(rejection.first) < MIN_DURATION {
+    if rejection.last.since(rejection.first) < MIN_DURATION {
         return None;
     }
     let zone = zones.iter().find(|zone| zone.name == session.zone);
@@ -187,8 +190,8 @@ fn explain(
     };
     issue.details.push(duplicate.values.to_owned());
     if let Some(zone) = zones.iter().find(|zone| zone.name == session.zone) {
-        let commands = gateway_commands(duplicate.table).iter();
-        let commands = commands.map(|line| Command::new(&zone.name, *line));
+        let commands = gateway_commands(duplicate.table, value).into_iter();
+        let commands = commands.map(|line| Command::new(&zone.name, line));
         issue.commands.extend(zone.platform.commands([], commands));
     }
     if let Some(noun) = noun {
@@ -225,17 +228,24 @@ fn explain(
 }
 
 /// Returns the commands that give a gateway of plain OVN another value for a table's index.
-fn gateway_commands(table: &str) -> &'static [&'static str] {
+fn gateway_commands(table: &str, value: &str) -> Vec<String> {
+    let set = "ovs-vsctl set Open_vSwitch . external_ids";
+    // The router's ports would stay bound to the old name, which is now that of another zone's gateway.
+    let rebind = |table: &str| {
+        let old = column_argument("chassis_name", value);
+        let find = format!("ovn-nbctl --bare --columns=_uuid find {table} {old}");
+        format!("for row in $({find}); do ovn-nbctl set {table} $row chassis_name=NEW-ID; done")
+    };
     match table {
-        "Encap" => {
-            &["ovs-vsctl set Open_vSwitch . external_ids:ovn-encap-ip=ADDRESS  # on its gateway"]
-        }
-        "Gateway" => &[
-            "systemctl stop ovn-controller  # on its gateway",
-            "ovs-vsctl set Open_vSwitch . external_ids:system-id=NEW-ID  # also in /etc/openvswitch/system-id.conf",
-            "systemctl start ovn-controller",
+        "Encap" => vec![format!("{set}:ovn-encap-ip=ADDRESS  # on its gateway")],
+        "Gateway" => vec![
+            "systemctl stop ovn-controller  # on its gateway".to_owned(),
+            format!("{set}:system-id=NEW-ID  # also in /etc/openvswitch/system-id.conf"),
+            "systemctl start ovn-controller".to_owned(),
+            rebind("Gateway_Chassis"),
+            rebind("HA_Chassis"),
         ],
-        _ => &[],
+        _ => Vec::new(),
     }
 }
 

@@ -4,17 +4,19 @@
 //! zone is then known only by the rows that are missing. [`super::rejected_zones`] has the usual case.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use super::zone_list::ZoneList;
 use crate::finding::Issue;
 use crate::input::MemberReport;
 use crate::text::{Text, text};
-use crate::view::{Command, Connection, FindingKind, Platform, Severity, Timestamp, Zone};
+use crate::time::Time;
+use crate::view::{Connection, FindingKind, Platform, Severity, Timestamp, Zone};
 
-/// Rejections have ended after a pause of this length, in milliseconds.
-const MAX_PAUSE: u64 = 10_000;
-/// Rejections count when they have gone on for this time, in milliseconds.
-const MIN_DURATION: u64 = 20_000;
+/// Rejections have ended after a pause of this length.
+const MAX_PAUSE: Duration = Duration::from_secs(10);
+/// Rejections count when they have gone on for this time.
+const MIN_DURATION: Duration = Duration::from_secs(20);
 
 /// The constraint violations at all members.
 #[derive(Debug, Default)]
@@ -29,7 +31,7 @@ impl Rejections {
     /// Takes the report of a member.
     pub fn report(&mut self, now: Timestamp, report: &MemberReport) {
         self.counts
-            .retain(|_, (time, _)| now.saturating_sub(*time) <= MAX_PAUSE);
+            .retain(|_, (time, _)| now.since(*time) <= MAX_PAUSE);
         let former = self
             .counts
             .insert(report.host.clone(), (now, report.violations));
@@ -46,14 +48,13 @@ impl Rejections {
 
     fn current(&self, now: Timestamp) -> Option<(Timestamp, Timestamp)> {
         self.series
-            .filter(|(_, last)| now.saturating_sub(*last) <= MAX_PAUSE)
+            .filter(|(_, last)| now.since(*last) <= MAX_PAUSE)
     }
 
     /// Returns an issue if transactions keep being rejected.
     pub fn issue(&self, now: Timestamp, zones: &ZoneList) -> Option<Issue> {
         let series = self.current(now);
-        let (since, _) =
-            series.filter(|(first, last)| last.saturating_sub(*first) >= MIN_DURATION)?;
+        let (since, _) = series.filter(|(first, last)| last.since(*first) >= MIN_DURATION)?;
         let is_attached = |zone: &Zone| !zone.gateways.is_empty() && !zone.ports.is_empty();
         let mut incomplete = zones.iter().filter(|zone| {
             !matches!(zone.connection, Connection::Gone { .. })
@@ -82,13 +83,7 @@ pub fn too_old(zone: &Zone) -> Issue {
         "The southbound database keeps rejecting transactions, and only this zone has no routes. An ovn-ic before \
          OVN 22.12 writes routes that newer schemas reject.",
     );
-    let version = "ovn-ic --version";
-    let in_pod = format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {version}");
-    let (kube_ovn, other) = (
-        Command::new(&zone.name, in_pod),
-        Command::new(&zone.name, version),
-    );
-    issue.commands = zone.platform.commands([kube_ovn], [other]);
+    issue.commands = zone.platform.beside_ovn_ic(&zone.name, "ovn-ic --version");
     issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));
     issue
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Observer;
 use super::deleted_switches::DeletedSwitch;
+use crate::clients::Withdrawal;
 use crate::clock_step::HasTimes;
 use crate::input::FindingStart;
 use crate::view::Timestamp;
@@ -27,6 +28,8 @@ pub struct Remembered {
     /// The deleted transit switches on which zones miss their ports.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deleted_switches: Vec<DeletedSwitch>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub withdrawals: Vec<Withdrawal>,
 }
 
 impl Default for Remembered {
@@ -36,6 +39,7 @@ impl Default for Remembered {
             zones: Vec::new(),
             findings: Vec::new(),
             deleted_switches: Vec::new(),
+            withdrawals: Vec::new(),
         }
     }
 }
@@ -87,6 +91,7 @@ impl Observer {
             zones,
             findings,
             deleted_switches: self.deleted_switches.switches.clone(),
+            withdrawals: self.withdrawals.all.clone(),
             ..Remembered::default()
         })
     }
@@ -107,5 +112,6 @@ impl Observer {
         }
         self.former_findings = remembered.findings;
         self.deleted_switches.restore(remembered.deleted_switches);
+        self.withdrawals.replace(remembered.withdrawals);
     }
 }

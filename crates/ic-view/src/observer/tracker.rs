@@ -1,14 +1,16 @@
 //! Since when each finding lasts, and its number.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use super::acceptances::Acceptances;
 use crate::finding::Issue;
 use crate::input::FindingStart;
+use crate::time::Time;
 use crate::view::{Finding, Timestamp};
 
-/// A finding that comes back within this time is the same, in milliseconds.
-const MAX_ABSENCE: u64 = 10_000;
+/// A finding that comes back within this time is the same.
+const MAX_ABSENCE: Duration = Duration::from_secs(10);
 
 /// Maximum number of findings. The least severe and latest ones are left out.
 const MAX_FINDINGS: usize = 1_000;
@@ -72,7 +74,7 @@ impl Tracker {
             tracked.since = tracked.since.min(start);
             tracked.seen = now;
             let present_since = issue.since.unwrap_or(now).min(tracked.present_since);
-            tracked.counts |= known.is_some() || now.saturating_sub(present_since) >= issue.grace;
+            tracked.counts |= known.is_some() || now.since(present_since) >= issue.grace;
             let finding = issue.into_finding(tracked.since);
             if tracked.counts {
                 findings.push(finding);
@@ -81,7 +83,7 @@ impl Tracker {
             }
         }
         self.tracked
-            .retain(|_, tracked| now.saturating_sub(tracked.seen) <= MAX_ABSENCE);
+            .retain(|_, tracked| now.since(tracked.seen) <= MAX_ABSENCE);
         (self.accepted, findings) = findings.into_iter().partition(|it| acceptances.covers(it));
         for list in [&mut findings, &mut pending] {
             list.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
@@ -137,7 +139,7 @@ mod tests {
         let kind = FindingKind::NoGateway;
         let what = Text::from("what");
         let mut issue = Issue::new(kind, severity, key.to_owned(), what.clone(), what);
-        issue.grace = grace;
+        issue.grace = Duration::from_millis(grace);
         issue
     }
 

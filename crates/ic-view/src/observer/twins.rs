@@ -1,7 +1,10 @@
 //! Two clusters that are registered under one name. Each `ovn-ic` replaces the other's rows with its own, 140 to 300
 //! times a second.
 
+use std::time::Duration;
+
 use crate::input::Sighting;
+use crate::time::Time;
 use crate::view::Timestamp;
 
 /// Number of seconds that are looked at.
@@ -10,9 +13,9 @@ const WINDOW: u32 = 10;
 /// In so many of these seconds both have written.
 const MIN_BUSY_SECONDS: u32 = 7;
 
-/// A last write that is older ends it, in milliseconds. It is shorter than [`MIN_BUSY_SECONDS`], so that an `ovn-ic`
+/// A last write that is older ends it. It is shorter than [`MIN_BUSY_SECONDS`], so that an `ovn-ic`
 /// that takes over from another one is not taken for a second cluster.
-const MAX_PAUSE: u64 = 5_000;
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
 /// Returns the sessions that overwrite each other's rows of a zone, the longest connected first. Empty if there is one
 /// writer.
@@ -22,7 +25,7 @@ pub fn twins<'a>(
 ) -> Vec<&'a Sighting> {
     let window = (1 << WINDOW) - 1;
     let mut busy: Vec<&Sighting> = sightings
-        .filter(|sighting| now.saturating_sub(sighting.last_write) <= MAX_PAUSE)
+        .filter(|sighting| now.since(sighting.last_write) <= MAX_PAUSE)
         .filter(|sighting| (sighting.busy_seconds & window).count_ones() >= MIN_BUSY_SECONDS)
         .collect();
     if busy.len() < 2 {

@@ -6,6 +6,7 @@ use super::contests::Contest;
 use super::zone_issues::issue;
 use crate::finding::{Issue, shell_argument};
 use crate::format::count;
+use crate::kube_ovn;
 use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, Platform, Zone};
 
@@ -64,32 +65,31 @@ fn remedy(platform: Platform) -> Text {
 
 fn commands(zone: &Zone) -> Vec<Command> {
     let name = &zone.name;
-    let kubectl = |line: &str| format!("kubectl -n kube-system {line}");
-    let mut kube_ovn = vec![
-        kubectl("scale deploy/ovn-ic-controller --replicas=0"),
-        kubectl("wait --for=delete pod -l app=ovn-ic-controller"),
-    ];
+    let mut changes = Vec::new();
     // The ports are named after the zone, and a controller that starts with another name leaves them there.
     let writers = zone.writers.iter().flat_map(|writer| &writer.ports);
     let ports = writers.chain(&zone.ports);
     for switch in BTreeSet::from_iter(ports.map(|port| &port.switch)) {
         let on_switch = shell_argument(&format!("{switch}-{name}"));
         let on_router = shell_argument(&format!("{name}-{switch}"));
-        kube_ovn.push(format!("kubectl ko nbctl lsp-del {on_switch}"));
-        kube_ovn.push(format!("kubectl ko nbctl lrp-del {on_router}"));
+        for words in [
+            format!("lsp-del {on_switch}"),
+            format!("lrp-del {on_router}"),
+        ] {
+            changes.push(Command::new(name, format!("{} {words}", kube_ovn::NBCTL)));
+        }
     }
-    kube_ovn.extend([
-        kubectl("edit cm ovn-ic-config  # az-name"),
-        kubectl("scale deploy/ovn-ic-controller --replicas=1"),
-        kubectl("rollout restart deploy/ovn-ic-controller  # at once, if it ran during the edit"),
-    ]);
+    changes.push(kube_ovn::edit(name, "az-name"));
+    let mut restart = kube_ovn::restart(name);
+    restart.line += "  # at once, if it ran during the edit";
+    let kube_ovn = kube_ovn::while_stopped(name, changes);
     let other = [
         "systemctl stop ovn-ic",
         "ovn-nbctl set NB_Global . name=NEW-NAME",
         "systemctl start ovn-ic",
     ];
     zone.platform.commands(
-        kube_ovn.into_iter().map(|line| Command::new(name, line)),
+        kube_ovn.into_iter().chain([restart]),
         other.map(|line| Command::new(name, line)),
     )
 }

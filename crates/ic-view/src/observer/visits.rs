@@ -5,34 +5,37 @@
 //! the other database at this port. The server cannot tell these two apart.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::{HostVisits, Side, Visit};
 use crate::finding::Issue;
+use crate::kube_ovn;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
 
 /// Maximum number of hosts whose visits are kept, for both databases together. Further ones are ignored.
 pub const MAX_HOSTS: usize = 4_096;
 
-/// The longest pause of OVN's programs between two attempts, in milliseconds. They try one member after the other.
-const BACKOFF: u64 = 8_000;
+/// The longest pause of OVN's programs between two attempts. They try one member after the other.
+const BACKOFF: Duration = Duration::from_secs(8);
 
-/// Visits in this time after a change of leader are ignored, in milliseconds: the roles were others when they began.
-const SETTLE_TIME: u64 = 3_000;
+/// Visits in this time after a change of leader are ignored: the roles were others when they began.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-/// A host has stopped trying after this time without a departure at any member, in milliseconds.
-const MAX_PAUSE: u64 = 20_000;
+/// A host has stopped trying after this time without a departure at any member.
+const MAX_PAUSE: Duration = Duration::from_secs(20);
 
 /// Minimum number of departures at all members together.
 const MIN_DEPARTURES: u64 = 3;
 
-/// Departures that include the leader count when they have gone on for this time, in milliseconds.
-const MIN_STALE_TIME: u64 = 12_000;
+/// Departures that include the leader count when they have gone on for this time.
+const MIN_STALE_TIME: Duration = Duration::from_secs(12);
 
-/// Time in which the leader reports a client that a follower has just seen leave, in milliseconds.
-const REPORT_DELAY: u64 = 5_000;
+/// Time in which the leader reports a client that a follower has just seen leave.
+const REPORT_DELAY: Duration = Duration::from_secs(5);
 
 /// The recent visits at this member.
 #[derive(Debug, Default)]
@@ -52,8 +55,8 @@ enum Cause {
 }
 
 /// Returns the time in which a client has tried each member once, with some margin.
-fn round(database: &Database) -> u64 {
-    BACKOFF * u64::from(database.voters) + BACKOFF * 3 / 4
+fn round(database: &Database) -> Duration {
+    BACKOFF * u32::from(database.voters) + BACKOFF * 3 / 4
 }
 
 impl Visits {
@@ -81,7 +84,7 @@ impl Visits {
             else {
                 continue;
             };
-            let (is_at_leader, settled) = (leader == own, since.saturating_add(SETTLE_TIME));
+            let (is_at_leader, settled) = (leader == own, since.plus(SETTLE_TIME));
             let memory = 2 * round(database);
             for visit in new
                 .iter()
@@ -91,12 +94,12 @@ impl Visits {
             }
             self.hosts.retain(|(other, _), visits| {
                 let last = visits.last.max(visits.stayed.unwrap_or(0));
-                *other != side || now.saturating_sub(last) <= memory
+                *other != side || now.since(last) <= memory
             });
         }
     }
 
-    fn count(&mut self, visit: &Visit, own: &str, is_at_leader: bool, memory: u64) {
+    fn count(&mut self, visit: &Visit, own: &str, is_at_leader: bool, memory: Duration) {
         let key = (visit.side, visit.host.clone());
         if self.hosts.len() >= MAX_HOSTS && !self.hosts.contains_key(&key) {
             return;
@@ -112,7 +115,7 @@ impl Visits {
             visits.stayed = Some(visit.time);
             return;
         }
-        if visits.departures == 0 || visit.time.saturating_sub(visits.last) > memory {
+        if visits.departures == 0 || visit.time.since(visits.last) > memory {
             (visits.departures, visits.first) = (0, visit.time);
         }
         visits.departures += 1;
@@ -189,22 +192,22 @@ fn runs_at(zone: &Zone, hosts: &BTreeSet<&str>) -> bool {
 }
 
 /// Returns why a host does not stay, from its visits at all members. `None` if it does, or if that is not certain yet.
-fn cause(now: Timestamp, visits: &[&HostVisits], round: u64) -> Option<Cause> {
+fn cause(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Cause> {
     let left = || visits.iter().filter(|visits| visits.departures > 0);
     let first = left().map(|visits| visits.first).min()?;
     let last = left().map(|visits| visits.last).max()?;
     let departures = left().fold(0, |sum, it| it.departures.saturating_add(sum));
-    if departures < MIN_DEPARTURES || now.saturating_sub(last) > MAX_PAUSE {
+    if departures < MIN_DEPARTURES || now.since(last) > MAX_PAUSE {
         return None;
     }
-    let duration = last.saturating_sub(first);
+    let duration = last.since(first);
     // Commands such as `ovn-ic-nbctl` pass the followers too, and then stay at the leader.
     let stayed = visits.iter().filter_map(|visits| visits.stayed).max();
-    let in_vain = last.saturating_sub(first.max(stayed.unwrap_or(0)));
+    let in_vain = last.since(first.max(stayed.unwrap_or(0)));
     match left().find(|visits| visits.is_at_leader) {
         // Among many commands, a single one may have been interrupted.
         Some(leader) => (duration >= MIN_STALE_TIME
-            && now.saturating_sub(leader.last) <= round + BACKOFF
+            && now.since(leader.last) <= round + BACKOFF
             && (leader.departures > 1 || in_vain >= MIN_STALE_TIME))
             .then_some(Cause::StaleData),
         None => (in_vain >= round).then_some(Cause::FollowerOnly),
@@ -230,10 +233,9 @@ fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
          They have seen a higher one, or expect the other database.",
         databases
     );
-    let restart = "kubectl -n kube-system rollout restart deploy/ovn-ic-controller";
     issue.commands = platform.ovn_ic_log("the zone");
     issue.commands.extend(platform.commands(
-        [Command::new("each zone", restart)],
+        [kube_ovn::restart("each zone")],
         [Command::new("each zone", "systemctl restart ovn-ic")],
     ));
     issue
@@ -248,10 +250,11 @@ fn follower_only(
     reached: &str,
 ) -> Issue {
     let what = text!("{} reach only followers, not the leader", clients);
+    let hosts = format!("ic-db-host: \"{}\"", members.join(","));
     let setting = platform.remedy(
         text!(
-            "Set {:code} in the ConfigMap ovn-ic-config.",
-            format!("ic-db-host: \"{}\"", members.join(","))
+            "Set {:code} in the ConfigMap ovn-ic-config while the controller is stopped.",
+            hosts
         ),
         text!("List all members in `--ic-nb-db` and `--ic-sb-db` of ovn-ic."),
     );
@@ -278,16 +281,13 @@ fn follower_only(
          are not handed over to the leader. A follower that tries and fails logs why.",
         databases
     );
-    let edit = "kubectl -n kube-system edit cm ovn-ic-config  # ic-db-host";
-    let show = "ps -o args= -C ovn-ic  # the addresses that it has";
-    let (kube_ovn, other) = (
-        Command::new("the zone", edit),
-        Command::new("the zone", show),
+    let kube_ovn = kube_ovn::while_stopped("the zone", [kube_ovn::edit("the zone", hosts)]);
+    let other = Command::new(
+        "the zone",
+        "ps -o args= -C ovn-ic  # the addresses that it has",
     );
     issue.commands = vec![Command::new("any node", transfer)];
-    issue
-        .commands
-        .extend(platform.commands([kube_ovn], [other]));
+    issue.commands.extend(platform.commands(kube_ovn, [other]));
     issue.grace = REPORT_DELAY;
     issue
 }

@@ -4,23 +4,25 @@
 //! reports are needed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::zone_issues;
 use crate::finding::Issue;
 use crate::format::count;
 use crate::input::{Row, RowChange, RowId};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{FindingKind, Platform, Severity, Timestamp, Zone};
 
 /// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
 const MAX_ROWS: usize = 8;
 
-/// A row that was not written for this time is not in a loop, in milliseconds.
-const MAX_PAUSE: u64 = 5_000;
+/// A row that was not written for this time is not in a loop.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
 
-/// Writes count as a loop when they have gone on for this time, in milliseconds. It is longer than it takes to notice
+/// Writes count as a loop when they have gone on for this time. It is longer than it takes to notice
 /// two clusters under one name.
-const MIN_DURATION: u64 = 15_000;
+const MIN_DURATION: Duration = Duration::from_secs(15);
 
 /// Minimum number of writes per second. A loop makes hundreds, but few over a long link or on a busy machine.
 const MIN_RATE: u64 = 2;
@@ -116,7 +118,7 @@ impl WriteLoops {
         self.zones.retain(|_, all| {
             all.retain_mut(|series| {
                 let period = now.saturating_sub(series.counted_since);
-                if period >= MAX_PAUSE {
+                if now.since(series.counted_since) >= MAX_PAUSE {
                     series.rate = series.writes.saturating_mul(1000) / period;
                     (series.writes, series.counted_since) = (0, now);
                     return series.rate >= MIN_RATE;
@@ -129,7 +131,7 @@ impl WriteLoops {
 
     fn oldest_loop(&self, owner: &Option<String>) -> Option<&Series> {
         let all = self.zones.get(owner)?.iter();
-        all.filter(|series| series.last.saturating_sub(series.first) >= MIN_DURATION)
+        all.filter(|series| series.last.since(series.first) >= MIN_DURATION)
             .min_by_key(|series| (series.first, &series.row.0))
     }
 
@@ -202,17 +204,9 @@ fn remedy(zone: &Zone, row: &WrittenRow) -> Text {
         return unknown;
     }
     let family = if is_ipv6 { "IPv6" } else { "IPv4" };
-    let exclude = zone.platform.remedy(
-        text!("Set `disableInterConnection: true` on the subnet."),
-        text!(
-            "Add it to `ic-route-denylist` (before OVN 24.09: \
-             `ic-route-blacklist`) in the options of NB_Global."
-        ),
-    );
     text!(
-        "Its port on {:name} has no {} address. Give it one, or do not advertise the subnet. {}",
+        "Its port on {:name} has no {} address. Give it one.",
         switch,
-        family,
-        exclude
+        family
     )
 }

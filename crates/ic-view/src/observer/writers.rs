@@ -1,9 +1,11 @@
 //! The sessions of `ovn-ic` at this server, and the zones that they write for.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use crate::clients::{RejectedSession, Session, Side};
 use crate::input::{Origin, Sighting};
+use crate::time::Time;
 use crate::view::Timestamp;
 
 /// Maximum number of sessions that are looked at, at both databases together. Zones of further ones are not connected.
@@ -15,9 +17,9 @@ const MAX_RECORDS: usize = 8;
 /// A session that the rules of more zones name is reported as if none did, which bounds the size of a report.
 const MAX_RULE_ZONES: usize = 16;
 
-/// How long a session that has written may be missing in the list of sessions, in milliseconds: the list is older than
+/// How long a session that has written may be missing in the list of sessions: the list is older than
 /// the write. After that, it is known to be of another program.
-const MAX_UNLISTED: u64 = 2_000;
+const MAX_UNLISTED: Duration = Duration::from_secs(2);
 
 /// The sessions of `ovn-ic` at this server.
 #[derive(Debug, Default)]
@@ -126,7 +128,7 @@ impl Writers {
                 if sighting.connected_since.take().is_some() {
                     (sighting.disconnected, sighting.via) = (Some(now), None);
                 }
-                record.is_listed || now.saturating_sub(sighting.last_write) <= MAX_UNLISTED
+                record.is_listed || now.since(sighting.last_write) <= MAX_UNLISTED
             });
             !records.is_empty()
         });

@@ -1,17 +1,19 @@
 //! What each of several clusters under one name has written.
 
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 use crate::contents::{Contents, Network};
 use crate::input::{Origin, Row, RowChange, RowId};
+use crate::time::Time;
 use crate::view::{Gateway, Port, Timestamp, Writer};
 
 /// Maximum number of rows of each kind that are kept of a cluster.
 const MAX_ROWS: usize = 50;
 
-/// What has not been written again for so long does not belong to the cluster any more, in milliseconds: the other one
+/// What has not been written again for so long does not belong to the cluster any more: the other one
 /// removes it several times a second.
-const MAX_AGE: u64 = 20_000;
+const MAX_AGE: Duration = Duration::from_secs(20);
 
 /// The rows of a zone by the session of this server that wrote them last.
 #[derive(Debug, Default)]
@@ -84,7 +86,7 @@ impl WrittenRows {
 
     /// Forgets what is not written any more.
     pub fn expire(&mut self, now: Timestamp) {
-        let is_fresh = |time: &mut Timestamp| now.saturating_sub(*time) <= MAX_AGE;
+        let is_fresh = |time: &mut Timestamp| now.since(*time) <= MAX_AGE;
         self.clients.retain(|_, rows| {
             rows.gateways.retain(|_, time| is_fresh(time));
             rows.ports.retain(|_, time| is_fresh(time));

@@ -1,19 +1,21 @@
 //! What has changed in the zones' rows, as events: each one has the changes of a moment, not of a row.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::Duration;
 
 use super::gateway_changes::gateway_events;
 use super::wording;
 use crate::contents::Contents;
 use crate::input::RowId;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Subnet, Timestamp, Zone};
 
-/// A zone that has not changed for so long has written all that belongs together, in milliseconds.
-const QUIET_TIME: u64 = 2_000;
+/// A zone that has not changed for so long has written all that belongs together.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
-/// Longest delay of an event while a zone keeps changing, in milliseconds.
-const MAX_DELAY: u64 = 15_000;
+/// Longest delay of an event while a zone keeps changing.
+const MAX_DELAY: Duration = Duration::from_secs(15);
 
 /// Maximum number of subnets that an event names.
 const MAX_NAMED: usize = 3;
@@ -71,8 +73,8 @@ impl ZoneChanges {
             .filter_map(|changed| Some(changed.before.as_ref()?.name.clone()))
             .collect();
         self.zones.retain(|&id, changed| {
-            let is_over = now.saturating_sub(changed.last) >= QUIET_TIME
-                || now.saturating_sub(changed.began) >= MAX_DELAY;
+            let is_over =
+                now.since(changed.last) >= QUIET_TIME || now.since(changed.began) >= MAX_DELAY;
             let name = contents.zone_of(id).map(|(_, name)| name);
             let before = changed.before.as_ref().map(|zone| zone.name.as_str());
             if !is_over || name.or(before).is_some_and(&is_contested) {

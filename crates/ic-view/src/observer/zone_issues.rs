@@ -1,7 +1,7 @@
 //! The findings about zones that are not connected.
 
 use super::connections::Shortage;
-use super::presence::{MAX_INTERRUPTION, ZonePresence};
+use super::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
 use super::wording;
 use super::zone_list::{ZoneList, row_id};
 use crate::clients::Side;
@@ -35,9 +35,9 @@ pub fn not_connected(
     let Connection::Gone { since } = zone.connection else {
         return None;
     };
-    let mut issue = match presence.northbound_lost {
-        Some(_) => without_northbound(zone),
-        None => gone(&age(now, since), zone, presence, is_northbound_only),
+    let mut issue = match presence.northbound {
+        Northbound::Lost(_) => without_northbound(zone),
+        _ => gone(&age(now, since), zone, presence, is_northbound_only),
     };
     issue.grace = MAX_INTERRUPTION;
     issue.since = Some(since);

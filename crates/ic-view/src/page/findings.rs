@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use super::elements::{age, name, text, visible};
 use super::marks::{self, MAX_LISTED};
 use super::overlap;
-use crate::format;
 use crate::view::{Finding, Severity, View};
+use crate::{format, kube_ovn};
 
 /// Returns the list. Nothing without findings.
 pub fn findings(view: &View) -> Markup {
@@ -20,6 +20,7 @@ pub fn findings(view: &View) -> Markup {
                         (item(view, finding, index == 0))
                     }
                 }
+                @if let Some(note) = kube_ovn::note(&view.findings) { p.soft { (note) } }
                 @if left_out > 0 {
                     p.soft { (format::count(left_out as u64)) " more: " code { "ovn-ic-db doctor" } }
                 }

@@ -7,8 +7,8 @@ use super::style::{BOLD, DIM};
 use super::trace::write_checks;
 use super::wrap::{write_item, write_paragraph};
 use crate::format::counted;
-use crate::unseen;
 use crate::view::{Finding, Severity, View};
+use crate::{kube_ovn, unseen};
 
 /// The sentence before the commands that show what the rows cannot.
 const UNSEEN: &str = "These databases do not show a zone's options and filters, a firewall, a host that is down, or the \
@@ -30,6 +30,9 @@ pub fn doctor(view: &View) -> String {
         write_paragraph(&mut out, hint, DIM);
     }
     write_pending(&mut out, &Vec::from_iter(&view.pending), view.time, true);
+    if let Some(note) = kube_ovn::note(view.findings.iter().chain(&view.pending)) {
+        write_paragraph(&mut out, note, DIM);
+    }
     write_acceptances(&mut out, view, view.accepted.iter());
     if !view.accepted.is_empty() {
         let hint = "To take an acceptance back: ovn-ic-db doctor revoke KEY";

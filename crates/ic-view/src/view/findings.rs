@@ -135,6 +135,12 @@ pub enum FindingKind {
     HostFailing,
     /// A transit switch was deleted, and zones have lost their ports on it.
     SwitchDeleted,
+    /// The last transit switch was deleted.
+    NoSwitch,
+    /// A zone has withdrawn a subnet right after an overlap began.
+    SubnetWithdrawn,
+    /// A zone is removed and registered again and again.
+    RegistrationLoop,
     /// A zone has no gateway.
     NoGateway,
     /// A zone has no port on any transit switch.
@@ -220,7 +226,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 50] = [
+    pub const ALL: [FindingKind; 53] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -236,6 +242,9 @@ impl FindingKind {
         FindingKind::LockOwnerStalls,
         FindingKind::HostFailing,
         FindingKind::SwitchDeleted,
+        FindingKind::NoSwitch,
+        FindingKind::SubnetWithdrawn,
+        FindingKind::RegistrationLoop,
         FindingKind::NoGateway,
         FindingKind::NoPort,
         FindingKind::NoSubnet,

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Command;
+use crate::kube_ovn;
 use crate::text::{Text, text};
 
 /// What manages a zone or a transit switch, as far as the rows show it.
@@ -55,12 +56,24 @@ impl Platform {
         kube_ovn.chain(other).collect()
     }
 
+    /// Returns the command that `line` makes for each way to call `ovn-nbctl` that fits.
+    pub fn nbctl(self, at: &str, line: impl Fn(&str) -> String) -> Vec<Command> {
+        let command = |nbctl| [Command::new(at, line(nbctl))];
+        self.commands(command(kube_ovn::NBCTL), command("ovn-nbctl"))
+    }
+
+    /// Returns the commands that run a line beside a zone's `ovn-ic`.
+    pub fn beside_ovn_ic(self, at: &str, line: &str) -> Vec<Command> {
+        self.commands(
+            [kube_ovn::in_controller(at, line)],
+            [Command::new(at, line)],
+        )
+    }
+
     /// Returns the commands that show the end of the log of a zone's `ovn-ic`. In Kube-OVN it runs as a daemon, so
     /// `kubectl logs` lacks it.
     pub fn ovn_ic_log(self, zone: &str) -> Vec<Command> {
-        let tail = "tail /var/log/ovn/ovn-ic.log";
-        let in_pod = format!("kubectl -n kube-system exec deploy/ovn-ic-controller -- {tail}");
-        self.commands([Command::new(zone, in_pod)], [Command::new(zone, tail)])
+        self.beside_ovn_ic(zone, "tail /var/log/ovn/ovn-ic.log")
     }
 }
 

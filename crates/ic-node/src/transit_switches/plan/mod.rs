@@ -8,12 +8,15 @@ use std::collections::BTreeMap;
 
 use ic_schemas::IcDatabase;
 use ovsdb::json::write;
+use uuid::Uuid;
 
 /// Mark of generated switches in `external_ids`. Only marked switches are deleted, and Kube-OVN controllers since
 /// v1.15.3 ignore all others.
 const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
 /// Key in `external_ids` of the subnet for the routers at a switch.
 const SUBNET: &str = "subnet";
+/// Namespace of the UUIDs that are derived from the names of switches. It must never change.
+const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
 /// Maximum of `TS_NUM`. The last IPv4 subnet is 169.254.255.0/24.
 pub const MAX_SWITCHES: u32 = 156;
 
@@ -116,14 +119,21 @@ impl SwitchPlan {
         format!("[\"{database}\",{}]", self.operations.join(","))
     }
 
-    fn add(&mut self, name: &str, subnet: &str) {
+    fn add(&mut self, name: &str, subnet: &str, present: &[TransitSwitch]) {
+        // Kube-OVN rebuilds its zone if the switches come in another order, and that follows their UUIDs. So a server that
+        // has lost its files makes the same ones. A switch that was renamed may have the UUID still.
+        let uuid = Uuid::new_v5(&UUID_NAMESPACE, name.as_bytes()).to_string();
+        let uuid = match present.iter().any(|switch| switch.uuid == uuid) {
+            true => String::new(),
+            false => format!(r#""uuid":"{uuid}","#),
+        };
         let name = quoted(name);
         self.operations.push(format!(
             r#"{{"op":"wait","table":"Transit_Switch","timeout":0,"where":[["name","==",{name}]],"columns":["name"],"until":"==","rows":[]}}"#
         ));
         let ids = map([(SUBNET, subnet), VENDOR]);
         self.operations.push(format!(
-            r#"{{"op":"insert","table":"Transit_Switch","row":{{"name":{name},"external_ids":{ids}}}}}"#
+            r#"{{"op":"insert","table":"Transit_Switch",{uuid}"row":{{"name":{name},"external_ids":{ids}}}}}"#
         ));
         self.log_lines
             .push(format!("created transit switch {name}, subnet {subnet}"));
@@ -214,7 +224,7 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
             subnet,
             explicit,
         } => match of_name(name) {
-            None => plan.add(name, subnet),
+            None => plan.add(name, subnet, present),
             Some(switch) if *explicit && switch.external_ids.get(SUBNET) != Some(subnet) => {
                 plan.set_subnet(switch, subnet);
             }
@@ -225,7 +235,7 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
                 let name = numbered_name(i);
                 let subnet = families.subnet(i);
                 match of_name(&name) {
-                    None => plan.add(&name, &subnet),
+                    None => plan.add(&name, &subnet, present),
                     // An existing subnet may have been chosen by an administrator, so only a missing one is set.
                     Some(switch)
                         if switch.has_vendor_mark()

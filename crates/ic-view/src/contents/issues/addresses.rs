@@ -108,7 +108,7 @@ fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses)
             .values()
             .filter(|(port, _)| port.zone == zone.id)
             .peekable();
-        let rejoin = ports.peek().map(|_| mend::rejoin(zone));
+        let rejoin = ports.peek().map(|_| crate::kube_ovn::rejoin(&zone.name));
         for (port, clashes) in ports.take(MAX_MENDED) {
             let networks = port.addresses.networks.iter();
             let networks = networks.filter(|it| clashes.contains(&Clash::Address(it.addr())));
@@ -116,10 +116,13 @@ fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses)
                 .filter_map(|it| free.draw(&port.switch, it.trunc()))
                 .collect();
             if !new.is_empty() {
-                plain.push(mend::set_addresses(zone, port, &new));
+                plain.push(zone.command(mend::set_addresses("ovn-nbctl", port, &new)));
             }
             if clashes.iter().any(|clash| matches!(clash, Clash::Mac(_))) {
-                let (name, mac) = (mend::router_port(port), mend::mac_for(&port.name));
+                let (name, mac) = (
+                    mend::router_port("ovn-nbctl", port),
+                    mend::mac_for(&port.name),
+                );
                 let line = format!("ovn-nbctl set Logical_Router_Port {name} 'mac=\"{mac}\"'");
                 plain.push(zone.command(line));
             }

@@ -1,6 +1,7 @@
 //! Ports that no tunnel leads to.
 
 use std::collections::HashSet;
+use std::time::Duration;
 
 use ovsdb_util::text::shell_word;
 
@@ -11,12 +12,13 @@ use crate::contents::Contents;
 use crate::contents::paths::{GatewayFault, TransitPort};
 use crate::finding::Issue;
 use crate::input::RowId;
+use crate::kube_ovn;
 use crate::text::text;
-use crate::view::{FindingKind, Severity};
+use crate::view::{Command, FindingKind, Platform, Severity};
 
-/// How long a port may be bound to a chassis that is no gateway, in milliseconds. Its `ovn-ic` has seen the chassis
+/// How long a port may be bound to a chassis that is no gateway. Its `ovn-ic` has seen the chassis
 /// already, so only the mark can still be on its way.
-const UNKNOWN_GATEWAY_GRACE: u64 = 20_000;
+const UNKNOWN_GATEWAY_GRACE: Duration = Duration::from_secs(20);
 
 /// The highest priority of a gateway chassis, so that it wins against the chassis that is no gateway.
 const TOP_PRIORITY: u16 = 32767;
@@ -33,23 +35,29 @@ pub fn ports_without_gateway(contents: &Contents) -> Vec<Issue> {
         let gateway = gateway.filter_map(|id| contents.gateway(*id)).min()?;
         let zone = NamedZone::new(contents, *id);
         let mut issue = issue(&zone, first, &gateway.host);
-        let bind = ports
-            .iter()
-            .filter(|port| port.is_routed)
-            .take(MAX_MENDED)
-            .map(|port| {
-                let (port, chassis) = (mend::router_port(port), shell_word(&gateway.chassis));
-                zone.command(format!(
-                    "ovn-nbctl lrp-set-gateway-chassis {port} {chassis} {TOP_PRIORITY}"
-                ))
-            });
-        issue.commands = zone.platform.commands(
-            [zone.edit_config("gw-nodes; if it is named, turn enable-ic off and on")],
-            bind,
-        );
+        let routed = ports.iter().filter(|port| port.is_routed).take(MAX_MENDED);
+        let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
+        issue.commands = routed.flat_map(bind).collect();
         Some(issue)
     });
     issues.collect()
+}
+
+/// Returns the commands that bind a port to a chassis. If the router's port has an HA chassis group, as with Incus,
+/// `ovn-northd` ignores its gateway chassis.
+fn bind(zone: &NamedZone, port: &TransitPort, chassis: &str) -> Vec<Command> {
+    let chassis = format!("{} {TOP_PRIORITY}", shell_word(chassis));
+    zone.nbctl(|nbctl| {
+        let port = mend::router_port(nbctl, port);
+        let group = format!("\"$({nbctl} get Logical_Router_Port {port} ha_chassis_group)\"");
+        let to_group = format!("{nbctl} ha-chassis-group-add-chassis {group} {chassis}");
+        let to_port = format!("{nbctl} lrp-set-gateway-chassis {port} {chassis}");
+        match zone.platform {
+            Platform::Incus => to_group,
+            _ if nbctl == kube_ovn::NBCTL => to_port,
+            _ => format!("{to_group} 2>/dev/null || {to_port}"),
+        }
+    })
 }
 
 /// Returns the ports of a zone that need a gateway and have none.
@@ -92,15 +100,9 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
         ),
         None => ("unbound", text!("{}no gateway", what)),
     };
-    let remedy = zone.platform.remedy(
-        text!(
-            "Name a node of {:name} in `gw-nodes`, in its ConfigMap `ovn-ic-config`.",
-            zone.name
-        ),
-        text!(
-            "Bind the port to its gateway {:name}, and see whether `ovn-controller` runs there.",
-            gateway
-        ),
+    let remedy = text!(
+        "Bind the port to its gateway {:name}, and see whether `ovn-controller` runs there.",
+        gateway
     );
     let mut issue = zone.issue(
         FindingKind::NoGateway,

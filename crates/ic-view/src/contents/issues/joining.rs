@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 
 use super::mend::{self, FreeAddresses};
@@ -12,8 +13,9 @@ use super::{MISSING_GRACE, list};
 use crate::contents::Contents;
 use crate::contents::paths::{OneWay, TransitPort};
 use crate::finding::Issue;
+use crate::kube_ovn;
 use crate::text::{Span, Text, text};
-use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity};
+use crate::view::{Command, FindingKind, Platform, Severity};
 
 /// Returns an issue for each zone that has a gateway, but no port.
 pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
@@ -110,7 +112,7 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
         issue.commands = match zone.platform {
             Platform::Incus => vec![zone.command("incus network integration list")],
             platform => platform.commands(
-                mend::rejoin(zone),
+                kube_ovn::rejoin(&zone.name),
                 connect_commands(contents, zone, switch, free),
             ),
         };
@@ -142,10 +144,9 @@ fn commands(
             vec![zone.command("incus network peer create NETWORK PEER INTEGRATION --type=remote")]
         }
         (_, Some(switch)) => connect_commands(contents, zone, switch, free),
-        (_, None) => vec![Command::new("", format!("{IC_NBCTL} ts-add ts"))],
+        (_, None) => vec![mend::create_switch("ts", "", false)],
     };
-    let log = zone.command("kubectl -n kube-system logs deployment/ovn-ic-controller");
-    zone.platform.commands([log], other)
+    zone.platform.commands([kube_ovn::log(&zone.name)], other)
 }
 
 /// Returns the commands that connect the router of a zone to a switch. Empty if the rows lack a value.
@@ -174,11 +175,11 @@ fn connect_commands(
     };
     let former = contents.topology.routed(zone.id).filter(is_in_the_way);
     let removals = former.take(mend::MAX_MENDED).map(|port| {
-        let (lrp, lsp) = (mend::router_port(port), shell_word(&port.name));
+        let (lrp, lsp) = (mend::router_port("ovn-nbctl", port), shell_word(&port.name));
         format!("ovn-nbctl lrp-del {lrp} -- lsp-del {lsp}")
     });
     let removals: Vec<String> = removals.collect();
-    let addresses = networks.into_iter().filter_map(|it| free.draw(switch, it));
+    let addresses = networks.iter().filter_map(|it| free.draw(switch, *it));
     let addresses: Vec<String> = addresses.map(|it| it.to_string()).collect();
     let gateways = contents
         .zones
@@ -186,24 +187,54 @@ fn connect_commands(
         .into_iter()
         .flat_map(|it| &it.gateways);
     let gateway = gateways.filter_map(|id| contents.gateway(*id)).min();
-    let Some(gateway) = gateway.filter(|_| !addresses.is_empty()) else {
+    let Some((gateway, network)) = gateway
+        .filter(|_| !addresses.is_empty())
+        .zip(networks.first())
+    else {
         return Vec::new();
     };
-    let router = mend::router(contents.topology.routed(zone.id).next().map(AsRef::as_ref));
+    let port = contents.topology.routed(zone.id).next();
+    let router = mend::router("ovn-nbctl", port.map(AsRef::as_ref));
     let name = format!("{switch}-{}", zone.name);
     let [lrp, lsp] = ["lrp", "lsp"].map(|kind| shell_word(format!("{kind}-{name}")));
     let (mac, addresses) = (mend::mac_for(&name), addresses.join(" "));
     let (switch, chassis) = (shell_word(switch), shell_word(&gateway.chassis));
+    // The router may still have its port, which the rows do not show. A second one in that network would cut it off.
+    let (show, has_network) = (
+        format!("ovn-nbctl show {router}"),
+        networks_pattern(*network),
+    );
+    let find = format!("{show} | awk '$1 == \"port\" {{ p = $2 }} /{has_network}/ {{ print p }}'");
     let lines = [
-        format!("ovn-nbctl lrp-add {router} {lrp} {mac} {addresses}"),
-        format!("ovn-nbctl lrp-set-gateway-chassis {lrp} {chassis}"),
-        format!("ovn-nbctl lsp-add {switch} {lsp} -- lsp-set-type {lsp} router"),
         format!(
-            "ovn-nbctl lsp-set-addresses {lsp} router -- lsp-set-options {lsp} router-port={lrp}"
+            "{show} | grep '{has_network}' || ovn-nbctl lrp-add {router} {lrp} {mac} {addresses} \
+             -- lrp-set-gateway-chassis {lrp} {chassis}"
+        ),
+        format!(
+            "ovn-nbctl lsp-add {switch} {lsp} -- set Logical_Switch_Port {lsp} type=router addresses=router \
+             options:router-port=\"$({find})\""
         ),
     ];
     let lines = removals.into_iter().chain(lines);
     lines.map(|line| zone.command(line)).collect()
+}
+
+/// Returns a regular expression for the line of `ovn-nbctl show` that has an address of a network. It compares the whole
+/// octets or groups of the prefix, and the length.
+fn networks_pattern(network: IpNet) -> String {
+    let (address, length) = (network.network().to_string(), network.prefix_len());
+    let start = match network {
+        IpNet::V4(_) => {
+            let octets = address.split('.').take(usize::from(length / 8));
+            octets.flat_map(|octet| [octet, "[.]"]).collect()
+        }
+        IpNet::V6(_) => address
+            .split_inclusive(':')
+            .take(usize::from(length / 16))
+            .take_while(|it| *it != ":")
+            .collect::<String>(),
+    };
+    format!("networks.*\"{start}[^\"]*\\/{length}\"")
 }
 
 /// Returns an issue for each spoke that its hub leads other spokes to, but not back.
@@ -243,11 +274,14 @@ pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
             .filter(|it| it.zone == other.id);
         let lines = routes.filter_map(|route| {
             let port = topology.routed_on(hub.id, &route.entrance.switch).first()?;
-            let (router, hop) = (mend::router(Some(port)), route.entrance.next_hop.ip()?);
+            let (router, hop) = (
+                mend::router("ovn-nbctl", Some(port)),
+                route.entrance.next_hop.ip()?,
+            );
             Some(format!("ovn-nbctl lr-route-add {router} {subnet} {hop}"))
         });
         let plain = lines.min().map(|line| hub.command(line));
-        let kube_ovn = hub.command(mend::EDIT_ROUTES);
+        let kube_ovn = hub.command(kube_ovn::SHOW_ROUTES);
         issue.commands = hub.platform.commands([kube_ovn], plain);
         issue.subjects.extend([other.subject(), hub.subject()]);
         issue.grace = MISSING_GRACE;

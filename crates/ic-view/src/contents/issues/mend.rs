@@ -6,33 +6,30 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 
-use super::named_zones::NamedZone;
 use crate::contents::paths::{Clash, Topology, TransitPort};
+use crate::finding::column_argument;
 use crate::text::{Text, text};
-use crate::view::Command;
+use crate::view::{Command, IC_NBCTL};
 
 /// Maximum number of zones or ports that an issue has commands for.
 pub const MAX_MENDED: usize = 8;
 
-/// The command that edits the static routes of Kube-OVN's default VPC.
-pub const EDIT_ROUTES: &str = "kubectl edit vpc ovn-cluster  # staticRoutes";
-
 /// Returns shell text for the name of the router's port behind a port. Only the zone's own database has it.
-pub fn router_port(port: &TransitPort) -> String {
+pub fn router_port(nbctl: &str, port: &TransitPort) -> String {
     let name = shell_word(&port.name);
-    format!("\"$(ovn-nbctl get Logical_Switch_Port {name} options:router-port | xargs)\"")
+    format!("\"$({nbctl} get Logical_Switch_Port {name} options:router-port | xargs)\"")
 }
 
 /// Returns shell text for the router behind a port. Without one, it works in a zone that has a single router.
-pub fn router(port: Option<&TransitPort>) -> String {
+pub fn router(nbctl: &str, port: Option<&TransitPort>) -> String {
     match port.filter(|port| !port.router.is_empty()) {
         Some(port) => shell_word(&port.router),
-        None => "$(ovn-nbctl --bare --columns=_uuid list Logical_Router)".to_owned(),
+        None => format!("$({nbctl} --bare --columns=_uuid list Logical_Router)"),
     }
 }
 
 /// Returns the command that gives a port these addresses, in the place of those of the same families.
-pub fn set_addresses(zone: &NamedZone, port: &TransitPort, addresses: &[IpNet]) -> Command {
+pub fn set_addresses(nbctl: &str, port: &TransitPort, addresses: &[IpNet]) -> String {
     let is_replaced = |old: &IpNet| {
         let mut new = addresses.iter();
         new.any(|new| new.addr().is_ipv6() == old.addr().is_ipv6())
@@ -40,10 +37,29 @@ pub fn set_addresses(zone: &NamedZone, port: &TransitPort, addresses: &[IpNet]) 
     let kept = port.addresses.networks.iter().filter(|it| !is_replaced(it));
     let all: Vec<String> = addresses.iter().chain(kept).map(quoted).collect();
     let networks = shell_word(format!("networks={}", all.join(",")));
-    let port = router_port(port);
-    zone.command(format!(
-        "ovn-nbctl set Logical_Router_Port {port} {networks}"
-    ))
+    let port = router_port(nbctl, port);
+    format!("{nbctl} set Logical_Router_Port {port} {networks}")
+}
+
+/// Returns the command that sets the networks from which Kube-OVN draws the addresses of new ports.
+pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
+    let subnets = Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",");
+    let column = column_argument("external_ids:subnet", &subnets);
+    let name = shell_word(switch);
+    Command::new("", format!("{IC_NBCTL} set Transit_Switch {name} {column}"))
+}
+
+/// Returns the command that makes a switch. Kube-OVN ignores one without its mark, and cannot join one without subnets.
+pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
+    let name = shell_word(name);
+    let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
+    let subnets = (!subnets.is_empty()).then(|| column_argument("external_ids:subnet", subnets));
+    let mark = is_marked.then(|| "external_ids:vendor=kube-ovn".to_owned());
+    let columns = Vec::from_iter(subnets.into_iter().chain(mark)).join(" ");
+    if !columns.is_empty() {
+        line += &format!(" -- set Transit_Switch {name} {columns}");
+    }
+    Command::new("", line)
 }
 
 /// Returns an address as a member of a set for `ovn-nbctl`, which takes a colon for a separator.
@@ -61,11 +77,6 @@ pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
         who,
         purpose.into()
     )
-}
-
-/// Returns the commands for [`rejoin_remedy`].
-pub fn rejoin(zone: &NamedZone) -> [Command; 2] {
-    ["enable-ic: \"false\"", "enable-ic: \"true\""].map(|setting| zone.edit_config(setting))
 }
 
 /// Addresses that no port has. None is drawn twice, so the remedies of all issues can be followed at once.

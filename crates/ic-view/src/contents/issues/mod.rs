@@ -14,7 +14,10 @@ mod switches;
 mod tunnels;
 mod zones;
 
+pub use mend::create_switch;
+
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::time::Duration;
 
 use super::Contents;
 use crate::finding::{Issue, key};
@@ -25,12 +28,12 @@ use crate::view::Subject;
 /// Maximum number of issues of a kind. One more tells how many others there are.
 const MAX_OF_KIND: usize = 100;
 
-/// How long two zones may have the same thing before it counts, in milliseconds. It can move from one to the other.
-const CONFLICT_GRACE: u64 = 10_000;
+/// How long two zones may have the same thing before it counts. It can move from one to the other.
+const CONFLICT_GRACE: Duration = Duration::from_secs(10);
 
-/// How long something may be missing before it counts, in milliseconds. A zone that joins writes its rows one after
+/// How long something may be missing before it counts. A zone that joins writes its rows one after
 /// the other, and Kube-OVN looks at its settings every few seconds.
-const MISSING_GRACE: u64 = 30_000;
+const MISSING_GRACE: Duration = Duration::from_secs(30);
 
 /// Returns the issues that only depend on ports, gateways, switches and the entrances of zones.
 pub fn find_link_issues(contents: &Contents) -> Vec<Issue> {

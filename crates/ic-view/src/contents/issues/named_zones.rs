@@ -45,10 +45,9 @@ impl NamedZone {
         Command::new(&self.name, line)
     }
 
-    /// Returns the command that edits the settings of Kube-OVN's interconnection, with what to look for.
-    pub fn edit_config(&self, setting: impl Display) -> Command {
-        let command = "kubectl -n kube-system edit cm ovn-ic-config";
-        self.command(format!("{command}  # {setting}"))
+    /// See [`Platform::nbctl`].
+    pub fn nbctl(&self, line: impl Fn(&str) -> String) -> Vec<Command> {
+        self.platform.nbctl(&self.name, line)
     }
 
     /// Returns an issue about the zone, whose key begins with `about`.

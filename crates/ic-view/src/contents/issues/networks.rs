@@ -32,8 +32,7 @@ pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issu
             issue.severity = Severity::Warning;
             issue.effect = "Traffic takes another transit switch, so this one is no spare.".into();
         }
-        let plain = commands(zone, strays, free);
-        issue.commands = zone.platform.commands(mend::rejoin(zone), plain);
+        issue.commands = commands(zone, strays, free);
         issue.subjects = strays
             .iter()
             .map(|stray| Subject::Port {
@@ -98,18 +97,13 @@ fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
         ),
     };
     let has_address = port.addresses.ips().next().is_some();
-    let plain = match has_address {
+    let remedy = match has_address {
         true => text!("Give its router port an address in {:address}.", network),
         false => text!(
             "See whether its router is enabled, and has the port that `options:router-port` \
              names."
         ),
     };
-    let kube_ovn = mend::rejoin_remedy(
-        text!("{:name}", zone.name),
-        "with an address in the switch's subnet",
-    );
-    let remedy = zone.platform.remedy(kube_ovn, plain);
     let mut issue = zone.issue(
         FindingKind::NoPath,
         Severity::Critical,
@@ -149,19 +143,22 @@ fn commands(zone: &NamedZone, strays: &[&Stray], free: &mut FreeAddresses) -> Ve
             own.or_else(|| free.draw(&port.switch, *network))
         });
         let addresses: Vec<IpNet> = addresses.collect();
-        (!addresses.is_empty()).then(|| vec![mend::set_addresses(zone, port, &addresses)])
+        (!addresses.is_empty()).then(|| zone.nbctl(|it| mend::set_addresses(it, port, &addresses)))
     });
     commands.flatten().collect()
 }
 
 /// Returns the commands for a port without an address: its router is disabled, or lacks the port that it names.
 fn attach_commands(zone: &NamedZone, port: &TransitPort) -> Vec<Command> {
-    let (name, router) = (shell_word(&port.name), mend::router(Some(port)));
-    let lines = [
-        format!("ovn-nbctl lsp-get-options {name}"),
-        format!("ovn-nbctl lrp-list {router}"),
-        format!("ovn-nbctl set Logical_Switch_Port {name} options:router-port=ROUTER-PORT"),
-        format!("ovn-nbctl set Logical_Router {router} enabled=true"),
-    ];
-    lines.map(|line| zone.command(line)).into()
+    let commands = |nbctl: &str| {
+        let (name, router) = (shell_word(&port.name), mend::router(nbctl, Some(port)));
+        let lines = [
+            format!("lsp-get-options {name}"),
+            format!("lrp-list {router}"),
+            format!("set Logical_Switch_Port {name} options:router-port=ROUTER-PORT"),
+            format!("set Logical_Router {router} enabled=true"),
+        ];
+        lines.map(|line| zone.command(format!("{nbctl} {line}")))
+    };
+    (zone.platform).commands(commands(crate::kube_ovn::NBCTL), commands("ovn-nbctl"))
 }

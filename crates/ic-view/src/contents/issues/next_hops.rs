@@ -16,7 +16,7 @@ use crate::finding::{Issue, column_argument};
 use crate::hashes::fnv;
 use crate::input::RowId;
 use crate::text::{Span, Text, text};
-use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity};
+use crate::view::{Command, FindingKind, IC_SBCTL, Severity};
 
 /// Returns an issue for each zone with such routes.
 pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
@@ -114,13 +114,7 @@ fn without_ipv6(
         "{:name} has IPv6 subnets, but no IPv6 address on ",
         zone.name
     );
-    let remedy = zone.platform.remedy(
-        text!(
-            "Add an IPv6 network to the `subnet` of the switch. {}",
-            mend::rejoin_remedy("each zone".into(), "with an address in it",)
-        ),
-        "Give the router ports on that switch IPv6 addresses in one network.".into(),
-    );
+    let remedy = text!("Give the router ports on that switch IPv6 addresses in one network.");
     let what = list(what, names, "switches");
     let mut issue = zone.issue(
         FindingKind::UnknownNextHop,
@@ -134,23 +128,15 @@ fn without_ipv6(
         ovn-ic deletes and inserts it without end."
             .into();
     issue.effect = "No zone has a route to these subnets.".into();
-    let (mut kube_ovn, mut plain) = (Vec::new(), Vec::new());
     for switch in switches.iter().take(MAX_MENDED) {
         let declared = contents.switches.networks(switch);
         let used = contents.survey.networks.get(*switch).into_iter().flatten();
         let known = used.clone().chain(&declared).find(|it| it.addr().is_ipv6());
         let network = known.copied().unwrap_or_else(|| private_network(switch));
-        if !declared.contains(&network) {
+        if !declared.contains(&network) && zone.platform.may_be_kube_ovn() {
             let ipv4 = declared.iter().chain(used).find(|it| it.addr().is_ipv4());
-            let all: Vec<String> = ipv4
-                .into_iter()
-                .chain([&network])
-                .map(IpNet::to_string)
-                .collect();
-            let (name, subnet) = (shell_word(switch), all.join(","));
-            let line =
-                format!("{IC_NBCTL} set Transit_Switch {name} 'external_ids:subnet=\"{subnet}\"'");
-            kube_ovn.push(Command::new("", line));
+            let all = Vec::from_iter(ipv4.copied().into_iter().chain([network]));
+            issue.commands.push(mend::set_subnets(switch, &all));
         }
         // If the switch has no IPv6 network yet, the others need an address too.
         let others = contents
@@ -161,10 +147,8 @@ fn without_ipv6(
         let ports = zones.flat_map(|id| contents.topology.routed_on(id, switch));
         let ports = ports.filter(|port| port.networks(true).next().is_none());
         let ports = ports.take(MAX_MENDED);
-        plain.extend(ports.filter_map(|port| added.command(contents, port, network)));
+        (issue.commands).extend(ports.flat_map(|port| added.commands(contents, port, network)));
     }
-    kube_ovn.extend(mend::rejoin(zone));
-    issue.commands = zone.platform.commands(kube_ovn, plain);
     issue.grace = CONFLICT_GRACE;
     issue
 }
@@ -172,23 +156,24 @@ fn without_ipv6(
 /// The commands that add an IPv6 address to ports. The issues of several zones have the same one for a port.
 struct AddedAddresses<'a, 'b> {
     free: &'a mut FreeAddresses<'b>,
-    commands: BTreeMap<RowId, Option<Command>>,
+    commands: BTreeMap<RowId, Option<Vec<Command>>>,
 }
 
 impl AddedAddresses<'_, '_> {
-    fn command(
+    fn commands(
         &mut self,
         contents: &Contents,
         port: &TransitPort,
         network: IpNet,
-    ) -> Option<Command> {
-        let command = self.commands.entry(port.id).or_insert_with(|| {
+    ) -> Vec<Command> {
+        let commands = self.commands.entry(port.id).or_insert_with(|| {
             let address = shell_word(mend::quoted(&self.free.draw(&port.switch, network)?));
-            let name = mend::router_port(port);
-            let line = format!("ovn-nbctl add Logical_Router_Port {name} networks {address}");
-            Some(Command::new(contents.zone_name(port.zone), line))
+            Some(NamedZone::new(contents, port.zone).nbctl(|nbctl| {
+                let name = mend::router_port(nbctl, port);
+                format!("{nbctl} add Logical_Router_Port {name} networks {address}")
+            }))
         });
-        command.clone()
+        commands.clone().unwrap_or_default()
     }
 }
 

@@ -171,11 +171,11 @@ impl<'a> Inner<'a> {
                     .topology
                     .routed_on(changed.id, &route.entrance.switch)
                     .first();
-                let router = mend::router(port.map(AsRef::as_ref));
+                let router = mend::router("ovn-nbctl", port.map(AsRef::as_ref));
                 let remove = changed.command(format!("ovn-nbctl lr-route-del {router} {network}"));
                 changed
                     .platform
-                    .commands([changed.command(mend::EDIT_ROUTES)], [remove])
+                    .commands([changed.command(crate::kube_ovn::SHOW_ROUTES)], [remove])
             }
             None => commands(changed, overlaps),
         };

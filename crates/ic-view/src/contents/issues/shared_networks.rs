@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use ovsdb_util::text::shell_word;
 
 use super::CONFLICT_GRACE;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
@@ -14,7 +13,7 @@ use crate::contents::paths::{Topology, TransitPort};
 use crate::finding::{Issue, key};
 use crate::input::RowId;
 use crate::text::{Text, text};
-use crate::view::{Command, FindingKind, IC_NBCTL, Platform, Severity};
+use crate::view::{Command, FindingKind, Platform, Severity};
 
 /// Maximum number of a switch's zones whose addresses are tried for each port.
 const MAX_TRIED: usize = 64;
@@ -132,22 +131,14 @@ fn commands(
         subnets.retain(|it| it.addr().is_ipv6() != network.addr().is_ipv6());
         subnets.push(network);
         subnets.sort();
-        let subnets: Vec<String> = subnets.iter().map(IpNet::to_string).collect();
-        let (name, subnets) = (shell_word(switch), subnets.join(","));
-        let line =
-            format!("{IC_NBCTL} set Transit_Switch {name} 'external_ids:subnet=\"{subnets}\"'");
-        commands.push(Command::new("", line));
+        commands.push(mend::set_subnets(switch, &subnets));
     }
     for zone in &zones {
-        let ports = topology.routed_on(zone.id, switch).iter().take(MAX_MENDED);
-        let plain = ports.filter_map(|port| {
-            Some(mend::set_addresses(
-                zone,
-                port,
-                &[free.draw(switch, network)?],
-            ))
-        });
-        commands.extend(zone.platform.commands(mend::rejoin(zone), plain));
+        for port in topology.routed_on(zone.id, switch).iter().take(MAX_MENDED) {
+            if let Some(address) = free.draw(switch, network) {
+                commands.extend(zone.nbctl(|it| mend::set_addresses(it, port, &[address])));
+            }
+        }
     }
     commands
 }

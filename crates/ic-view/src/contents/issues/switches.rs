@@ -1,12 +1,12 @@
 //! Transit switches on which the two databases disagree.
 
 use super::MISSING_GRACE;
-use super::mend::MAX_MENDED;
-use super::named_zones::text_key;
+use super::mend::{MAX_MENDED, create_switch};
+use super::named_zones::{NamedZone, text_key};
 use crate::contents::{Contents, uuid};
-use crate::finding::{Issue, column_argument, key, shell_argument};
+use crate::finding::{Issue, column_argument, key};
 use crate::text::{Text, text};
-use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
+use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
 pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
@@ -23,7 +23,7 @@ pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
     }
     if !contents.is_northbound_unknown {
         let missing = switches.without_switch();
-        issues.extend(missing.map(|(name, ports)| without_switch(name, ports)));
+        issues.extend(missing.map(|(name, ports)| without_switch(contents, name, ports)));
     }
     issues.extend(
         switches
@@ -72,7 +72,7 @@ fn router_without_datapath(name: &str) -> Issue {
     issue
 }
 
-fn without_switch(name: &str, ports: usize) -> Issue {
+fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
     if ports == 0 {
         let remedy = text!(
             "See whether the `ovn-ic` of any zone is connected: \
@@ -98,12 +98,25 @@ fn without_switch(name: &str, ports: usize) -> Issue {
     issue.effect = "Zones do not use it any more.".into();
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
-        command(format!("{IC_NBCTL} ts-add {}", shell_argument(name))),
+        creation(contents, name),
         command(format!(
             "{IC_SBCTL} --columns=_uuid find Port_Binding {condition}"
         )),
     ];
     issue
+}
+
+/// Returns the command that makes a switch again, as its remaining ports show it.
+fn creation(contents: &Contents, name: &str) -> Command {
+    let ports = contents.topology.switches.get(name).into_iter();
+    let ports = ports.flat_map(|it| it.routed.values()).flatten();
+    let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
+    let networks = [false, true].into_iter().filter_map(network);
+    let subnets = Vec::from_iter(networks.map(|it| it.trunc().to_string()));
+    // Incus names its ports as Kube-OVN does.
+    let mut zones = ports.clone().map(|it| NamedZone::new(contents, it.zone));
+    let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());
+    create_switch(name, &subnets.join(","), is_marked)
 }
 
 fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {

@@ -161,10 +161,8 @@ pub fn tunnel_mismatches(contents: &Contents) -> Vec<Issue> {
                 format!("ovs-vsctl set Open_vSwitch . external_ids:{setting}"),
             )
         });
-        let kube_ovn = match mismatches.values().any(|it| wanted_type(it).is_some()) {
-            true => "kubectl -n kube-system edit ds ovs-ovn  # TUNNEL_TYPE",
-            false => "kubectl -n kube-system edit ds kube-ovn-cni  # --iface",
-        };
+        // A change of these restarts the network of all nodes, which the operator has to plan.
+        let kube_ovn = "kubectl -n kube-system get ds ovs-ovn kube-ovn-cni -o yaml | grep -A1 -e TUNNEL_TYPE -e --iface";
         issue.commands = zone.platform.commands([zone.command(kube_ovn)], plain);
         Some(issue)
     });

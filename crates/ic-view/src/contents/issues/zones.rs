@@ -5,23 +5,27 @@ use std::collections::BTreeSet;
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, zones_key};
-use super::{MISSING_GRACE, list};
+use super::{MISSING_GRACE, create_switch, list};
 use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
+use crate::kube_ovn;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
 const MAX_ALIKE: usize = 10;
 
+/// The subnet that Kube-OVN gives its first switch.
+const DEFAULT_SUBNET: &str = "169.254.100.0/24";
+
 /// Returns an issue for each zone without a gateway.
 pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
     let zones = find(contents, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
-            text!("Name one of its nodes in `gw-nodes`, in its ConfigMap `ovn-ic-config`."),
+            text!("Name one of its nodes in `gw-nodes`, in its ConfigMap `ovn-ic-config`, and restart its controller."),
             text!("Set `ovn-is-interconn=true` on the chassis of its router port."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
@@ -34,16 +38,17 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
         );
         if let [zone] = zones {
             let (switches, subnets) = ports_and_subnets(contents, zone);
-            issue.effect = text!("No zone reaches {:name}", zone.name);
-            issue.effect = text!(
-                "{}{}",
-                issue.effect,
-                match subnets {
-                    0 => ".",
-                    1 => ", though all learn its subnet.",
-                    _ => ", though all learn its subnets.",
-                }
-            );
+            issue.effect = match subnets {
+                0 => text!("No zone reaches {:name}.", zone.name),
+                1 => text!(
+                    "No zone reaches {:name}, though all learn its subnet.",
+                    zone.name
+                ),
+                _ => text!(
+                    "No zone reaches {:name}, though all learn its subnets.",
+                    zone.name
+                ),
+            };
             issue.evidence = match switches.len() {
                 0 => Text::from("It is registered, and has neither a gateway nor a port."),
                 1 => text!(
@@ -74,9 +79,16 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
             None => line.to_owned(),
         };
         let start = zone.command("systemctl start ovn-controller  # there, if it does not run");
-        issue.commands = zone
-            .platform
-            .commands([zone.edit_config("gw-nodes")], [zone.command(line), start]);
+        issue.commands = zone.platform.commands(
+            kube_ovn::correct_gateways(&zone.name),
+            [zone.command(line), start],
+        );
+        if contents.has_no_switch() && zone.platform.may_be_kube_ovn() {
+            issue.remedy = text!(
+                "First create a transit switch: without one, Kube-OVN marks no node as a gateway."
+            );
+            issue.commands = vec![create_switch("ts", DEFAULT_SUBNET, true)];
+        }
         issue
     })
 }
@@ -108,7 +120,7 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
         };
         let remedy = platform(zones).remedy(
             text!("Set `auto-route: \"true\"` in its ConfigMap `ovn-ic-config`."),
-            text!("Set `ic-route-adv=true` there, and see whether a filter excludes its subnets."),
+            text!("Turn on `ic-route-adv` and `ic-route-learn` there, and see whether a filter excludes its subnets."),
         );
         let mut issue = Issue::new(
             FindingKind::NoSubnet,
@@ -117,21 +129,21 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
             text!("{} {} no subnet", names(Text::new(), zones), advertise),
             remedy,
         );
-        issue.effect =
-            format!("No zone learns a route to {it}; routes that were set by hand still work.")
-                .as_str()
-                .into();
+        issue.effect = text!(
+            "No zone learns a route to {}; routes that were set by hand still work.",
+            it
+        );
         issue.evidence = "Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema."
             .into();
         let zone = &zones[0];
         let other = [
-            "set NB_Global . options:ic-route-adv=true",
+            "set NB_Global . options:ic-route-adv=true options:ic-route-learn=true",
             "get NB_Global . options",
         ];
         let other = other.map(|words| zone.command(format!("ovn-nbctl {words}")));
-        issue.commands = zone
-            .platform
-            .commands([zone.edit_config("auto-route: \"true\"")], other);
+        let edit = kube_ovn::edit(&zone.name, "auto-route: \"true\"");
+        let kube_ovn = kube_ovn::while_stopped(&zone.name, [edit]);
+        issue.commands = zone.platform.commands(kube_ovn, other);
         issue
     })
 }
@@ -161,9 +173,7 @@ pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
         let mut issue = zone.issue(FindingKind::NoSubnet, Severity::Warning, "silent-router", what, remedy.into());
         issue.effect = "No zone learns a route to the subnets of that router.".into();
         issue.evidence = "Other zones have routes on that switch, and so has another router of this zone on its own.".into();
-        let lines = [format!("nbctl show {}", shell_word(&port.router)), "nbctl get NB_Global . options".to_owned()];
-        let commands = |tool: &str| lines.clone().map(|line| zone.command(format!("{tool}{line}")));
-        issue.commands = zone.platform.commands(commands("kubectl ko "), commands("ovn-"));
+        issue.commands = zone.nbctl(|nbctl| format!("{nbctl} show {} -- get NB_Global . options", shell_word(&port.router)));
         issue.grace = MISSING_GRACE;
         Some(issue)
     });
@@ -190,12 +200,7 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
         );
         issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
         issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
-        issue.commands = zones[0].platform.commands(
-            [zones[0].command(
-                "kubectl -n kube-system exec deploy/ovn-ic-controller -- ovn-ic --version",
-            )],
-            [zones[0].command("ovn-ic --version")],
-        );
+        issue.commands = (zones[0].platform).beside_ovn_ic(&zones[0].name, "ovn-ic --version");
         issue.commands.extend(add_router(contents, &zones[0]));
         issue
     })
@@ -243,14 +248,10 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
             FindingKind::UnregisteredZone,
             Severity::Warning,
             zones_key("unregistered", std::slice::from_ref(&zone), ""),
-            Text::from(
-                if count == 1 {
-                    "A row belongs to a zone that is not registered".to_owned()
-                } else {
-                    format!("{count} rows belong to a zone that is not registered")
-                }
-                .as_str(),
-            ),
+            match count {
+                1 => text!("A row belongs to a zone that is not registered"),
+                _ => text!("{} rows belong to a zone that is not registered", count),
+            },
             Text::from("Find them with these commands, and remove them."),
         );
         if !rows.routes.is_empty() {

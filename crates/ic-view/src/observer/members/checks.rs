@@ -1,6 +1,7 @@
 //! What is in order, for `doctor`.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Members;
 use super::differences::MAX_CLOCK_DIFFERENCE;
@@ -9,6 +10,7 @@ use super::joining::wait_of;
 use crate::format;
 use crate::input::MemberReport;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::Timestamp;
 
 /// A disk whose syncs take longer is not called in order, in milliseconds. The alert about slow disks has the same limit.
@@ -55,7 +57,8 @@ fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
 
 fn clocks(members: &Members, now: Timestamp) -> Option<String> {
     let difference = members.clock_difference(now)?;
-    (difference < MAX_CLOCK_DIFFERENCE).then(|| format!("Clocks differ by {difference} ms at most"))
+    (Duration::from_millis(difference) < MAX_CLOCK_DIFFERENCE)
+        .then(|| format!("Clocks differ by {difference} ms at most"))
 }
 
 fn syncs(reports: &[&MemberReport]) -> Option<String> {
@@ -99,5 +102,5 @@ fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Opt
 fn certificates(now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
     let end = reports.iter().filter_map(|it| it.certificate_end).min()?;
     let text = "No server's certificate expires within 30 days";
-    (end > now.saturating_add(CERTIFICATE_WARNING)).then(|| text.to_owned())
+    (end > now.plus(CERTIFICATE_WARNING)).then(|| text.to_owned())
 }

@@ -42,7 +42,11 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
             .map(|repair| Command::new(host, repair))
             .collect();
         // With a quorum, the member replaces the file by itself.
-        issue.grace = if has_quorum { RESTART_TIME } else { 0 };
+        issue.grace = if has_quorum {
+            RESTART_TIME
+        } else {
+            std::time::Duration::ZERO
+        };
         Some(issue)
     };
     let databases = members

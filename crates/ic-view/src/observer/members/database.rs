@@ -1,5 +1,7 @@
 //! A database on all its servers.
 
+use std::time::Duration;
+
 use super::{MAX_SILENCE, Members, raft_member};
 use crate::input::{DatabaseReport, RaftReport};
 use crate::view::{Database, Role, Timestamp};
@@ -68,7 +70,7 @@ impl Members {
         }
         let leader = own.leader.as_deref().filter(|&host| {
             let seen = raft_member(own, host).and_then(|member| member.last_message);
-            host != self.own && seen.is_none_or(|age| age <= MAX_SILENCE)
+            host != self.own && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
         });
         (leader, own)
     }
@@ -110,10 +112,10 @@ impl Members {
         }
         let heard = raft_member(seen, host).and_then(|member| member.last_message);
         if seen.role == Role::Leader {
-            return heard.is_some_and(|age| age <= MAX_SILENCE);
+            return heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
         }
         self.fresh(now, host).is_some()
-            || heard.is_some_and(|age| age <= MAX_SILENCE)
+            || heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE)
             || (leader.is_some() && !has_failed)
     }
 }

@@ -1,6 +1,7 @@
 //! What should be equal at all members and is not: versions and clocks.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::Members;
 use super::RESTART_TIME;
@@ -10,11 +11,11 @@ use crate::observer::wording;
 use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity, Subject, Timestamp};
 
-/// Clocks that differ by less are no finding, in milliseconds: a report takes some time to arrive.
-pub const MAX_CLOCK_DIFFERENCE: u64 = 2_000;
+/// Clocks that differ by less are no finding: a report takes some time to arrive.
+pub const MAX_CLOCK_DIFFERENCE: Duration = Duration::from_secs(2);
 
-/// How long members may have different versions during an upgrade, in milliseconds.
-const UPGRADE_TIME: u64 = 600_000;
+/// How long members may have different versions during an upgrade.
+const UPGRADE_TIME: Duration = Duration::from_secs(600);
 
 /// Returns an issue if members run different programs.
 pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
@@ -50,7 +51,7 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
 /// Returns an issue if the clocks of members differ.
 pub fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
     let difference = members.clock_difference(now)?;
-    if difference < MAX_CLOCK_DIFFERENCE {
+    if Duration::from_millis(difference) < MAX_CLOCK_DIFFERENCE {
         return None;
     }
     let what = format!(

@@ -1,5 +1,7 @@
 //! What is wrong with the members of the cluster.
 
+use std::time::Duration;
+
 use super::RESTART_TIME;
 use super::commands::with_path;
 use super::differences::{clocks, versions};
@@ -9,6 +11,7 @@ use crate::format;
 use crate::input::MemberReport;
 use crate::observer::wording;
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
 
 /// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
@@ -20,11 +23,11 @@ const MIN_LAG: u64 = 1_000;
 /// A member with a larger lag is behind, even if it catches up, in log entries.
 const LARGE_LAG: u64 = 100_000;
 
-/// How long before its end a certificate is a finding, in milliseconds.
-pub const CERTIFICATE_WARNING: u64 = 30 * 86_400_000;
+/// How long before its end a certificate is a finding.
+pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
 
-/// How long an election or a restart may take, in milliseconds.
-pub(super) const ELECTION_TIME: u64 = 10_000;
+/// How long an election or a restart may take.
+pub(super) const ELECTION_TIME: Duration = Duration::from_secs(10);
 
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
@@ -71,7 +74,9 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
 impl Members {
     /// Returns whether a member does not take part in its cluster: it does not report, and no leader hears of it.
     pub fn is_gone(&self, now: Timestamp, member: &Member) -> bool {
-        let is_heard = member.last_message.is_some_and(|age| age <= MAX_SILENCE);
+        let is_heard = member
+            .last_message
+            .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
         let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
         self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
     }
@@ -334,7 +339,7 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let report = members.fresh(now, host)?;
     let end = report.certificate_end?;
     let now = members.step.apply(now);
-    if end > now.saturating_add(CERTIFICATE_WARNING) {
+    if end > now.plus(CERTIFICATE_WARNING) {
         return None;
     }
     let what = text!("The certificate of member {:address}", host);
@@ -353,7 +358,7 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
     let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
     issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
     issue.details = vec![end.to_string()];
-    let since = end.saturating_sub(CERTIFICATE_WARNING).min(now);
+    let since = end.minus(CERTIFICATE_WARNING).min(now);
     issue.since = Some(members.step.reversed().apply(since));
     Some(issue)
 }

@@ -6,6 +6,7 @@ use crate::finding::{Issue, shell_argument};
 use crate::format::sentence_list;
 use crate::input::{JoinWait, MemberReport};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Severity, Timestamp};
 
 /// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
@@ -27,7 +28,7 @@ impl Members {
     /// Returns why another node has not joined, if it has reported that recently.
     pub(super) fn wait_of_node(&self, now: Timestamp, host: &str) -> Option<&JoinWait> {
         let (reported, wait) = self.joining.get(host)?;
-        (now.saturating_sub(*reported) <= MAX_REPORT_AGE).then_some(wait)
+        (now.since(*reported) <= MAX_REPORT_AGE).then_some(wait)
     }
 
     /// Returns whether a node answers clients, and should be listening for members, too.

@@ -13,32 +13,34 @@ pub mod schemas;
 mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use super::wording;
 use crate::clock_step::ClockStep;
 use crate::contents::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, JoinWait, MemberReport, RaftMember, RaftReport};
+use crate::time::Time;
 use crate::view::{Database, Member, Role, Timestamp};
 
 pub use checks::checks;
 pub use issues::issues;
 
-/// How long a member may be away for a restart, in milliseconds.
-const RESTART_TIME: u64 = 30_000;
+/// How long a member may be away for a restart.
+const RESTART_TIME: Duration = Duration::from_secs(30);
 
-/// A report that is older says nothing any more, in milliseconds. Members report every 2 s.
-pub const MAX_REPORT_AGE: u64 = 15_000;
+/// A report that is older says nothing any more. Members report every 2 s.
+pub const MAX_REPORT_AGE: Duration = Duration::from_secs(15);
 
-/// A member that the leader has not heard of for longer is not connected, in milliseconds. Elections start after 1 to 5 s
+/// A member that the leader has not heard of for longer is not connected. Elections start after 1 to 5 s
 /// of silence.
-const MAX_SILENCE: u64 = 10_000;
+const MAX_SILENCE: Duration = Duration::from_secs(10);
 
 /// Maximum number of servers that are kept.
 const MAX_MEMBERS: usize = 100;
 
-/// Time between two values of a member's lag, in milliseconds.
-const LAG_INTERVAL: u64 = 10_000;
+/// Time between two values of a member's lag.
+const LAG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Number of values of a member's lag: half a minute.
 const MAX_LAGS: usize = 4;
@@ -125,7 +127,7 @@ impl Members {
     pub fn tick(&mut self, now: Timestamp) {
         let members: BTreeSet<String> = self.raft_hosts();
         let is_clustered = !members.is_empty();
-        (self.joining).retain(|_, (reported, _)| now.saturating_sub(*reported) <= MAX_REPORT_AGE);
+        (self.joining).retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())
@@ -138,7 +140,7 @@ impl Members {
             let last = server.lags.back().map_or(0, |&(time, _)| time);
             match lag {
                 None => server.lags.clear(),
-                Some(lag) if now.saturating_sub(last) >= LAG_INTERVAL => {
+                Some(lag) if now.since(last) >= LAG_INTERVAL => {
                     server.lags.push_back((now, lag));
                     if server.lags.len() > MAX_LAGS {
                         server.lags.pop_front();
@@ -185,7 +187,7 @@ impl Members {
     /// Returns the report of a server, if it is not too old.
     fn fresh(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
         let server = self.servers.get(host)?;
-        let is_fresh = host == self.own || now.saturating_sub(server.reported) <= MAX_REPORT_AGE;
+        let is_fresh = host == self.own || now.since(server.reported) <= MAX_REPORT_AGE;
         server.report.as_ref().filter(|_| is_fresh)
     }
 
@@ -330,7 +332,8 @@ impl Members {
 
 impl RaftMember {
     fn is_heard(&self) -> bool {
-        self.last_message.is_some_and(|age| age <= MAX_SILENCE)
+        self.last_message
+            .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE)
     }
 }
 

@@ -4,19 +4,21 @@
 //! leader's. So a member has stalled if it lacks an entry, and neither its log nor a transfer to it makes progress.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::issues::{issue, what_is_left, with_margin};
 use super::{Members, raft_member, raft_of};
 use crate::finding::Issue;
 use crate::input::{MemberReport, RaftMember, RaftReport};
 use crate::text::{Text, text};
+use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Timestamp};
 
-/// Time without progress after which a member has stalled, in milliseconds.
-const STALL_TIME: u64 = 10_000;
+/// Time without progress after which a member has stalled.
+const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// The same if neither the member nor its leader reports transfers: a large entry may be on a slow link.
-const UNOBSERVED_STALL_TIME: u64 = 60_000;
+const UNOBSERVED_STALL_TIME: Duration = Duration::from_secs(60);
 
 /// The members that lack entries, by the name of the database and their host.
 pub(super) type Backlogs = BTreeMap<(String, String), Backlog>;
@@ -105,7 +107,7 @@ impl Members {
         Some(Backlog {
             index,
             since,
-            has_stalled: time.saturating_sub(since) >= limit,
+            has_stalled: time.since(since) >= limit,
         })
     }
 }

@@ -137,9 +137,9 @@ fn sessions_of_a_member_end_with_its_reports() {
         ..MemberReport::default()
     };
     peers.report(0, &mut report);
-    peers.expire(members::MAX_REPORT_AGE);
+    peers.expire(0.plus(members::MAX_REPORT_AGE));
     assert_eq!(peers.sightings().count(), 1);
-    peers.expire(members::MAX_REPORT_AGE + 1);
+    peers.expire(1.plus(members::MAX_REPORT_AGE));
     assert_eq!(peers.sightings().count(), 0);
 }
 

@@ -1,0 +1,62 @@
+//! The commands of remedies for Kube-OVN.
+//!
+//! Its controller rebuilds a zone when the ConfigMap changes under it, through the old addresses. One that starts removes
+//! nothing, and it leaves ports that exist as they are, so OVN's own commands mend those.
+
+use std::fmt::Display;
+
+use crate::view::{Command, Finding};
+
+/// `ovn-nbctl` in a zone.
+pub const NBCTL: &str = "kubectl ko nbctl";
+
+/// The command that shows the static routes of the default VPC. The controller removes those that it lacks.
+pub const SHOW_ROUTES: &str = "kubectl get vpc ovn-cluster -o jsonpath={.spec.staticRoutes}";
+
+const KUBECTL: &str = "kubectl -n kube-system";
+const CONTROLLER: &str = "deploy/ovn-ic-controller";
+
+/// Returns the note about older releases, or `None` if no command of these findings names the controller.
+pub fn note<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Option<&'static str> {
+    let mut commands = findings.into_iter().flat_map(|it| &it.commands);
+    commands.any(|it| it.line.contains(CONTROLLER)).then_some(
+        "Before Kube-OVN v1.11.15 and v1.12.5, as in v1.10, ovn-ic-controller is called kube-ovn-controller, \
+         and may have more than one replica.",
+    )
+}
+
+pub fn in_controller(at: &str, line: &str) -> Command {
+    Command::new(at, format!("{KUBECTL} exec {CONTROLLER} -- {line}"))
+}
+
+pub fn log(at: &str) -> Command {
+    Command::new(at, format!("{KUBECTL} logs --tail=20 {CONTROLLER}"))
+}
+
+pub fn restart(at: &str) -> Command {
+    Command::new(at, format!("{KUBECTL} rollout restart {CONTROLLER}"))
+}
+
+/// Returns the command that edits the ConfigMap, with what to look for.
+pub fn edit(at: &str, setting: impl Display) -> Command {
+    Command::new(at, format!("{KUBECTL} edit cm ovn-ic-config  # {setting}"))
+}
+
+/// Returns `commands` between those that stop and start the controller.
+pub fn while_stopped(at: &str, commands: impl IntoIterator<Item = Command>) -> Vec<Command> {
+    let scale = |n: u8| Command::new(at, format!("{KUBECTL} scale {CONTROLLER} --replicas={n}"));
+    let wait = format!("{KUBECTL} wait --for=delete pod -l app=ovn-ic-controller");
+    let stop = [scale(0), Command::new(at, wait)].into_iter();
+    stop.chain(commands).chain([scale(1)]).collect()
+}
+
+/// Returns the commands that make a zone's ports anew. All traffic of the zone stops meanwhile.
+pub fn rejoin(at: &str) -> [Command; 2] {
+    ["false", "true"].map(|value| edit(at, format_args!("enable-ic: \"{value}\"")))
+}
+
+/// Returns the commands that correct the gateways. The controller compares with the last ConfigMap that has worked, so
+/// without the restart it ignores a return to that one.
+pub fn correct_gateways(at: &str) -> [Command; 2] {
+    [edit(at, "gw-nodes"), restart(at)]
+}

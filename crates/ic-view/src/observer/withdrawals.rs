@@ -1,0 +1,227 @@
+//! Subnets that a zone has withdrawn because of an overlap.
+//!
+//! From v1.15.24 on, Kube-OVN puts an own subnet on the deny list within a second of learning a route that overlaps it,
+//! and keeps it there for good. The rows then show neither the overlap nor the subnet, so both are remembered.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ipnet::IpNet;
+
+use super::zone_issues::{self, listed};
+use super::zone_list::ZoneList;
+use crate::clients::{Rival, Withdrawal};
+use crate::contents::Contents;
+use crate::finding::Issue;
+use crate::input::{RowChange, RowId};
+use crate::kube_ovn;
+use crate::text::text;
+use crate::time::Time;
+use crate::view::{Command, FindingKind, Subject, Timestamp, Zone};
+
+/// A subnet that is withdrawn within this time of a new overlap is taken to be withdrawn for it.
+const REACTION_TIME: Duration = Duration::from_secs(10);
+
+/// How long a subnet may be missing, as it is while Kube-OVN rebuilds a zone.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// Maximum number of withdrawals, and of subnets with a new overlap. Further ones are not remembered.
+const MAX_SUBNETS: usize = 1_000;
+
+/// Maximum number of overlapping routes, and of the zone's other subnets, that a withdrawal has.
+const MAX_RIVALS: usize = 8;
+const MAX_KEPT: usize = 64;
+
+/// The withdrawals that still matter.
+#[derive(Debug, Default)]
+pub struct Withdrawals {
+    pub all: Vec<Withdrawal>,
+    /// The routes that have an overlap since a moment ago, by zone and prefix.
+    recent: BTreeMap<(RowId, IpNet), (Timestamp, Vec<Rival>)>,
+}
+
+impl Withdrawals {
+    /// Takes what was kept over a restart, or what the leader knows. A follower that catches up gets the commits of hours
+    /// at once, so its own conclusions do not count.
+    pub fn replace(&mut self, mut all: Vec<Withdrawal>) {
+        all.truncate(MAX_SUBNETS);
+        for withdrawal in &mut all {
+            withdrawal.rivals.truncate(MAX_RIVALS);
+            withdrawal.kept.truncate(MAX_KEPT);
+        }
+        self.all = all;
+    }
+
+    /// Takes changed rows, before `contents` has them. Returns the routes that they add.
+    pub fn before(
+        &mut self,
+        time: Timestamp,
+        contents: &Contents,
+        rows: &[RowChange],
+    ) -> Vec<RowId> {
+        self.recent
+            .retain(|_, (began, _)| time.since(*began) <= REACTION_TIME);
+        for (id, _) in rows
+            .iter()
+            .filter(|(id, row)| row.is_none() && contents.is_subnet(*id))
+        {
+            if let Some((zone, prefix)) = contents.route(*id)
+                && let Some((_, rivals)) = self.recent.get(&(zone, prefix.trunc()))
+                && let Some((_, name)) = contents.zone_of(zone)
+            {
+                let subnet = prefix.trunc();
+                self.all.retain(|it| it.zone != name || it.subnet != subnet);
+                self.all.truncate(MAX_SUBNETS - 1);
+                let kept = contents.prefixes(name, true).into_iter();
+                self.all.push(Withdrawal {
+                    zone: name.to_owned(),
+                    subnet,
+                    rivals: rivals.clone(),
+                    kept: kept.filter(|it| *it != subnet).take(MAX_KEPT).collect(),
+                });
+            }
+        }
+        let new = rows
+            .iter()
+            .filter(|(id, row)| row.is_some() && contents.route(*id).is_none());
+        new.map(|(id, _)| *id).collect()
+    }
+
+    /// Takes the result of [`Withdrawals::before`], when `contents` has the rows.
+    pub fn after(&mut self, time: Timestamp, contents: &Contents, added: &[RowId]) {
+        for (id, new) in added
+            .iter()
+            .filter_map(|id| Some((*id, contents.route(*id)?)))
+        {
+            if self.recent.len() >= MAX_SUBNETS {
+                return;
+            }
+            for old in contents.rivals(id).take(MAX_SUBNETS) {
+                for ((zone, own), (other, prefix), is_newer) in
+                    [(old, new, true), (new, old, false)]
+                {
+                    let (began, rivals) = self.recent.entry((zone, own.trunc())).or_default();
+                    *began = time;
+                    if let Some((_, zone)) = contents.zone_of(other)
+                        && rivals.len() < MAX_RIVALS
+                        && !rivals
+                            .iter()
+                            .any(|it| it.zone == zone && it.prefix == prefix)
+                    {
+                        let zone = zone.to_owned();
+                        rivals.push(Rival {
+                            zone,
+                            prefix,
+                            is_newer,
+                        });
+                    }
+                }
+            }
+        }
+    }
+
+    /// Forgets the withdrawals that have ended, and returns an issue for each zone that has others.
+    pub fn issues(&mut self, contents: &Contents, zones: &ZoneList) -> Vec<Issue> {
+        // A member that has not read the database yet has no zones.
+        if zones.iter().len() > 0 {
+            self.all.retain(|it| !has_ended(it, contents));
+        }
+        let names = Vec::from_iter(self.all.iter().map(|it| it.zone.clone()));
+        zones
+            .named(&names)
+            .map(|zone| self.issue(contents, zone))
+            .collect()
+    }
+
+    fn issue(&self, contents: &Contents, zone: &Zone) -> Issue {
+        let own = Vec::from_iter(self.all.iter().filter(|it| it.zone == zone.name));
+        let rivals = own.iter().flat_map(|it| &it.rivals);
+        let names = |rivals: &mut dyn Iterator<Item = &Rival>| {
+            Vec::from_iter(BTreeSet::from_iter(rivals.map(|it| it.zone.clone())))
+        };
+        let is_advertised = |it: &&Rival| {
+            contents
+                .prefixes(&it.zone, false)
+                .contains(&it.prefix.trunc())
+        };
+        // If both have withdrawn it, the zone that had it first gets it back.
+        let is_claimed = |rival: &&Rival| {
+            let mut all = self.all.iter();
+            !rival.is_newer
+                && all.any(|it| it.zone == rival.zone && it.subnet == rival.prefix.trunc())
+        };
+        let advertising = names(&mut rivals.clone().filter(is_advertised));
+        let blocking = names(
+            &mut rivals
+                .clone()
+                .filter(|it| is_advertised(it) || is_claimed(it)),
+        );
+        let subnets = Vec::from_iter(own.iter().map(|it| it.subnet.to_string()));
+        let zones = |names: &[String]| listed(names, |it| text!("{:name}", it), "and");
+        let what = text!(
+            "{:name} has withdrawn {} after an overlap with {}",
+            zone.name,
+            listed(&subnets, |it| text!("{:address}", it), "and"),
+            zones(&names(&mut rivals.clone()))
+        );
+        let remedy = match &blocking[..] {
+            [] => zone.platform.remedy(
+                text!("Its controller keeps the subnet in `ic-route-blacklist`. Take it out while the controller is stopped."),
+                text!("See whether its deny list has the subnet."),
+            ),
+            others => text!("The overlap would return. First give {:name} or {} another subnet.", zone.name, zones(others)),
+        };
+        let mut issue = zone_issues::issue(
+            FindingKind::SubnetWithdrawn,
+            "withdrawn",
+            zone,
+            what,
+            remedy,
+        );
+        issue.effect = text!(
+            "Other zones do not reach the pods of {:name} in that subnet.",
+            zone.name
+        );
+        issue.evidence = text!(
+            "Its route was deleted within {} s of the overlap's beginning.",
+            REACTION_TIME.as_secs()
+        );
+        let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");
+        issue.commands = match blocking.is_empty() {
+            true => {
+                let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
+                let entries = entries.chain(own.iter().map(|it| it.subnet)).collect();
+                let kube_ovn = kube_ovn::while_stopped(&zone.name, [allow(&zone.name, entries)]);
+                zone.platform
+                    .commands(kube_ovn, [Command::new(&zone.name, show("ovn-nbctl"))])
+            }
+            false => zone.platform.nbctl(&zone.name, show),
+        };
+        issue
+            .subjects
+            .extend(advertising.into_iter().map(Subject::Zone));
+        issue.grace = GRACE;
+        issue
+    }
+}
+
+/// Returns whether the zone is removed, or advertises the subnet or a new one.
+fn has_ended(withdrawal: &Withdrawal, contents: &Contents) -> bool {
+    let Withdrawal {
+        zone, subnet, kept, ..
+    } = withdrawal;
+    // Of a zone with more subnets than are kept, those after the last one are not known.
+    let is_known =
+        |it: &IpNet| kept.contains(it) || (kept.len() == MAX_KEPT && Some(it) > kept.last());
+    let subnets = contents.prefixes(zone, true);
+    contents.zone_id(zone).is_none() || subnets.contains(subnet) || !subnets.iter().all(is_known)
+}
+
+/// Returns the command that takes entries out of Kube-OVN's deny list. The others have to stay: they hide the subnet
+/// `join`, the nodes and private subnets, which would overlap in turn.
+fn allow(zone: &str, entries: BTreeSet<IpNet>) -> Command {
+    let (nbctl, list) = (kube_ovn::NBCTL, "NB_Global . options:ic-route-blacklist");
+    let entries: String = entries.iter().map(|it| format!(" -e {it}")).collect();
+    let rest = format!("{nbctl} get {list} | xargs | tr , '\\n' | grep -vxF{entries} | paste -sd,");
+    Command::new(zone, format!("{nbctl} set {list}=\"\\\"$({rest})\\\"\""))
+}

@@ -1,0 +1,217 @@
+# A model of Kube-OVN's ovn-ic-controller, and of the `kubectl` commands that remedies print. It follows the behaviour of
+# the release lines `master` (v1.15.24 and later) and `1.14`, as far as remedies depend on it, for IPv4.
+#
+# The file `configmap` of a zone's host stands for ovn-ic-config, and `private` lists the subnets that have
+# disableInterConnection. The zone's subnets are the networks of its router's ports to-POD.
+
+# start_kube_ovn LINE: hands a zone to a controller.
+start_kube_ovn() {
+    remember KUBE_OVN="$1"
+    echo 100.64.0.0/16 >private
+    configure enable-ic=true az-name="$(ovn-nbctl get NB_Global . name | xargs)" gw-nodes="$HOST-gw" auto-route=true \
+        ic-db-host="$(tr , '\n' <<<"$NB_REMOTES" | cut -d: -f2 | paste -sd,)"
+    stop ovn-ic
+    start_pod
+    await test -e settled
+}
+
+# configure KEY=VALUE...: changes the ConfigMap.
+configure() {
+    local pair
+    touch configmap
+    for pair; do
+        { grep -v "^${pair%%=*}=" configmap; echo "$pair"; } | sort >configmap~
+        mv configmap~ configmap
+    done
+}
+
+# Waits until a controller that runs has made a whole round with the present ConfigMap.
+await_round() {
+    local round
+    for round in 1 2; do
+        rm -f round
+        ! is_running controller || await test -e round
+    done
+}
+
+start_pod() {
+    setsid bash -c controller </dev/null >>controller.log 2>&1 &
+    echo $! >controller.pid
+}
+
+stop_pod() {
+    is_running controller || return 0
+    kill -KILL -- "-$(<controller.pid)"
+    rm -f controller.pid settled
+    # Its ovn-ic has left the process group, and may not have written its ID yet.
+    pkill -f -- "--pidfile=$HOME/ovn-ic.pid" || true
+    await not pgrep -f -- "--pidfile=$HOME/ovn-ic.pid"
+}
+
+# `edit cm` sets what the comment of the line $TYPED says: `KEY: "VALUE"`, or a KEY whose value is in $EDITED.
+kubectl() {
+    local comment=${TYPED-}
+    comment=${comment##*# }
+    case $* in
+    "ko nbctl "*) ovn-nbctl "${@:3}" ;;
+    *" scale deploy/ovn-ic-controller --replicas=0") stop_pod ;;
+    *" scale deploy/ovn-ic-controller --replicas=1") start_pod ;;
+    *" wait --for=delete pod -l app=ovn-ic-controller") not is_running controller ;;
+    *" rollout restart deploy/ovn-ic-controller") stop_pod && start_pod ;;
+    *" logs --tail=20 deploy/ovn-ic-controller") tail -20 controller.log ;;
+    *" exec deploy/ovn-ic-controller -- "*) "${@:6}" ;;
+    *" edit cm ovn-ic-config")
+        [[ $comment == *:* ]] || comment+=": $EDITED"
+        configure "${comment%%:*}=$(xargs <<<"${comment#*:}")"
+        await_round
+        ;;
+    "get subnet") own_subnets ;;
+    *) echo "the world has no kubectl $*" >&2 && false ;;
+    esac
+}
+
+### The controller
+
+# setting KEY CONFIGMAP
+setting() {
+    sed -n "s/^$1=//p" <<<"$2"
+}
+
+# at_database nb|sb CONFIGMAP ARGUMENTS...
+at_database() {
+    "ovn-ic-$1ctl" --timeout=20 --db="$(remotes "$1" "$2")" "${@:3}"
+}
+
+# remotes nb|sb CONFIGMAP
+remotes() {
+    local port=6645
+    [ "$1" = nb ] || port=6646
+    setting ic-db-host "$2" | sed -E "s/[^,]+/tcp:&:$port/g"
+}
+
+# transit_switches CONFIGMAP: in the order in which the tool lists them.
+transit_switches() {
+    local marked=
+    [ "$KUBE_OVN" != master ] || marked=external_ids:vendor=kube-ovn
+    at_database nb "$1" --bare --columns=name find Transit_Switch $marked | xargs
+    return "${PIPESTATUS[0]}"
+}
+
+# network ADDRESS/LENGTH [LENGTH]: prints the network of an address.
+network() {
+    local a b c d length bits
+    IFS=./ read -r a b c d length <<<"$1"
+    length=${2:-$length}
+    bits=$(((a << 24 | b << 16 | c << 8 | d) >> (32 - length) << (32 - length)))
+    echo "$((bits >> 24)).$((bits >> 16 & 255)).$((bits >> 8 & 255)).$((bits & 255))/$length"
+}
+
+# overlap PREFIX PREFIX
+overlap() {
+    [[ $1$2 != *:* && ${1%%.*} == "${2%%.*}" ]] || return 1
+    local shorter=$((${1#*/} < ${2#*/} ? ${1#*/} : ${2#*/}))
+    [ "$(network "$1" "$shorter")" = "$(network "$2" "$shorter")" ]
+}
+
+own_subnets() {
+    local address
+    for address in $(ovn-nbctl -f csv -d bare --columns=name,networks list Logical_Router_Port | sed -n 's/^to-.*,//p'); do
+        [[ $address == *:* ]] || network "$address"
+    done
+}
+
+# Master denies both sides of an overlap, and keeps each entry that overlaps an own subnet.
+write_options() {
+    local denied=$(<private) entries learned own other
+    if [ "$(setting auto-route "$1")" != true ]; then
+        ovn-nbctl remove NB_Global . options ic-route-{adv,learn,blacklist}
+        return
+    fi
+    if [ "$KUBE_OVN" = master ]; then
+        entries=$(ovn-nbctl --if-exists get NB_Global . options:ic-route-blacklist | tr '",' '  ')
+        learned=$(ovn-nbctl --bare --columns=ip_prefix find Logical_Router_Static_Route 'external_ids:ic-learned-route!=""')
+        for own in $(own_subnets); do
+            for other in $entries; do ! overlap "$own" "$other" || denied+=" $other"; done
+            for other in $learned; do ! overlap "$own" "$other" || denied+=" $own $other"; done
+        done
+    fi
+    ovn-nbctl set NB_Global . options:ic-route-{adv,learn}=true \
+        "options:ic-route-blacklist=\"$(xargs -n1 <<<"$denied" | sort -u | paste -sd,)\""
+}
+
+# mark_gateway true|false
+mark_gateway() {
+    ovs-vsctl set Open_vSwitch . "external_ids:ovn-is-interconn=$1"
+}
+
+# establish CONFIGMAP: makes what is missing, and sets `known` to the switches.
+establish() {
+    local zone=$(setting az-name "$1") chassis names switch subnet
+    ovn-nbctl set NB_Global . name="$zone"
+    is_running ovn-ic || OVN_IC_NB_DB=$(remotes nb "$1") OVN_IC_SB_DB=$(remotes sb "$1") start_ic
+    names=$(transit_switches "$1") || return
+    chassis=$(ovn-sbctl --bare --columns=name find Chassis hostname="$(setting gw-nodes "$1")")
+    if [ -z "$chassis" ]; then
+        [ "$KUBE_OVN" != master ] || mark_gateway false
+        echo "no node has the name in gw-nodes" && return 1
+    fi
+    for switch in $names; do
+        mark_gateway true
+        [ -z "$(ovn-nbctl --if-exists get Logical_Switch_Port "$switch-$zone" name)" ] || continue
+        subnet=$(at_database nb "$1" get Transit_Switch "$switch" external_ids:subnet | tr -d '"') || return
+        subnet=${subnet%%,*}
+        # The real one draws the address, so that zones may collide.
+        attach "$switch" "$switch-$zone" "$zone-$switch" "${subnet%.*}.$((100 + NUMBER))/${subnet#*/}" || return
+        ovn-nbctl lrp-set-gateway-chassis "$zone-$switch" "$chassis" 100
+    done
+    known=$names
+}
+
+# dismantle CONFIGMAP: removes the zone's ports, and its rows through the addresses of that ConfigMap.
+dismantle() {
+    local zone=$(setting az-name "$1") name row table
+    mark_gateway false
+    ! is_running ovn-ic || stop ovn-ic
+    for name in $(ovn-nbctl --bare --columns=name list Logical_Router_Port | sed -n "s/^$zone-//p"); do
+        ovn-nbctl lrp-del "$zone-$name" -- --if-exists ls-del "$name"
+    done
+    for row in $(ovn-nbctl --bare --columns=_uuid find Logical_Router_Static_Route 'external_ids:ic-learned-route!=""'); do
+        ovn-nbctl remove Logical_Router router static_routes "$row"
+    done
+    zone=$(at_database sb "$1" --bare --columns=_uuid find Availability_Zone name="$zone") || return
+    [ -n "$zone" ] || return 0
+    for table in Route Port_Binding Gateway; do
+        for row in $(at_database sb "$1" --bare --columns=_uuid find "$table" availability_zone="$zone"); do
+            at_database sb "$1" destroy "$table" "$row"
+        done
+    done
+    at_database sb "$1" destroy Availability_Zone "$zone"
+}
+
+# One round. `applied` is the last ConfigMap that has worked, so a return to it is no change.
+reconcile() {
+    local wanted=$(<configmap) names
+    if [ "$(setting enable-ic "$wanted")" != true ]; then
+        [ -z "$applied" ] || { dismantle "$applied" && applied=; }
+        return
+    fi
+    write_options "$wanted"
+    if [ "$wanted" = "$applied" ]; then
+        names=$(transit_switches "$wanted") || return
+        [ "$names" != "$known" ] || return 0
+        dismantle "$applied" || return
+    elif [ -n "$applied" ]; then
+        [[ $KUBE_OVN == master && $(grep -v ^gw-nodes <<<"$wanted") == "$(grep -v ^gw-nodes <<<"$applied")" ]] ||
+            dismantle "$applied" || return
+    fi
+    establish "$wanted" && applied=$wanted && touch settled
+}
+
+controller() {
+    local applied= known=
+    while true; do
+        reconcile
+        touch round
+        sleep 1
+    done
+}
