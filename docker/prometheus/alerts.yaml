@@ -77,7 +77,7 @@ groups:
           description: "They overwrite each other's rows. Stop one of them before you change its name, or it takes the rows of the other one away. `ovn-ic-db doctor` has the steps."
 
       - alert: OvnIcDbAddressTwice
-        expr: max by (job, kind) (ovn_ic_db_findings{kind="address_twice", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"address_twice|port_withheld", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical

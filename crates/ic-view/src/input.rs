@@ -88,7 +88,7 @@ pub enum Row {
         /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
         names_router: Option<bool>,
     },
-    /// A [`Row::Route`] that has the guard's mark.
+    /// A [`Row::Route`] or [`Row::Port`] that has the guard's mark.
     Withheld(Box<Row>),
 }
 

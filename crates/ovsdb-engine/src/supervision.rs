@@ -11,33 +11,42 @@ use crate::row::Row;
 use crate::transaction::Transaction;
 use crate::version::Version;
 
-/// Hides the private rows of a table from all but their owners. The row itself says that it is private and whose it is,
+/// Hides the private rows of some tables from all but their owners. The row itself says that it is private and whose it is,
 /// so the filter gives the same answer for an old row at any time.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RowFilter {
-    pub table: TableId,
-    /// A map of strings.
-    pub column: ColumnId,
-    /// The key in `column` that makes a row private. Its value is the owner.
+    /// The tables, each with a column that is a map of strings.
+    pub columns: Vec<(TableId, ColumnId)>,
+    /// The key in that column that makes a row private. Its value is the owner.
     pub key: &'static str,
     /// The owners whose private rows are shown.
     pub owners: BTreeSet<String>,
 }
 
 impl RowFilter {
-    /// Returns the owner of a private row of the filter's table, or `None` if the row is public.
-    pub fn owner_of<'a>(&self, row: &'a Row) -> Option<&'a str> {
-        row.get(self.column).map_value(self.key)
+    /// Returns the tables that can have private rows.
+    pub fn tables(&self) -> impl Iterator<Item = TableId> {
+        self.columns.iter().map(|(table, _)| *table)
     }
 
-    /// Returns the owners of the private ones among rows of the filter's table.
-    pub fn owners_among<'a>(&self, rows: impl Iterator<Item = &'a Row>) -> BTreeSet<String> {
-        let owners: BTreeSet<&str> = rows.filter_map(|row| self.owner_of(row)).collect();
+    /// Returns the owner of a private row, or `None` if the row is public.
+    fn owner_of<'a>(&self, table: TableId, row: &'a Row) -> Option<&'a str> {
+        let (_, column) = self.columns.iter().find(|(other, _)| *other == table)?;
+        row.get(*column).map_value(self.key)
+    }
+
+    /// Returns the owners of the private rows among those that `rows_of` returns for each of the filter's tables.
+    pub fn owners_among<'a, I: Iterator<Item = &'a Row>>(
+        &self,
+        rows_of: impl Fn(TableId) -> I,
+    ) -> BTreeSet<String> {
+        let of_table = |table| rows_of(table).filter_map(move |row| self.owner_of(table, row));
+        let owners: BTreeSet<&str> = self.tables().flat_map(of_table).collect();
         owners.into_iter().map(str::to_owned).collect()
     }
 
     pub(crate) fn shows(&self, table: TableId, row: &Row) -> bool {
-        table != self.table || (self.owner_of(row)).is_none_or(|it| self.owners.contains(it))
+        (self.owner_of(table, row)).is_none_or(|it| self.owners.contains(it))
     }
 }
 

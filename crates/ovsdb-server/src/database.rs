@@ -58,9 +58,9 @@ impl Committed {
     /// database's policy.
     pub(crate) fn private_owners(&self, filter: &RowFilter) -> &BTreeSet<String> {
         self.private_owners.get_or_init(|| {
-            let table = self.version.table(filter.table);
-            let rows = table.rows().map(|row| &**row);
-            block_if_many_rows(table.len(), || filter.owners_among(rows))
+            let count = filter.tables().map(|it| self.version.table(it).len()).sum();
+            let rows = |table| self.version.table(table).rows().map(|row| &**row);
+            block_if_many_rows(count, || filter.owners_among(rows))
         })
     }
 }

@@ -154,6 +154,13 @@ impl LockTable {
         changed
     }
 
+    /// Moves the owner of a lock to the end of its queue. Returns the new owner, or `None` if no session waits.
+    pub fn pass_on(&mut self, name: &str) -> Option<SessionId> {
+        let queue = self.queues.get_mut(name).filter(|queue| queue.len() > 1)?;
+        queue.rotate_left(1);
+        queue.front().copied()
+    }
+
     pub fn owns(&self, session: SessionId, name: &str) -> bool {
         self.owner(name) == Some(session)
     }

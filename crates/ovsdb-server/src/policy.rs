@@ -17,7 +17,7 @@ use ovsdb_raft::wire::transport::PeerAdmission;
 pub enum Access {
     /// The policy is not enforced on anyone.
     Open,
-    /// The client may do everything.
+    /// The client sees all rows.
     Full,
     /// The client acts for these owners, and sees no private rows of others.
     Limited(BTreeSet<String>),

@@ -3,6 +3,7 @@
 mod catalogue;
 mod entry;
 mod guard;
+mod guard_year;
 mod hand_over;
 mod hosts;
 mod judge;

@@ -26,6 +26,31 @@ impl<'a> Cells<'a> {
         first.and_then(Atom::as_str).unwrap_or_default()
     }
 
+    /// Returns the first integer in a column, or 0.
+    pub(super) fn integer(self, column: &str) -> i64 {
+        match self.value(column).atoms().first() {
+            Some(Atom::Integer(number)) => *number,
+            _ => 0,
+        }
+    }
+
+    /// Returns the row with another value of a key in `external_ids`, or `None` if it has that value already.
+    pub(super) fn with_key(self, key: &str, value: Option<&str>) -> Option<Row> {
+        let column = self.schema.find("external_ids")?;
+        let keys = self.row.get(column);
+        if keys.map_value(key) == value {
+            return None;
+        }
+        let others = keys
+            .pairs()
+            .iter()
+            .filter(|(other, _)| other.as_str() != Some(key));
+        let pair = value.map(|it| (Atom::String(key.into()), Atom::String(it.into())));
+        let mut row = self.row.clone();
+        row.set(column, Datum::map(others.cloned().chain(pair)));
+        Some(row)
+    }
+
     pub(super) fn references(self, column: &str) -> impl Iterator<Item = Uuid> + use<'a> {
         self.value(column).keys().filter_map(Atom::as_uuid)
     }

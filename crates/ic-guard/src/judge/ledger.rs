@@ -7,10 +7,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ovsdb::{Schema, Uuid};
-use ovsdb_engine::{Table, Version};
+use ovsdb_engine::{Row, RowChange, Table, Version};
 
+use super::cells::Cells;
 use super::marks::RouteTables;
 use super::places::ZoneRoutes;
+use super::ports::{self, WithheldHops};
 use crate::rules::Rules;
 
 #[derive(Debug)]
@@ -20,6 +22,8 @@ pub(super) struct Ledger {
     /// The tables that the index is of.
     zone_rows: Table,
     route_rows: Table,
+    port_rows: Table,
+    pub(super) hops: WithheldHops,
     /// The routes by their row of `Availability_Zone`. Zones without routes are left out.
     zones: HashMap<Uuid, ZoneRoutes>,
 }
@@ -33,9 +37,13 @@ impl Ledger {
         rules: &Arc<Rules>,
     ) -> &'a Ledger {
         let (zone_rows, route_rows) = (version.table(tables.zones), version.table(tables.routes));
-        // Which routes wait depends on the rules, and on the name by which a zone has its rule.
+        let port_rows = version.table(tables.ports);
+        let is_marked = |row: &Row| ports::is_marked(Cells::new(version, tables.ports, row));
+        let has_mark = |it: &RowChange| it.old.iter().chain(&it.new).any(|row| is_marked(row));
+        // Which routes wait depends on the rules, on the name by which a zone has its rule, and on the withheld ports.
         kept.take_if(|ledger| {
             !ledger.fits(version.schema(), rules)
+                || ledger.port_rows.changes_to(port_rows).iter().any(has_mark)
                 || (ledger.zone_rows.changes_to(zone_rows).iter()).any(|it| tables.is_rename(it))
         });
         let ledger = kept.get_or_insert_with(|| Ledger {
@@ -43,10 +51,14 @@ impl Ledger {
             rules: Arc::clone(rules),
             zone_rows: Table::default(),
             route_rows: Table::default(),
+            port_rows: Table::default(),
+            hops: tables.withheld_hops(version),
             zones: HashMap::new(),
         });
         for change in ledger.route_rows.changes_to(route_rows) {
-            if let Some((zone, route)) = change.old.map(|old| tables.read(version, &old))
+            if let Some((zone, route)) = change
+                .old
+                .map(|old| tables.read(version, &ledger.hops, &old))
                 && let Some(routes) = ledger.zones.get_mut(&zone)
             {
                 routes.remove(route);
@@ -54,13 +66,16 @@ impl Ledger {
                     ledger.zones.remove(&zone);
                 }
             }
-            if let Some((zone, route)) = change.new.map(|new| tables.read(version, &new)) {
+            if let Some((zone, route)) = change
+                .new
+                .map(|new| tables.read(version, &ledger.hops, &new))
+            {
                 let routes = ledger.zones.entry(zone).or_default();
                 routes.add(rules, tables.zone_name(version, zone), route);
             }
         }
         (ledger.zone_rows, ledger.route_rows) = (zone_rows.clone(), route_rows.clone());
-        ledger.rules = Arc::clone(rules);
+        (ledger.port_rows, ledger.rules) = (port_rows.clone(), Arc::clone(rules));
         ledger
     }
 

@@ -1,35 +1,82 @@
-//! Sets and removes the marks of routes. Whatever a client has written under the mark's key is replaced.
+//! Sets and removes the marks of routes and ports. Whatever a client has written under the mark's key is replaced.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use ovsdb::{Atom, ColumnId, Datum, Schema, TableId, Uuid};
+use ovsdb::{ColumnId, Schema, TableId, Uuid};
 use ovsdb_engine::{Amendments, Proposed, Row, RowChange, RowFilter, Version};
 
 use super::cells::{Cells, zone_name};
 use super::ledger::Ledger;
 use super::places::{Route, ZoneRoutes};
+use super::ports::{self, WithheldHops};
 use crate::mark::MARK_KEY;
-use crate::rules::{Rules, route_prefix};
+use crate::rules::{Mode, Rules, route_prefix};
 
-/// Returns the filter that hides all withheld routes, or `None` if the schema has no routes.
+/// Returns the filter that hides all withheld rows, or `None` if the schema has no routes.
 pub fn withheld_filter(schema: &Schema) -> Option<RowFilter> {
     RouteTables::of(schema).map(|tables| RowFilter {
-        table: tables.routes,
-        column: tables.keys,
+        columns: vec![
+            (tables.routes, tables.keys),
+            (tables.ports, tables.port_keys),
+        ],
         key: MARK_KEY,
         owners: BTreeSet::new(),
     })
 }
 
-/// Where a schema has zones and routes.
+/// Returns the rows of `after` whose marks a server with these rules would change, if `after` replaced `before`.
+pub fn all_marks(before: &Version, after: &Version, rules: &Rules) -> Amendments {
+    let Some(tables) = RouteTables::of(after.schema()) else {
+        return Amendments::new();
+    };
+    if rules.mode() != Mode::Enforce {
+        let unmark = |table| {
+            after
+                .table(table)
+                .rows()
+                .filter_map(move |row| marked(after, table, row, None))
+        };
+        return [tables.routes, tables.ports]
+            .into_iter()
+            .flat_map(unmark)
+            .collect();
+    }
+    let (mut marks, hops) = tables.mark_ports(before, after);
+    let mut zones: BTreeMap<Uuid, Replaced> = BTreeMap::new();
+    for row in after.table(tables.routes).rows() {
+        let (zone, route) = tables.read_proposed(before, &hops, row);
+        zones.entry(zone).or_default().added.push(route);
+    }
+    marks.extend(tables.mark(after, rules, zones, None));
+    marks
+}
+
+/// Returns a row with another mark, or `None` if it has that mark already.
+fn marked(
+    version: &Version,
+    table: TableId,
+    row: &Row,
+    mark: Option<&str>,
+) -> Option<(TableId, Row)> {
+    Some((
+        table,
+        Cells::new(version, table, row).with_key(MARK_KEY, mark)?,
+    ))
+}
+
+/// Where a schema has zones, ports and routes.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RouteTables {
     pub(super) zones: TableId,
     pub(super) routes: TableId,
+    pub(super) ports: TableId,
     /// The column `name` of zones.
     name: ColumnId,
     /// The column `external_ids` of routes.
     keys: ColumnId,
+    /// The column `external_ids` of ports.
+    port_keys: ColumnId,
 }
 
 /// The routes of one zone that a transaction removes, and those that it adds. A modified route is in both.
@@ -50,7 +97,10 @@ impl RouteTables {
             .value
             .as_ref()?;
         let name = schema.table(zones).find("name")?;
+        let ports = schema.find("Port_Binding")?;
         Some(RouteTables {
+            ports,
+            port_keys: schema.table(ports).find("external_ids")?,
             zones,
             routes,
             name,
@@ -64,11 +114,13 @@ impl RouteTables {
     }
 
     /// Returns a stored route and its zone. `version` only has to have the schema.
-    pub(super) fn read(self, version: &Version, row: &Row) -> (Uuid, Route) {
+    pub(super) fn read(self, version: &Version, hops: &WithheldHops, row: &Row) -> (Uuid, Route) {
         let cells = Cells::new(version, self.routes, row);
         let route = Route {
             id: row.uuid(),
-            prefix: route_prefix(cells.text("ip_prefix")),
+            prefix: route_prefix(cells.text("ip_prefix")).filter(|_| !hops.has(cells)),
+            scope: BuildHasherDefault::<DefaultHasher>::new()
+                .hash_one(["transit_switch", "route_table"].map(|it| cells.text(it))),
             is_connected: cells.text("origin") == "connected",
             is_published: row.get(self.keys).map_value(MARK_KEY).is_none(),
         };
@@ -76,11 +128,11 @@ impl RouteTables {
     }
 
     /// Returns a route as a transaction leaves it. Its own mark says nothing, as the client may have written it.
-    fn read_proposed(self, before: &Version, row: &Row) -> (Uuid, Route) {
-        let (zone, mut route) = self.read(before, row);
+    fn read_proposed(self, before: &Version, hops: &WithheldHops, row: &Row) -> (Uuid, Route) {
+        let (zone, mut route) = self.read(before, hops, row);
         let old = before.row(self.routes, &route.id);
         route.is_published =
-            old.map(|old| self.read(before, old))
+            old.map(|old| self.read(before, hops, old))
                 .is_some_and(|(old_zone, old)| {
                     old.is_published && old_zone == zone && old.prefix == route.prefix
                 });
@@ -113,26 +165,43 @@ impl RouteTables {
             .collect()
     }
 
-    /// Removes the marks of the changed routes, or of all.
-    pub(super) fn unmark(self, proposed: Proposed<'_>, all: bool) -> Amendments {
-        let unmark = |row: &Row| self.marked(row, None);
-        if all {
-            let rows = proposed.after.table(self.routes).rows();
-            return rows.filter_map(|row| unmark(row)).collect();
-        }
-        let rows = proposed.changes_in(self.routes);
-        rows.filter_map(|change| unmark(change.new.as_ref()?))
+    /// Removes the marks of the changed rows.
+    pub(super) fn unmark(self, proposed: Proposed<'_>) -> Amendments {
+        let unmark = |table| {
+            let rows = proposed.changes_in(table);
+            rows.filter_map(move |it| marked(proposed.after, table, it.new.as_ref()?, None))
+        };
+        [self.routes, self.ports]
+            .into_iter()
+            .flat_map(unmark)
             .collect()
     }
 
-    /// Decides anew about all routes.
-    pub(super) fn mark_all(self, proposed: Proposed<'_>, rules: &Rules) -> Amendments {
-        let mut zones: BTreeMap<Uuid, Replaced> = BTreeMap::new();
-        for row in proposed.after.table(self.routes).rows() {
-            let (zone, route) = self.read_proposed(proposed.before, row);
-            zones.entry(zone).or_default().added.push(route);
-        }
-        self.mark(proposed.after, rules, zones, None)
+    pub(super) fn changes_ports(self, proposed: Proposed<'_>) -> bool {
+        (proposed.changes_in(self.ports))
+            .any(|it| ports::is_relevant(proposed.before, self.ports, it))
+    }
+
+    /// Returns the hops of the ports that are marked in a version.
+    pub(super) fn withheld_hops(self, version: &Version) -> WithheldHops {
+        let rows = version.table(self.ports).rows();
+        let ports = rows.map(|row| Cells::new(version, self.ports, row));
+        WithheldHops::of(ports.filter(|it| ports::is_marked(*it)))
+    }
+
+    /// Decides anew about all ports. Returns the changed marks, and the hops of the withheld ports.
+    pub(super) fn mark_ports(
+        self,
+        before: &Version,
+        after: &Version,
+    ) -> (Amendments, WithheldHops) {
+        let ports = ports::decide(before, after, self.ports);
+        let marks = ports.iter().filter_map(|(port, is_withheld)| {
+            let mark = is_withheld.then(|| self.zone_name(after, port.zone()));
+            marked(after, self.ports, port.row, mark)
+        });
+        let withheld = ports.iter().filter(|it| it.1).map(|it| it.0);
+        (marks.collect(), WithheldHops::of(withheld))
     }
 
     /// Decides about the changed routes, and about those that get their places. `ledger` is of the old version.
@@ -145,11 +214,11 @@ impl RouteTables {
         let mut zones: BTreeMap<Uuid, Replaced> = BTreeMap::new();
         for change in proposed.changes_in(self.routes) {
             if let Some(old) = &change.old {
-                let (zone, route) = self.read(proposed.before, old);
+                let (zone, route) = self.read(proposed.before, &ledger.hops, old);
                 zones.entry(zone).or_default().removed.push(route);
             }
             if let Some(new) = &change.new {
-                let (zone, route) = self.read_proposed(proposed.before, new);
+                let (zone, route) = self.read_proposed(proposed.before, &ledger.hops, new);
                 zones.entry(zone).or_default().added.push(route);
             }
         }
@@ -169,28 +238,14 @@ impl RouteTables {
             let stored = ledger.and_then(|it| it.zone(zone)).unwrap_or(&none);
             let places = stored.place(rules, name, &removed, &added).into_iter();
             marks.extend(places.filter_map(|(id, is_published)| {
-                self.marked(
+                marked(
+                    after,
+                    self.routes,
                     after.row(self.routes, &id)?,
                     (!is_published).then_some(name),
                 )
             }));
         }
         marks
-    }
-
-    /// Returns a route with another mark, or `None` if it has that mark already.
-    fn marked(self, row: &Row, mark: Option<&str>) -> Option<(TableId, Row)> {
-        let keys = row.get(self.keys);
-        if keys.map_value(MARK_KEY) == mark {
-            return None;
-        }
-        let others = keys
-            .pairs()
-            .iter()
-            .filter(|(key, _)| key.as_str() != Some(MARK_KEY));
-        let mark = mark.map(|zone| (Atom::String(MARK_KEY.into()), Atom::String(zone.into())));
-        let mut row = row.clone();
-        row.set(self.keys, Datum::map(others.cloned().chain(mark)));
-        Some((self.routes, row))
     }
 }

@@ -4,11 +4,13 @@
 //! change rows that it does not name. The verdict depends only on the arguments. A [`Judge`] keeps nothing but an index,
 //! so a follower that executes a transaction again arrives at the leader's marks.
 
+mod bounds;
 mod cells;
 mod ledger;
 mod marks;
 mod ownership;
 mod places;
+mod ports;
 mod stored_rules;
 mod violation;
 
@@ -19,8 +21,8 @@ use ovsdb_engine::{Amendments, Proposed, Version};
 
 use self::ledger::Ledger;
 use self::marks::RouteTables;
-pub use self::marks::withheld_filter;
-pub use self::stored_rules::{RulesCache, global_table};
+pub use self::marks::{all_marks, withheld_filter};
+pub use self::stored_rules::{RulesCache, global_table, has_never_had_rules, registered_zones};
 pub use self::violation::Violation;
 use crate::rules::{Mode, Rules};
 
@@ -47,7 +49,7 @@ pub enum Verdict {
     Refused(Violation),
     /// It commits.
     Allowed {
-        /// Routes whose mark is set or removed in the same transaction.
+        /// Rows whose mark is set or removed in the same transaction.
         marks: Amendments,
         /// Why it would be refused if the rules were enforced. Only in the mode `report`.
         reported: Option<Violation>,
@@ -79,24 +81,45 @@ impl Judge {
             Some(violation) if rules.mode() == Mode::Enforce => return Verdict::Refused(violation),
             reported => reported,
         };
-        let Some(tables) = tables else {
-            let marks = Amendments::new();
-            return Verdict::Allowed { marks, reported };
-        };
         let new_rules = rules_of(proposed.after);
-        let is_asked = author.is_none() && is_check_of_marks(proposed);
-        let is_all = is_asked || !Arc::ptr_eq(&rules, &new_rules) && rules != new_rules;
-        let marks = if new_rules.mode() != Mode::Enforce {
-            tables.unmark(proposed, is_all)
-        } else if is_all || tables.renames_zone(proposed) {
-            tables.mark_all(proposed, &new_rules)
-        } else if proposed.changes_in(tables.routes).next().is_some() {
-            let ledger = Ledger::at(&mut self.ledger, proposed.before, tables, &rules);
-            tables.mark_changed(proposed, &rules, ledger)
-        } else {
-            Amendments::new()
+        let has_other_rules = !Arc::ptr_eq(&rules, &new_rules) && rules != new_rules;
+        let is_all = has_other_rules || author.is_none() && is_check_of_marks(proposed);
+        let mut marks = match tables {
+            None => Amendments::new(),
+            Some(_) if is_all => all_marks(proposed.before, proposed.after, &new_rules),
+            Some(tables) if rules.mode() != Mode::Enforce => tables.unmark(proposed),
+            Some(tables) => self.enforce(proposed, tables, &rules),
         };
+        if has_other_rules {
+            marks.extend(stored_rules::mark_if_emptied(proposed.after, &new_rules));
+        }
         Verdict::Allowed { marks, reported }
+    }
+
+    /// Returns the marks for a transaction that leaves the enforced rules as they are.
+    fn enforce(
+        &mut self,
+        proposed: Proposed<'_>,
+        tables: RouteTables,
+        rules: &Arc<Rules>,
+    ) -> Amendments {
+        let Proposed { before, after, .. } = proposed;
+        if tables.renames_zone(proposed) {
+            return all_marks(before, after, rules);
+        }
+        let mut marks = Amendments::new();
+        if tables.changes_ports(proposed) {
+            let (of_ports, hops) = tables.mark_ports(before, after);
+            if hops != tables.withheld_hops(before) {
+                return all_marks(before, after, rules);
+            }
+            marks = of_ports;
+        }
+        if proposed.changes_in(tables.routes).next().is_some() {
+            let ledger = Ledger::at(&mut self.ledger, before, tables, rules);
+            marks.extend(tables.mark_changed(proposed, rules, ledger));
+        }
+        marks
     }
 
     fn violation(
@@ -115,6 +138,9 @@ impl Judge {
             None => &Default::default(),
         };
         if let Err(violation) = ownership::check(proposed, rules, zones, author.owns_lock) {
+            return Some(violation);
+        }
+        if let Err(violation) = bounds::check(proposed, zones) {
             return Some(violation);
         }
         let tables = tables?;
@@ -140,6 +166,7 @@ impl Judge {
                 && (tables.renames_zone(proposed) || !has_ledger && is_changed(tables.routes));
         match is_all {
             true => proposed.after.table(tables.routes).len(),
+            false if tables.changes_ports(proposed) => proposed.after.table(tables.ports).len(),
             false => 0,
         }
     }

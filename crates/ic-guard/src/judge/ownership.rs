@@ -12,6 +12,7 @@ use crate::rules::Rules;
 
 /// The columns of the global rows that `ovn-ic` and `--wait=sb` write.
 const COUNTERS: &[&str] = &["nb_ic_cfg", "sb_ic_cfg"];
+const ZONE: &str = "availability_zone";
 /// The columns that name a row in messages. The first one with a value is used.
 const NAME_COLUMNS: [&str; 5] = ["name", "ip_prefix", "logical_port", "ip", "transit_switch"];
 
@@ -127,6 +128,17 @@ impl<'a> Rights<'a> {
             {
                 self.check_added_parts(old, new, "ports")
             }
+            // A table of a later release, whose rows name their zone by reference or by name.
+            _ if before.schema().table(table).find(ZONE).is_some() => {
+                match old
+                    .into_iter()
+                    .chain(new)
+                    .any(|it| !it.text(ZONE).is_empty())
+                {
+                    true => check_names(ZONE),
+                    false => check_zones(),
+                }
+            }
             _ => Err(None),
         }
     }
@@ -139,10 +151,7 @@ impl<'a> Rights<'a> {
     }
 
     fn may_write_switch(&self, switch: Cells<'_>) -> bool {
-        let mut rules = self
-            .zones
-            .iter()
-            .filter_map(|it| self.rules.zones().get(it));
+        let mut rules = self.zones.iter().filter_map(|it| self.rules.rule_of(it));
         rules.any(|rule| rule.may_write_switch(switch.text("name")))
     }
 

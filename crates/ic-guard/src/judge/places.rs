@@ -1,18 +1,22 @@
 //! Which routes of one zone are published, and which wait for a place within its limit.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::hash::Hash;
 
 use ipnet::IpNet;
 use ovsdb::Uuid;
 
+use crate::mark::MAX_ROUTES_PER_PREFIX;
 use crate::rules::Rules;
 
 /// What decides about a route.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Route {
     pub(super) id: Uuid,
-    /// The masked prefix, or `None` if it does not parse.
+    /// The masked prefix, or `None` if it does not parse or the route leads to a withheld port.
     pub(super) prefix: Option<IpNet>,
+    /// A hash of its switch and route table.
+    pub(super) scope: u64,
     pub(super) is_connected: bool,
     /// Whether other zones see it before the transaction.
     pub(super) is_published: bool,
@@ -42,12 +46,21 @@ pub(super) struct ZoneRoutes {
     stored: usize,
     /// Number of published routes by prefix. Empty if the zone has no limit.
     published: HashMap<IpNet, usize>,
-    /// The routes that are withheld only because of the limit.
-    waiting: BTreeMap<Turn, BTreeSet<Uuid>>,
+    /// Number of published routes by prefix and scope. Empty if the zone has no limit.
+    published_in_scope: HashMap<(IpNet, u64), usize>,
+    /// The routes that are withheld only because of a limit, each with its scope.
+    waiting: BTreeMap<Turn, BTreeMap<Uuid, u64>>,
 }
 
 fn limit_of(rules: &Rules, zone: &str) -> Option<usize> {
-    usize::try_from(rules.zones().get(zone)?.max_prefixes?).ok()
+    usize::try_from(rules.rule_of(zone)?.max_prefixes?).ok()
+}
+
+fn count_down<K: Hash + Eq>(counts: &mut HashMap<K, usize>, key: &K) {
+    match counts.get_mut(key) {
+        Some(count) if *count > 1 => *count -= 1,
+        _ => drop(counts.remove(key)),
+    }
 }
 
 impl ZoneRoutes {
@@ -63,9 +76,16 @@ impl ZoneRoutes {
         };
         if route.is_published {
             *self.published.entry(prefix).or_default() += 1;
+            *self
+                .published_in_scope
+                .entry((prefix, route.scope))
+                .or_default() += 1;
         } else if rules.may_advertise(zone, prefix) {
             let turn = Turn::waiting(route.is_connected, prefix);
-            self.waiting.entry(turn).or_default().insert(route.id);
+            self.waiting
+                .entry(turn)
+                .or_default()
+                .insert(route.id, route.scope);
         }
     }
 
@@ -75,12 +95,8 @@ impl ZoneRoutes {
         let Some(prefix) = route.prefix else { return };
         let turn = Turn::waiting(route.is_connected, prefix);
         if route.is_published {
-            if let Some(count) = self.published.get_mut(&prefix) {
-                *count -= 1;
-                if *count == 0 {
-                    self.published.remove(&prefix);
-                }
-            }
+            count_down(&mut self.published, &prefix);
+            count_down(&mut self.published_in_scope, &(prefix, route.scope));
         } else if let Some(ids) = self.waiting.get_mut(&turn) {
             ids.remove(&route.id);
             if ids.is_empty() {
@@ -121,9 +137,10 @@ impl ZoneRoutes {
 
         // A prefix has two turns at most, so these include the first `room` prefixes that wait.
         let waiting =
-            (self.waiting.iter()).filter(|(_, ids)| ids.iter().any(|id| !gone.contains(id)));
+            (self.waiting.iter()).filter(|(_, ids)| ids.keys().any(|id| !gone.contains(id)));
         let mut turns: Vec<Turn> = waiting
             .map(|(turn, _)| *turn)
+            .filter(|turn| !stays(&turn.prefix))
             .take(room.saturating_mul(2))
             .collect();
         turns.extend(added.iter().filter_map(|route| {
@@ -144,13 +161,39 @@ impl ZoneRoutes {
         }
 
         let has_place = |prefix| stays(&prefix) || placed.contains(&prefix);
-        let added = added
-            .iter()
-            .map(|it| (it.id, allowed(it).is_some_and(has_place)));
-        let turns =
-            (placed.iter()).flat_map(|prefix| [true, false].map(|it| Turn::waiting(it, *prefix)));
-        let moved_up = turns.filter_map(|turn| self.waiting.get(&turn)).flatten();
-        let moved_up = moved_up.filter(|id| !gone.contains(id));
-        added.chain(moved_up.map(|id| (*id, true))).collect()
+        let mut freed: HashMap<(IpNet, u64), usize> = HashMap::new();
+        for route in removed.iter().filter(|it| it.is_published) {
+            if let Some(prefix) = route.prefix {
+                *freed.entry((prefix, route.scope)).or_default() += 1;
+            }
+        }
+        let mut counts = HashMap::new();
+        let mut take_place = |key: (IpNet, u64)| {
+            let count = counts.entry(key).or_insert_with(|| {
+                let published = self.published_in_scope.get(&key).unwrap_or(&0);
+                published.saturating_sub(*freed.get(&key).unwrap_or(&0))
+            });
+            *count += 1;
+            *count <= MAX_ROUTES_PER_PREFIX
+        };
+        let mut added: Vec<&Route> = added.iter().collect();
+        added.sort_by_key(|it| (!it.is_published, !it.is_connected, it.id));
+        let mut places = Vec::new();
+        for route in added {
+            let prefix = allowed(route).filter(|it| has_place(*it));
+            places.push((
+                route.id,
+                prefix.is_some_and(|it| take_place((it, route.scope))),
+            ));
+        }
+        let opened = lost.keys().filter(|it| stays(it)).chain(&placed);
+        for turn in opened.flat_map(|prefix| [true, false].map(|it| Turn::waiting(it, *prefix))) {
+            for (id, scope) in self.waiting.get(&turn).into_iter().flatten() {
+                if !gone.contains(id) && take_place((turn.prefix, *scope)) {
+                    places.push((*id, true));
+                }
+            }
+        }
+        places
     }
 }

@@ -1,12 +1,14 @@
 //! The rules in a version of a database.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ovsdb::{Atom, Datum, Schema, TableId};
-use ovsdb_engine::Version;
+use ovsdb_engine::{Row, Version};
 
 use super::cells::Cells;
-use crate::rules::Rules;
+use crate::mark::EMPTIED_KEY;
+use crate::rules::{KEY_PREFIX, Rules};
 
 /// Number of values whose rules are kept. The writer's version and the readers' can differ. The oldest is dropped.
 const MAX_CACHED: usize = 3;
@@ -17,6 +19,39 @@ type Pairs = Arc<[(Atom, Atom)]>;
 /// Returns the table whose row has the rules.
 pub fn global_table(schema: &Schema) -> Option<TableId> {
     (schema.find("IC_SB_Global")).or_else(|| schema.find("IC_NB_Global"))
+}
+
+fn global_row(version: &Version) -> Option<(TableId, Cells<'_>)> {
+    let table = global_table(version.schema())?;
+    let row = version.table(table).rows().next()?;
+    Some((table, Cells::new(version, table, row)))
+}
+
+/// Returns whether a database has no rules, and none were removed from it.
+pub fn has_never_had_rules(version: &Version) -> bool {
+    global_row(version).is_none_or(|(_, row)| {
+        let mut keys = row.value("external_ids").keys().filter_map(Atom::as_str);
+        !keys.any(|key| key.starts_with(KEY_PREFIX) || key == EMPTIED_KEY)
+    })
+}
+
+/// Returns the global row with [`EMPTIED_KEY`] set or removed, after a change of the rules. `None` if it is right.
+pub(super) fn mark_if_emptied(version: &Version, rules: &Rules) -> Option<(TableId, Row)> {
+    let (table, row) = global_row(version)?;
+    let value = rules.stored().is_empty().then_some("true");
+    Some((table, row.with_key(EMPTIED_KEY, value)?))
+}
+
+/// Returns the names of the zones in a southbound database.
+pub fn registered_zones(version: &Version) -> BTreeSet<&str> {
+    let table = version.schema().find("Availability_Zone").into_iter();
+    let names = |id| {
+        version
+            .table(id)
+            .rows()
+            .map(move |row| Cells::new(version, id, row).text("name"))
+    };
+    table.flat_map(names).collect()
 }
 
 /// Parses the rules once for each value of `external_ids`.
@@ -30,10 +65,7 @@ pub struct RulesCache {
 impl RulesCache {
     /// Returns the rules in a version.
     pub fn rules_of(&mut self, version: &Version) -> Arc<Rules> {
-        let keys = global_table(version.schema()).and_then(|table| {
-            let row = version.table(table).rows().next()?;
-            Some(Cells::new(version, table, row).value("external_ids"))
-        });
+        let keys = global_row(version).map(|(_, row)| row.value("external_ids"));
         let Some(Datum::Map(pairs)) = keys else {
             return Arc::clone(&self.none);
         };

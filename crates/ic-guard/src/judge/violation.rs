@@ -73,6 +73,16 @@ impl Violation {
         }
     }
 
+    pub(super) fn of_value(what: String, table: &str, remedy: &'static str) -> Violation {
+        let (table, owner) = (Some(shortened(table)), None);
+        Violation {
+            what,
+            table,
+            owner,
+            remedy,
+        }
+    }
+
     pub(super) fn if_too_many_routes(zone: &str, routes: usize) -> Option<Violation> {
         (routes > MAX_STORED_ROUTES).then(|| Violation {
             what: format!(

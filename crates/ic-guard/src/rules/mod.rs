@@ -1,5 +1,7 @@
 //! The rules: which hosts are which zone or an operator, and what a zone may advertise.
 
+mod certificate;
+mod file;
 mod network;
 mod pattern;
 mod stored;
@@ -12,10 +14,12 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
+pub use certificate::renewable_name;
+pub use file::{export, import};
 use network::NetworkMap;
 pub use network::{network_text, parse_network, parse_networks, route_prefix, unquoted};
 pub use pattern::matches_pattern;
-pub use stored::{KEY_PREFIX, MODE_KEY, zone_key};
+pub use stored::{KEY_PREFIX, MODE_KEY, Role, zone_key};
 
 /// What the guard does about a violation of the rules.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,6 +82,8 @@ pub struct ZoneRule {
     pub max_prefixes: Option<u32>,
     /// Patterns for the transit switches that it may create, change and delete.
     pub switches: Vec<String>,
+    /// Names that the zone had before, and that the rule also covers.
+    pub former_names: Vec<String>,
 }
 
 impl ZoneRule {
@@ -108,8 +114,17 @@ impl BrokenRule {
 pub struct Grant {
     /// Whether the client may do everything.
     pub is_operator: bool,
+    /// Whether a rule makes the client a reader.
+    pub is_reader: bool,
     /// The zones whose rights it has.
     pub zones: BTreeSet<String>,
+}
+
+impl Grant {
+    /// Returns whether the client sees withheld rows of all zones. A zone on a reader's host does not, or it would learn them.
+    pub fn sees_all(&self) -> bool {
+        self.is_operator || self.is_reader && self.zones.is_empty()
+    }
 }
 
 /// The rules of one database, with indexes.
@@ -119,6 +134,9 @@ pub struct Rules {
     mode: Mode,
     zones: BTreeMap<String, ZoneRule>,
     operators: BTreeMap<String, Hosts>,
+    readers: BTreeMap<String, Hosts>,
+    /// The present name for each former name of a zone.
+    renamed: BTreeMap<String, String>,
     broken: Vec<BrokenRule>,
     by_certificate: HashMap<String, Grant>,
     by_network: NetworkMap<Grant>,
@@ -150,7 +168,30 @@ impl Rules {
                 rules.broken.push(BrokenRule { key, value, error });
             }
         }
-        Rules { stored, ..rules }
+        rules.stored = stored;
+        rules.add_former_names();
+        rules
+    }
+
+    /// Gives the clients of renamed zones the rights of their former names, unless such a name has a rule again.
+    fn add_former_names(&mut self) {
+        let renamed = self
+            .zones
+            .iter()
+            .filter(|(_, rule)| !rule.former_names.is_empty());
+        let renamed: Vec<_> = renamed
+            .map(|(zone, rule)| (zone.clone(), rule.clone()))
+            .collect();
+        for (zone, rule) in renamed {
+            for former in rule.former_names {
+                if !self.stored.contains_key(&zone_key(&former))
+                    && !self.renamed.contains_key(&former)
+                {
+                    self.grant(&rule.hosts, |grant| grant.zones.extend([former.clone()]));
+                    self.renamed.insert(former, zone.clone());
+                }
+            }
+        }
     }
 
     fn add(&mut self, key: &str, value: &str) -> Result<(), String> {
@@ -170,14 +211,24 @@ impl Rules {
             });
             error.map_or(Ok(()), Err)?;
             self.zones.insert(zone.to_owned(), rule);
-        } else if key.starts_with(stored::OPERATOR_PREFIX) {
-            let has_only_hosts =
-                rule.prefixes.is_empty() && rule.max_prefixes.is_none() && rule.switches.is_empty();
-            let too_much = || "an operator has only from= and certificate=".to_owned();
+        } else if let Some(role) = Role::of_key(key) {
+            let has_only_hosts = rule
+                == ZoneRule {
+                    hosts: rule.hosts.clone(),
+                    ..ZoneRule::default()
+                };
+            let too_much = || format!("{} has only from= and certificate=", role.with_article());
             let error = error.or_else(|| (!has_only_hosts).then(too_much));
-            self.grant(&rule.hosts, |grant| grant.is_operator |= error.is_none());
+            self.grant(&rule.hosts, |grant| match role {
+                Role::Operator => grant.is_operator |= error.is_none(),
+                Role::Reader => grant.is_reader |= error.is_none(),
+            });
             error.map_or(Ok(()), Err)?;
-            self.operators.insert(key.to_owned(), rule.hosts);
+            let holders = match role {
+                Role::Operator => &mut self.operators,
+                Role::Reader => &mut self.readers,
+            };
+            holders.insert(key.to_owned(), rule.hosts);
         } else {
             return Err("this version does not know the key".into());
         }
@@ -212,6 +263,41 @@ impl Rules {
         &self.operators
     }
 
+    /// Returns the rules of a role that parse, by their key.
+    pub fn holders(&self, role: Role) -> &BTreeMap<String, Hosts> {
+        match role {
+            Role::Operator => &self.operators,
+            Role::Reader => &self.readers,
+        }
+    }
+
+    /// Returns the name under which a zone's rule is stored: its own, unless it was renamed.
+    pub fn present_name<'a>(&'a self, zone: &'a str) -> &'a str {
+        self.renamed.get(zone).map_or(zone, String::as_str)
+    }
+
+    /// Returns the rule that covers a zone, or `None` if no rule that parses does.
+    pub fn rule_of(&self, zone: &str) -> Option<&ZoneRule> {
+        self.zones.get(self.present_name(zone))
+    }
+
+    /// Returns the keys that the first version of the guard would not understand.
+    pub fn later_keys(&self) -> BTreeSet<String> {
+        let has_any_id = |hosts: &Hosts| {
+            hosts
+                .certificates
+                .iter()
+                .any(|it| it.ends_with(certificate::ANY_ID))
+        };
+        let zones = self
+            .zones
+            .iter()
+            .filter(|(_, rule)| !rule.former_names.is_empty() || has_any_id(&rule.hosts));
+        let operators = self.operators.iter().filter(|(_, hosts)| has_any_id(hosts));
+        let roles = operators.chain(&self.readers).map(|(key, _)| key.clone());
+        zones.map(|(zone, _)| zone_key(zone)).chain(roles).collect()
+    }
+
     pub fn broken(&self) -> &[BrokenRule] {
         &self.broken
     }
@@ -223,9 +309,13 @@ impl Rules {
             let host = IpNet::from(address?.to_canonical());
             Some(self.by_network.containing(host).next()?.1)
         };
-        (certificate.and_then(|name| self.by_certificate.get(name)))
+        let by_name = |name: &str| {
+            let renewable = || self.by_certificate.get(&renewable_name(name)?);
+            self.by_certificate.get(name).or_else(renewable)
+        };
+        (certificate.and_then(by_name))
             .or_else(by_address)
-            .filter(|grant| grant.is_operator || !grant.zones.is_empty())
+            .filter(|grant| grant.sees_all() || !grant.zones.is_empty())
     }
 
     /// Returns the zones whose prefixes contain a network, each with that prefix, the longest first.
@@ -236,7 +326,7 @@ impl Rules {
 
     /// Returns whether a zone may advertise a prefix, apart from its limit. A zone without a rule may not.
     pub fn may_advertise(&self, zone: &str, prefix: IpNet) -> bool {
-        let mut owners = self.prefix_owners(prefix);
+        let (mut owners, zone) = (self.prefix_owners(prefix), self.present_name(zone));
         match self.zones.get(zone) {
             None => false,
             Some(rule) if rule.prefixes.is_empty() => owners.next().is_none(),

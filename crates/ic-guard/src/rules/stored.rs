@@ -14,7 +14,39 @@ pub const KEY_PREFIX: &str = "guard.";
 /// The key of the mode.
 pub const MODE_KEY: &str = "guard.mode";
 pub(super) const ZONE_PREFIX: &str = "guard.zone.";
-pub(super) const OPERATOR_PREFIX: &str = "guard.operator.";
+
+/// What a client can be apart from a zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    /// It may do everything.
+    Operator,
+    /// It may read everything, and change nothing.
+    Reader,
+}
+
+impl Role {
+    pub const ALL: [Role; 2] = [Role::Operator, Role::Reader];
+
+    /// Returns the word in keys and commands.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Role::Operator => "operator",
+            Role::Reader => "reader",
+        }
+    }
+
+    pub(super) fn with_article(self) -> &'static str {
+        match self {
+            Role::Operator => "an operator",
+            Role::Reader => "a reader",
+        }
+    }
+
+    pub(super) fn of_key(key: &str) -> Option<Role> {
+        let (word, _) = key.strip_prefix(KEY_PREFIX)?.split_once('.')?;
+        Role::ALL.into_iter().find(|role| role.as_str() == word)
+    }
+}
 
 /// Returns the key of a zone's rule.
 pub fn zone_key(zone: &str) -> String {
@@ -22,8 +54,8 @@ pub fn zone_key(zone: &str) -> String {
 }
 
 impl Hosts {
-    /// Returns the keys and values that make these hosts operators: one rule for each network and each certificate.
-    pub fn operator_entries(&self) -> Vec<(String, String)> {
+    /// Returns the keys and values that give these hosts a role: one rule for each network and each certificate.
+    pub fn entries(&self, role: Role) -> Vec<(String, String)> {
         let networks = self.from.iter().map(network_text);
         let networks = networks.map(|text| (text.clone(), format!("from={text}")));
         let certificates = self.certificates.iter().map(|name| {
@@ -31,7 +63,7 @@ impl Hosts {
             (format!("certificate.{name}"), value)
         });
         (networks.chain(certificates))
-            .map(|(label, value)| (format!("{OPERATOR_PREFIX}{label}"), value))
+            .map(|(label, value)| (format!("{KEY_PREFIX}{}.{label}", role.as_str()), value))
             .collect()
     }
 }
@@ -48,6 +80,7 @@ impl ZoneRule {
             ("prefixes", networks(&self.prefixes)),
             ("max-prefixes", limit),
             ("switches", names(&self.switches)),
+            ("formerly", names(&self.former_names)),
         ];
         (words.iter().filter(|(_, items)| !items.is_empty()))
             .map(|(name, items)| format!("{name}={}", items.join(",")))
@@ -85,6 +118,7 @@ fn add_item(rule: &mut ZoneRule, name: &str, item: &str) -> Result<(), String> {
         "certificate" => rule.hosts.certificates.push(decode(item)?),
         "prefixes" => add_network(&mut rule.prefixes, item)?,
         "switches" => rule.switches.push(decode(item)?),
+        "formerly" => rule.former_names.push(decode(item)?),
         "max-prefixes" => match (item.parse(), rule.max_prefixes) {
             (Ok(limit), None) => rule.max_prefixes = Some(limit),
             (Ok(_), Some(_)) => return Err("max-prefixes has two values".into()),
@@ -110,7 +144,7 @@ fn add_network(networks: &mut Vec<IpNet>, item: &str) -> Result<(), String> {
     parsed.map(drop)
 }
 
-fn encode(name: &str) -> String {
+pub(super) fn encode(name: &str) -> String {
     let mut text = String::new();
     for c in name.chars() {
         if c.is_whitespace() || c.is_control() || c == ',' || c == '%' {
@@ -125,7 +159,7 @@ fn encode(name: &str) -> String {
     text
 }
 
-fn decode(item: &str) -> Result<String, String> {
+pub(super) fn decode(item: &str) -> Result<String, String> {
     let mut parts = item.split('%');
     let mut bytes = parts.next().unwrap_or_default().as_bytes().to_vec();
     let wrong = || format!("\"{item}\" is empty or has a wrong escape (%XX)");

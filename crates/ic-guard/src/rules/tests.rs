@@ -29,7 +29,10 @@ fn stored_rules_are_read_and_written_unchanged() {
     assert_eq!(identity(&rules, "10.9.0.5", None), "operator");
 
     let zones = (rules.zones().iter()).map(|(name, rule)| (zone_key(name), rule.to_value()));
-    let operators = rules.operators().values().flat_map(Hosts::operator_entries);
+    let operators = rules
+        .operators()
+        .values()
+        .flat_map(|it| it.entries(Role::Operator));
     let mode = (MODE_KEY.to_owned(), rules.mode().to_string());
     let written: BTreeMap<_, _> = zones.chain(operators).chain([mode]).collect();
     assert_eq!(&written, rules.stored());

@@ -94,7 +94,12 @@ fn operations(text: &str, global: &str) -> Vec<Value> {
 impl Database {
     /// Creates a database with the global row `@global`.
     pub fn new(database: IcDatabase) -> Database {
-        let schema = Schema::from_text(database.schema().as_bytes()).expect("a schema");
+        Database::of_schema(database.schema())
+    }
+
+    /// Creates a database like [`Database::new`], from the text of a schema.
+    pub fn of_schema(schema: &str) -> Database {
+        let schema = Schema::from_text(schema.as_bytes()).expect("a schema");
         let mut database = Database {
             version: Version::empty(Arc::new(schema)),
             judge: RefCell::default(),

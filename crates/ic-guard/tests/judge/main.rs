@@ -5,7 +5,7 @@ mod database;
 use std::collections::BTreeSet;
 
 use ic_guard::judge::{Author, CHECK_MARKS};
-use ic_guard::mark::MAX_STORED_ROUTES;
+use ic_guard::mark::{MAX_ROUTES_PER_PREFIX, MAX_STORED_ROUTES};
 use ic_schemas::IcDatabase;
 use ovsdb_testkit::check_directory;
 use proptest::prelude::*;
@@ -89,6 +89,60 @@ fn zone_at_the_bound_of_stored_routes_can_only_replace_and_remove() {
     );
     assert_eq!(transact("delete Route @1"), "ok");
     assert_eq!(transact("route @again @az1 10.1.2.0/24"), "ok");
+}
+
+#[test]
+fn routes_of_one_prefix_are_bounded_and_move_up() {
+    let mut database = enforcing("max-prefixes=2");
+    let published = |database: &Database| {
+        let routes = database
+            .routes()
+            .into_iter()
+            .filter(|(_, (_, mark))| mark.is_none());
+        Vec::from_iter(routes.map(|(id, _)| id))
+    };
+    let routes = Vec::from_iter((0..40).map(|n| format!("route @{n} @az1 10.1.0.{n}/16")));
+    assert_eq!(database.transact(host("10.0.1.1"), &routes.join(";")), "ok");
+    let first = published(&database);
+    assert_eq!(first.len(), MAX_ROUTES_PER_PREFIX);
+    let change = format!("delete Route {}; route @new @az1 10.2.0.0/16", first[0]);
+    assert_eq!(database.transact(host("10.0.1.1"), &change), "ok");
+    let second = published(&database);
+    assert!(second.len() == first.len() + 1 && first[1..].iter().all(|it| second.contains(it)));
+    assert_eq!(
+        database.transact(None, &format!("comment {CHECK_MARKS}")),
+        "unchanged"
+    );
+}
+
+#[test]
+fn large_row_is_refused() {
+    let large = format!(
+        "route @r @az1 10.1.0.0/16; update Route @r route_table={}",
+        "x".repeat(5000)
+    );
+    let outcome = enforcing("").transact(host("10.0.1.1"), &large);
+    assert!(
+        outcome.contains("may not store a row of more than 4 KiB in Route"),
+        "{outcome}"
+    );
+}
+
+#[test]
+fn zone_writes_its_own_rows_of_an_unknown_table() {
+    let schema = IcDatabase::Southbound
+        .schema()
+        .replace("Address_Set", "Later");
+    let mut database = Database::of_schema(&schema);
+    let start = "rule zone.az1 from=10.0.1.1; rule mode enforce; \
+        insert Availability_Zone @az1 name=az1; insert Availability_Zone @az2 name=az2";
+    assert_eq!(database.transact(None, start), "ok");
+    let mut transact = |text| database.transact(host("10.0.1.1"), text);
+    assert_eq!(transact("insert Later @own availability_zone=@az1"), "ok");
+    assert!(
+        transact("insert Later @other availability_zone=@az2")
+            .contains("may not insert Later of zone az2")
+    );
 }
 
 /// An operation on one of a few routes. Prefixes from `10.1.6.0` on are not allowed.

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ic_guard::rules::Mode;
+use ovsdb_raft::wire::extension::GUARD_2;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler};
 use serde::{Deserialize, Serialize};
 
@@ -19,6 +21,8 @@ pub struct AccessReport {
     pub caller: Caller,
     /// See [`Guard::members_without_guard`].
     pub members_without_guard: Vec<String>,
+    /// Whether all members read the rules of [`ic_guard::rules::Rules::later_keys`].
+    pub knows_later_rules: bool,
     /// See [`Guard::unlisted_member_sources`].
     pub unlisted_member_sources: Vec<IpAddr>,
 }
@@ -33,10 +37,17 @@ impl Guard {
                 return json(&AccessReport {
                     caller,
                     members_without_guard: guard.members_without_guard(),
+                    knows_later_rules: guard.members_without(GUARD_2, false).is_empty(),
                     unlisted_member_sources: guard.unlisted_member_sources(),
                 });
             }
             match (caller.filtered, caller.member) {
+                (false, false) if caller.reader && guard.rules().mode() == Mode::Enforce => {
+                    handler(&MethodCall {
+                        may_write: false,
+                        ..call.clone()
+                    })
+                }
                 (false, _) => handler(call),
                 // A command on one member records its event at all of them.
                 (true, true) => handler(&MethodCall {
@@ -45,7 +56,7 @@ impl Guard {
                 }),
                 // The view and the events name the withheld routes of all zones.
                 (true, false) => Err(format!(
-                    "not allowed: the guard answers only operators and members, and {} is neither; run the command on the server's host, or add this host with `ovn-ic-db guard operator`",
+                    "not allowed: the guard answers only operators, readers and members, and {} is none of them; run the command on the server's host, or add this host with `ovn-ic-db guard reader` or `ovn-ic-db guard operator`",
                     call.host
                 )),
             }

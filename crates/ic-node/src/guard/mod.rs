@@ -3,6 +3,7 @@
 //! `policy` answers the server's questions, `upkeep` follows the rules and the members, and `refusals` keeps what was
 //! refused.
 
+mod copies;
 mod methods;
 mod policy;
 mod refusals;
@@ -11,7 +12,7 @@ mod upkeep;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use ic_guard::judge::{Judge, RulesCache};
 use ic_guard::rules::{Mode, Rules};
@@ -20,7 +21,7 @@ use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
-use ovsdb_raft::wire::extension::GUARD;
+use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::locks::SessionId;
@@ -44,6 +45,8 @@ pub struct Caller {
     pub certificate: Option<String>,
     /// Whether it may do everything.
     pub operator: bool,
+    /// Whether it may read everything, and change nothing.
+    pub reader: bool,
     /// Whether it is on a node of the cluster, and so may read.
     pub member: bool,
     /// The zones whose rights it has.
@@ -58,6 +61,8 @@ pub struct Guard {
     /// The service and its databases own the guard.
     service: Weak<Service>,
     databases: Weak<Databases>,
+    /// The guard of the other database. Unset if the server has only this one.
+    sibling: OnceLock<Weak<Guard>>,
     /// The addresses in `NODE_IPS`.
     nodes: Vec<Host>,
     /// The addresses of the present members and of the nodes that `cluster add` has added. It is a copy, as the writer
@@ -80,7 +85,9 @@ impl std::fmt::Debug for Guard {
 /// Returns what the members of a node announce to other members.
 pub fn announcement() -> Announcement {
     let mut announcement = ClusteredDatabase::announcement();
-    announcement.features.insert(GUARD.to_owned());
+    announcement
+        .features
+        .extend([GUARD, GUARD_2].map(str::to_owned));
     announcement
 }
 
@@ -101,6 +108,7 @@ impl Guard {
             database,
             service: Arc::downgrade(service),
             databases: Arc::downgrade(databases),
+            sibling: OnceLock::new(),
             nodes: nodes.to_vec(),
             members: Mutex::default(),
             is_left_behind: AtomicBool::new(false),
@@ -150,13 +158,15 @@ impl Guard {
         };
         let grant = rules.identify(Some(peer.address), peer.certificate.as_deref());
         let operator = grant.is_some_and(|grant| grant.is_operator);
+        let reader = !operator && grant.is_some_and(|grant| grant.sees_all());
         Caller {
+            reader,
             address: Some(peer.address),
             certificate: peer.certificate.clone(),
             operator,
             member: self.is_node(peer.address),
             zones: grant.iter().flat_map(|it| it.zones.clone()).collect(),
-            filtered: rules.mode() == Mode::Enforce && !operator,
+            filtered: rules.mode() == Mode::Enforce && !operator && !reader,
         }
     }
 
@@ -180,16 +190,16 @@ impl Guard {
     /// Returns the Raft addresses of the other members that have not announced the guard: those of an earlier version,
     /// `ovsdb-server`s, and those that were not connected since this one started.
     pub fn members_without_guard(&self) -> Vec<String> {
-        self.unguarded_members(false)
+        self.members_without(GUARD, false)
     }
 
-    fn unguarded_members(&self, only_connected: bool) -> Vec<String> {
+    fn members_without(&self, feature: &str, only_connected: bool) -> Vec<String> {
         let Some(node) = self.node() else {
             return Vec::new();
         };
         let has_guard = |server| {
             server == node.identity().server_id
-                || (node.announcement(server)).is_some_and(|it| it.has_feature(GUARD))
+                || (node.announcement(server)).is_some_and(|it| it.has_feature(feature))
         };
         let others = node.members().into_iter().filter(|(id, _)| !has_guard(*id));
         let others = others.filter(|(id, _)| !only_connected || node.is_connected(*id));

@@ -22,7 +22,7 @@ impl Guard {
     /// Returns the access that a client has under `enforce`.
     fn enforced_access(&self, rules: &Rules, peer: &Peer) -> Access {
         match grant_of(rules, peer) {
-            Some(grant) if grant.is_operator => Access::Full,
+            Some(grant) if grant.sees_all() => Access::Full,
             Some(grant) => Access::Limited(grant.zones.clone()),
             None if self.is_node(peer.address) => Access::Limited(BTreeSet::new()),
             None => Access::Denied,
@@ -42,6 +42,12 @@ impl Guard {
             .unwrap_or_default();
         let host = peer.address;
         let details = match (&violation, kind) {
+            (Some(violation), _) if zones.is_empty() && grant_of(rules, peer).is_some() => {
+                format!(
+                    "guard: host {host} (a reader) may not {}; only an operator may",
+                    violation.what
+                )
+            }
             (Some(violation), _) => violation.details(host, &zones),
             (None, RefusalKind::Raft) => format!(
                 "guard: host {host} may not connect to the Raft port; if it is to join, run `ovn-ic-db cluster add {host}`"
@@ -125,6 +131,9 @@ impl Policy for Guard {
     }
 
     fn admit(&self, version: &Version, peer: &Peer) -> Access {
+        if self.awaits_rules(version) && !self.is_node(peer.address) {
+            return Access::Denied;
+        }
         let rules = self.rules_of(version);
         if rules.mode() != Mode::Off && self.enforced_access(&rules, peer) == Access::Denied {
             self.refuse(RefusalKind::Connection, &rules, peer, None);
@@ -141,10 +150,10 @@ impl Policy for Guard {
                 Some(Grant {
                     is_operator: true, ..
                 }),
-            )
-            | (Privilege::Lock, Some(_)) => return Ok(()),
+            ) => return Ok(()),
+            (Privilege::Lock, Some(grant)) if !grant.zones.is_empty() => return Ok(()),
             // The owner of a lock has work to do for all zones, and this host could not do it.
-            (Privilege::Lock, None) => "take a lock",
+            (Privilege::Lock, _) => "take a lock",
             (Privilege::Steal, _) => "steal a lock",
             (Privilege::Convert, _) => "convert the database",
         };

@@ -10,6 +10,7 @@ use ic_guard::judge::CHECK_MARKS;
 use ic_guard::rules::{Mode, Rules};
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
+use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
 use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_server::own_transaction;
 use ovsdb_server::service::Service;
@@ -44,6 +45,7 @@ impl Guard {
         let mut known = Arc::<Rules>::default();
         let (mut check, mut leader_known) = (None, Instant::now());
         loop {
+            self.follow_sibling().await;
             let (rules, has_other_members) = (self.rules(), self.update_members());
             // A client that has changed its own access gets the reply meanwhile.
             sleep(INTERVAL).await;
@@ -67,7 +69,7 @@ impl Guard {
             let is_left_behind = leader_known.elapsed() > MAX_LEADERLESS;
             self.is_left_behind.store(is_left_behind, Ordering::Relaxed);
             // A follower judges for a leader without the guard.
-            if (mode == Mode::Off || !leads && self.unguarded_members(true).is_empty())
+            if (mode == Mode::Off || !leads && self.members_without(GUARD, true).is_empty())
                 && let Some(mut judge) = self.judge.try_lock()
             {
                 judge.forget();
@@ -124,7 +126,7 @@ impl Guard {
             return;
         };
         let version = database.committed().version.clone();
-        let is_provisional = !self.unguarded_members(true).is_empty()
+        let is_provisional = !self.members_without(GUARD_2, true).is_empty()
             && self.rules_of(&version).mode() == Mode::Enforce;
         let is_due = last.as_ref().is_none_or(|last| {
             (is_provisional || last.is_provisional) && last.sequence != version.sequence()

@@ -180,6 +180,9 @@ async fn serve(
     let databases =
         databases.map(|(database, server)| (database, observe(database, server, settings)));
     let databases: Vec<_> = databases.collect();
+    if let [(_, northbound), (_, southbound)] = databases.as_slice() {
+        Guard::pair(&northbound.guard, &southbound.guard);
+    }
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
     schemas.set_services(services.cloned().collect());

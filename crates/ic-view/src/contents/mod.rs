@@ -58,6 +58,8 @@ pub struct Contents {
     switches: Switches,
     /// The northbound rows of ports by name.
     port_requests: BTreeSet<(String, RowId)>,
+    /// The ports that the guard withholds.
+    withheld_ports: BTreeSet<RowId>,
     overlaps: Overlaps,
     tunnels: Tunnels,
     /// The datapaths by their tunnel keys.
@@ -243,6 +245,9 @@ impl Contents {
                     zone.summary
                         .take_if(|it| it.ports.iter().any(|port| port.name == *name));
                 }
+            }
+            Row::Withheld(row) if matches!(**row, Row::Port { .. }) => {
+                set(&mut self.withheld_ports, id, is_present);
             }
             // No other zone sees it, so it is no overlap and no subnet.
             Row::Withheld(_) => {}

@@ -1,14 +1,13 @@
-//! Which clients and routes the rules cut off while they are enforced.
+//! Which clients the rules cut off while they are enforced.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
 
 use ic_guard::rules::Rules;
 
 use super::known_writers;
-use crate::format::{counted, short_name};
+use crate::format::short_name;
 use crate::guard_report::GuardClient;
-use crate::view::{Connection, GuardView, View, Zone};
+use crate::view::{Connection, View, Zone};
 
 /// What enforcing the rules does to today's clients. Each entry is a sentence without a full stop.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -63,7 +62,7 @@ pub fn cutoff(
                 client.host
             ));
         }
-        if !rules.zones().contains_key(name) {
+        if rules.rule_of(name).is_none() {
             match is_gone {
                 true => cutoff.warnings.push(format!(
                     "zone {shown}, which is not connected, has no rule: its routes are withheld"
@@ -124,26 +123,4 @@ fn describe(client: &GuardClient) -> String {
         Some(name) => format!("{} (certificate {})", client.host, short_name(name)),
         None => client.host.clone(),
     }
-}
-
-/// Returns a sentence for each zone of which a change of the rules withholds or publishes routes.
-pub fn route_changes(before: &GuardView, after: &GuardView) -> Vec<String> {
-    let former: HashMap<&str, usize> = before
-        .zones
-        .iter()
-        .map(|it| (&*it.name, it.withheld_count))
-        .collect();
-    let changes = after.zones.iter().filter_map(|zone| {
-        let (old, new) = (*former.get(zone.name.as_str())?, zone.withheld_count);
-        let (name, routes) = (short_name(&zone.name), counted(old.abs_diff(new), "route"));
-        match new.cmp(&old) {
-            Ordering::Equal => None,
-            Ordering::Less => Some(format!("this publishes {routes} of {name}")),
-            Ordering::Greater if zone.routes == 0 => {
-                Some(format!("this withholds all routes of {name}"))
-            }
-            Ordering::Greater => Some(format!("this withholds {routes} of {name}")),
-        }
-    });
-    changes.collect()
 }

@@ -1,9 +1,11 @@
 //! The findings of the guard.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
 
+use super::mend::{self, command};
 use super::refusals::REFUSAL_TIME;
 use super::rule_changes::rule_changes;
 use super::wording;
@@ -11,7 +13,9 @@ use crate::finding::{Issue, key_of, shell_argument};
 use crate::format::{counted, duration};
 use crate::text::{Text, text};
 use crate::time::Time;
-use crate::view::{Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject};
+use crate::view::{
+    Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject, Zone,
+};
 
 /// A command writes the two copies of the rules one after the other. They may differ for this long.
 const COPY_GRACE: Duration = Duration::from_secs(10);
@@ -22,16 +26,9 @@ const MAX_BROKEN: usize = 20;
 /// Maximum number of withheld prefixes that a finding names.
 const MAX_NAMED: usize = 3;
 
-fn command(line: impl Into<String>) -> Command {
-    Command {
-        at: String::new(),
-        line: format!("ovn-ic-db {}", line.into()),
-    }
-}
-
 /// Returns the finding that routes of a zone are withheld.
-pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
-    let is_enforced = mode == Mode::Enforce;
+pub fn withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
+    let is_enforced = rules.mode() == Mode::Enforce;
     let verb = if is_enforced {
         "withholds"
     } else {
@@ -44,7 +41,7 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
     } else if zone.above_limit < zone.withheld_count {
         text!(
             "Stop advertising them in the zone. \
-             If they are its own, add them to `--prefixes` of its rule."
+             If they are its own, add them to its rule with `--add-prefixes`."
         )
     } else {
         text!("Advertise fewer routes in the zone, or raise `--max-prefixes` of its rule.")
@@ -65,6 +62,12 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
         true => "The other zones do not learn them, and send it no traffic for them.",
         false => "The other zones learn them, until the guard is enforcing.",
     });
+    if !zone.seen_by.is_empty() {
+        issue.effect = text!(
+            "They are not withheld from {}, which the guard does not confine.",
+            wording::names(&zone.seen_by)
+        );
+    }
     issue.subjects = vec![Subject::Zone(zone.name.clone())];
     for (index, route) in zone.withheld.iter().take(MAX_NAMED).enumerate() {
         let (before, separator) = if index == 0 { (": ", "") } else { (", ", " ") };
@@ -82,13 +85,14 @@ pub fn withheld(zone: &GuardedZone, mode: Mode) -> Issue {
     if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
         issue.what = text!("{}, ...", issue.what);
     }
-    issue.commands = vec![command("guard")];
+    issue.commands = mend::for_withheld(zone, rules, zones);
+    issue.commands.push(command("guard"));
     issue.since = zone.withheld_since;
     issue
 }
 
 /// Returns the finding that a client is refused.
-pub fn refused(refusal: &Refusal) -> Issue {
+pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     let verb = if refusal.enforced {
         "refuses"
     } else {
@@ -146,7 +150,21 @@ pub fn refused(refusal: &Refusal) -> Issue {
     if let [zone] = &refusal.zones[..] {
         issue.subjects = vec![Subject::Zone(zone.clone())];
     }
-    issue.commands = vec![command("guard")];
+    issue.commands = mend::for_refusal(refusal, rules, zones);
+    if let Some((old, new)) = mend::renaming(refusal, rules, zones) {
+        issue.remedy = text!(
+            "If {:name} was renamed to {:name}, rename its rule. Otherwise correct the zone name that it uses.",
+            old,
+            new
+        );
+        if refusal.enforced {
+            issue.severity = Severity::Critical;
+            // The ovn-controller of OVN 23.03 can keep stale flows after Kube-OVN has made the zone's ports again.
+            let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
+            issue.commands.push(Command::new(new, recompute));
+        }
+    }
+    issue.commands.push(command("guard"));
     issue.since = Some(refusal.first);
     issue
 }
@@ -162,7 +180,9 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
         .collect();
     if let Some(change) = rule_changes(northbound, southbound).first() {
         let what = Text::from("The two databases have different rules for the guard");
-        let remedy = Text::from("Set the mode again, which copies the southbound rules.");
+        let remedy = Text::from(
+            "Set the mode again, which copies the southbound rules. `--dry-run` shows the northbound ones that it replaces.",
+        );
         let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
         let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
         issue.effect = Text::from("Each database goes by its own copy.");

@@ -1,7 +1,9 @@
 //! The guard as an operator sees it: what it withholds and refuses, and what a change of its rules would do.
 
 mod cutoff;
+mod effects;
 mod issues;
+mod mend;
 mod refusals;
 mod routes;
 mod rule_changes;
@@ -9,12 +11,13 @@ mod suggest;
 #[cfg(test)]
 mod tests;
 mod trace;
+mod unconfined;
 pub(crate) mod wording;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ic_guard::rules::{Mode, Rules};
+use ic_guard::rules::{Mode, Role, Rules};
 
 use crate::contents::Contents;
 use crate::finding::Issue;
@@ -24,11 +27,14 @@ use crate::text::Text;
 use crate::view::{Evidence, GuardView, RuleHosts, Timestamp, Writer, Zone};
 use refusals::GuardReports;
 use routes::GuardedRoutes;
+use unconfined::Unconfined;
 
 pub use crate::guard_report::{GuardClient, GuardClients, GuardReport};
-pub use cutoff::{Cutoff, cutoff, route_changes};
+pub use cutoff::{Cutoff, cutoff};
+pub use effects::{Effects, Rows, effects};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
+pub use unconfined::shared_hosts;
 
 /// Follows the guard of the whole cluster.
 #[derive(Debug, Default)]
@@ -38,6 +44,9 @@ pub struct GuardObserver {
     rule_issues: Vec<Issue>,
     routes: GuardedRoutes,
     reports: GuardReports,
+    /// The zones as of the last tick. Empty while the guard is off.
+    zones: Vec<Arc<Zone>>,
+    unconfined: Unconfined,
     view: Option<GuardView>,
 }
 
@@ -55,6 +64,7 @@ impl GuardObserver {
             mode: southbound.mode().into(),
             revision: revision(southbound),
             operators: RuleHosts::of(southbound.operators().values()),
+            readers: RuleHosts::of(southbound.holders(Role::Reader).values()),
             ..GuardView::default()
         });
         let old = self.rules.as_ref();
@@ -79,11 +89,34 @@ impl GuardObserver {
     }
 
     /// Brings the view up to date.
-    pub fn tick(&mut self, now: Timestamp, contents: &Contents) {
+    pub fn tick(
+        &mut self,
+        now: Timestamp,
+        contents: &Contents,
+        zones: impl FnOnce() -> Vec<Arc<Zone>>,
+    ) {
         if let (Some([_, rules]), Some(view)) = (&self.rules, &mut self.view) {
             if self.routes.update(now, contents, rules) {
                 view.zones = self.routes.zones();
             }
+            self.zones = if rules.mode() == Mode::Off {
+                Vec::new()
+            } else {
+                zones()
+            };
+            self.unconfined = match rules.mode() {
+                Mode::Enforce => {
+                    Unconfined::find(rules, &self.zones, &self.reports.clients(now, ""))
+                }
+                Mode::Off | Mode::Report => Unconfined::default(),
+            };
+            for zone in view.zones.iter_mut().filter(|it| it.withheld_count > 0) {
+                let seen_by = self.unconfined.seeing(&zone.name);
+                if seen_by != zone.seen_by {
+                    Arc::make_mut(zone).seen_by = seen_by;
+                }
+            }
+            view.withheld_ports = self.routes.withheld_ports();
             view.refusals = self.reports.refusals(now, rules);
         }
     }
@@ -95,8 +128,18 @@ impl GuardObserver {
             return all;
         };
         let holding = view.zones.iter().filter(|zone| zone.withheld_count > 0);
-        all.extend(holding.map(|zone| issues::withheld(zone, rules.mode())));
-        all.extend(view.refusals.iter().map(issues::refused));
+        all.extend(
+            holding
+                .clone()
+                .map(|zone| issues::withheld(zone, rules, &self.zones)),
+        );
+        all.extend(holding.filter_map(|zone| unconfined::overlap(zone)));
+        all.extend(self.unconfined.issues());
+        all.extend(
+            view.refusals
+                .iter()
+                .map(|it| issues::refused(it, rules, &self.zones)),
+        );
         all.extend(self.rule_issues.iter().cloned());
         if rules.mode() == Mode::Enforce {
             let members = self.reports.unguarded_members(now).into_iter();

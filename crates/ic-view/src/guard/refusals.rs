@@ -52,7 +52,7 @@ impl GuardReports {
             .map(|(host, (_, report))| (host, report))
     }
 
-    /// Returns the clients of all members but one.
+    /// Returns the clients of all members but one, or of all for an empty name.
     pub fn clients(&self, now: Timestamp, except: &str) -> BTreeSet<GuardClient> {
         let others = self.recent(now).filter(|(host, _)| *host != except);
         others.flat_map(|(_, it)| &it.clients).cloned().collect()
@@ -90,6 +90,11 @@ impl GuardReports {
     }
 }
 
+/// Returns the transit switch that a client has tried to create. `None` if it has tried something else.
+pub fn inserted_switch(refusal: &Refusal) -> Option<&str> {
+    refusal.what.strip_prefix("insert Transit_Switch ")
+}
+
 /// Returns whether a refusal is recent, and the client still is what it was: a rule that mends it ends the finding.
 fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
     let mode = match refusal.enforced {
@@ -101,7 +106,17 @@ fn is_current(refusal: &Refusal, now: Timestamp, rules: &Rules) -> bool {
         (_, Some(grant)) if grant.is_operator => false,
         (RefusalKind::Raft, _) => true,
         (RefusalKind::Connection, grant) => grant.is_none(),
-        (RefusalKind::Write, Some(grant)) => grant.zones.iter().eq(&refusal.zones),
+        (RefusalKind::Write, Some(grant)) => {
+            let may_write_switch = |name| {
+                grant
+                    .zones
+                    .iter()
+                    .filter_map(|it| rules.rule_of(it))
+                    .any(|it| it.may_write_switch(name))
+            };
+            grant.zones.iter().eq(&refusal.zones)
+                && !inserted_switch(refusal).is_some_and(may_write_switch)
+        }
         (RefusalKind::Write, None) => refusal.zones.is_empty(),
     };
     rules.mode() == mode && is_same_client && now.since(refusal.last) <= REFUSAL_TIME

@@ -1,6 +1,7 @@
 //! Which routes of each zone pass, and which are withheld.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use ic_guard::rules::{Mode, Rules};
@@ -13,11 +14,20 @@ use crate::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRou
 /// Maximum number of a zone's withheld prefixes that a view names.
 const MAX_NAMED: usize = 10;
 
+#[derive(Debug)]
+struct MarkedRoute {
+    network: Network,
+    switch: String,
+    next_hop: Option<IpAddr>,
+}
+
 /// The marked routes, and a summary for each zone that is made again when its rows or the rules change.
 #[derive(Debug, Default)]
 pub struct GuardedRoutes {
-    /// The prefixes of the marked routes, by zone and row.
-    marked: HashMap<RowId, HashMap<RowId, Network>>,
+    /// The marked routes, by zone and row.
+    marked: HashMap<RowId, HashMap<RowId, MarkedRoute>>,
+    /// The zone, the switch and the addresses of each marked port.
+    ports: HashMap<RowId, (RowId, String, Vec<IpAddr>)>,
     zone_of_marked: HashMap<RowId, RowId>,
     summaries: BTreeMap<String, Arc<GuardedZone>>,
     /// The zones whose routes have changed since the last update.
@@ -39,18 +49,43 @@ impl GuardedRoutes {
             let unmarked = self.unmark(*id);
             let zone = row.as_ref().and_then(Row::zone);
             if let (Some(Row::Withheld(route)), Some(zone)) = (row, zone)
-                && let Row::Route { prefix, .. } = &**route
+                && let Row::Route {
+                    prefix,
+                    switch,
+                    next_hop,
+                    ..
+                } = &**route
             {
                 let routes = self.marked.entry(zone).or_default();
-                routes.insert(*id, Network::new(prefix));
+                let (network, switch) = (Network::new(prefix), switch.clone());
+                routes.insert(
+                    *id,
+                    MarkedRoute {
+                        network,
+                        switch,
+                        next_hop: next_hop.parse().ok(),
+                    },
+                );
                 self.zone_of_marked.insert(*id, zone);
+            }
+            let former_port = self.ports.remove(id).map(|(zone, ..)| zone);
+            if let (Some(Row::Withheld(port)), Some(zone)) = (row, zone)
+                && let Row::Port {
+                    switch, address, ..
+                } = &**port
+            {
+                let addresses = address
+                    .split([' ', ',', '/'])
+                    .filter_map(|it| it.parse().ok());
+                self.ports
+                    .insert(*id, (zone, switch.clone(), addresses.collect()));
             }
             let former = contents.zone_of(*id).map(|(zone, _)| zone);
             if former == Some(*id) || matches!(row, Some(Row::Zone { .. })) {
                 // Summaries go by name.
                 self.invalidate();
             } else if self.is_valid {
-                (self.changed).extend([unmarked, former, zone].into_iter().flatten());
+                (self.changed).extend([unmarked, former_port, former, zone].into_iter().flatten());
             }
         }
     }
@@ -64,6 +99,28 @@ impl GuardedRoutes {
             self.marked.remove(&zone);
         }
         Some(zone)
+    }
+
+    /// Returns the prefixes of a zone's marked routes, but not of those to a withheld port, which has its own finding.
+    fn marked_of(&self, zone: RowId) -> impl Iterator<Item = &Network> {
+        let ports: Vec<_> = self
+            .ports
+            .values()
+            .filter(|(owner, ..)| *owner == zone)
+            .collect();
+        let routes = self
+            .marked
+            .get(&zone)
+            .into_iter()
+            .flat_map(|it| it.values());
+        let routes = routes.filter(move |route| {
+            let mut on_switch = ports
+                .iter()
+                .filter(|(_, switch, _)| *switch == route.switch);
+            !on_switch
+                .any(|(.., addresses)| route.next_hop.is_some_and(|it| addresses.contains(&it)))
+        });
+        routes.map(|route| &route.network)
     }
 
     /// Makes the outdated summaries again. Returns whether there were any.
@@ -90,6 +147,10 @@ impl GuardedRoutes {
         !was_valid || !names.is_empty()
     }
 
+    pub fn withheld_ports(&self) -> usize {
+        self.ports.len()
+    }
+
     /// Returns the summaries by name.
     pub fn zones(&self) -> Vec<Arc<GuardedZone>> {
         let mut zones: Vec<_> = self.summaries.values().cloned().collect();
@@ -106,7 +167,7 @@ impl GuardedRoutes {
         rules: &Rules,
     ) -> Option<(u8, WithheldRoute)> {
         let id = contents.zone_id(name)?;
-        let marked = self.marked.get(&id).into_iter().flat_map(|it| it.values());
+        let marked = self.marked_of(id);
         let passing = contents
             .networks_of(id)
             .filter(|_| rules.mode() == Mode::Report);
@@ -121,14 +182,15 @@ impl GuardedRoutes {
 
     /// Returns the summary of a zone. `None` if the guard has nothing to say about it.
     fn summarize(&self, name: &str, contents: &Contents, rules: &Rules) -> Option<GuardedZone> {
-        let (id, rule) = (contents.zone_id(name), rules.zones().get(name));
+        let (id, rule) = (contents.zone_id(name), rules.rule_of(name));
         let marked = id.and_then(|id| self.marked.get(&id));
         if rule.is_none() && marked.is_none() && (id.is_none() || rules.mode() == Mode::Off) {
             return None;
         }
         let routes = id.into_iter().flat_map(|id| contents.networks_of(id));
         let mut passing: BTreeSet<&Network> = routes.collect();
-        let mut withheld: BTreeSet<&Network> = marked.iter().flat_map(|it| it.values()).collect();
+        let mut withheld: BTreeSet<&Network> =
+            id.iter().flat_map(|id| self.marked_of(*id)).collect();
         // Which prefixes would be above the limit depends on their order of arrival, so `report` only counts them.
         let mut unnamed = 0;
         if rules.mode() == Mode::Report {
@@ -147,7 +209,7 @@ impl GuardedRoutes {
             withheld_count: withheld.len() + unnamed,
             above_limit: above_limit.len() + unnamed,
             withheld: named.map(|it| withheld_route(rules, name, it)).collect(),
-            withheld_since: None,
+            ..GuardedZone::default()
         })
     }
 }
@@ -157,7 +219,7 @@ fn is_allowed(rules: &Rules, zone: &str, network: &Network) -> bool {
 }
 
 fn withheld_route(rules: &Rules, zone: &str, network: &Network) -> WithheldRoute {
-    let reason = if !rules.zones().contains_key(zone) {
+    let reason = if rules.rule_of(zone).is_none() {
         WithheldReason::NoRule
     } else if is_allowed(rules, zone, network) {
         WithheldReason::Limit
@@ -167,7 +229,7 @@ fn withheld_route(rules: &Rules, zone: &str, network: &Network) -> WithheldRoute
     let owner = match network {
         Network::Prefix(prefix) if reason != WithheldReason::Limit => rules
             .prefix_owners(*prefix)
-            .find(|(owner, _)| *owner != zone),
+            .find(|(owner, _)| *owner != rules.present_name(zone)),
         _ => None,
     };
     WithheldRoute {

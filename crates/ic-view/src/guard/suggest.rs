@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::net::{IpAddr, Ipv4Addr};
 
-use ic_guard::rules::{Hosts, Rules, ZoneRule, zone_key};
+use ic_guard::rules::{Hosts, Rules, ZoneRule, renewable_name, zone_key};
 use ipnet::IpNet;
 
 use super::known_writers;
@@ -47,18 +47,22 @@ pub fn suggest(
     let mut all = Vec::new();
     for (name, prefixes) in advertised {
         let mut suggestion = Suggestion {
-            zone: Some(name.clone()),
-            rule: rules.zones().get(name).cloned().unwrap_or_default(),
+            zone: Some(rules.present_name(name).to_owned()),
+            rule: rules.rule_of(name).cloned().unwrap_or_default(),
             ..Suggestion::default()
         };
         let zone = zones.get(name.as_str()).copied();
-        add_prefixes(&mut suggestion, prefixes, rules.zones().contains_key(name));
+        add_prefixes(&mut suggestion, prefixes, rules.rule_of(name).is_some());
         if let Some(zone) = zone {
             hosts.add_to(&mut suggestion, zone, rules);
             add_switches(&mut suggestion.rule, zone);
         }
         if suggestion.rule.hosts.is_empty() && suggestion.notes.is_empty() {
             let note = "its host is not known: fill it in, or ask again when it is connected";
+            suggestion.notes.push(note.to_owned());
+        }
+        if suggestion.rule.prefixes.is_empty() {
+            let note = "it has no prefixes, so it may advertise all that is not another zone's, even 0.0.0.0/1: give it --prefixes";
             suggestion.notes.push(note.to_owned());
         }
         all.push(suggestion);
@@ -202,7 +206,7 @@ impl<'a> ZoneHosts<'a> {
             return;
         }
         if let Some(name) = self.own_certificate(&zone.name, host, clients) {
-            return hosts.certificates.push(name.to_owned());
+            return hosts.certificates.push(self.lasting_name(name));
         }
         let is_alone = |zones: Option<&BTreeSet<&str>>| zones.is_some_and(|it| it.len() == 1);
         // A single zone does not show whether each zone has a network of its own.
@@ -218,6 +222,23 @@ impl<'a> ZoneHosts<'a> {
                 "it shares {host} with other zones, and is not protected from them"
             ));
         }
+    }
+
+    /// Returns the name that also matches the renewals of a certificate, unless only the ID tells it from another client's.
+    fn lasting_name(&self, name: &str) -> String {
+        let names = self
+            .certificates
+            .keys()
+            .copied()
+            .chain(self.caller.certificate.as_deref());
+        let others = || {
+            names
+                .clone()
+                .filter(|other| *other != name)
+                .filter_map(renewable_name)
+        };
+        let renewable = renewable_name(name).filter(|it| !others().any(|other| other == *it));
+        renewable.unwrap_or_else(|| name.to_owned())
     }
 
     /// Returns the name of a certificate that only this zone presents.
@@ -236,7 +257,7 @@ impl<'a> ZoneHosts<'a> {
                 && clients.len() == 1
                 && self.certificates.len() > 1
                 && self.caller.certificate.as_deref() != Some(name);
-            is_only_host && (*name == zone || is_distinct)
+            is_only_host && (name.split(" id:").next() == Some(zone) || is_distinct)
         })
     }
 
@@ -252,7 +273,7 @@ impl<'a> ZoneHosts<'a> {
         let is_own =
             |name: &&str| !self.certificates.is_empty() && !self.certificates.contains_key(name);
         match certificate.filter(is_own) {
-            Some(name) => hosts.certificates.push(name.to_owned()),
+            Some(name) => hosts.certificates.push(self.lasting_name(name)),
             None if self.zones_at.contains_key(self.caller.host.as_str()) => notes.push(format!(
                 "{address}, where this command runs, is also a zone's host: as an operator, that zone could change \
                  everything. Run the commands on a member instead, or fill in another host"

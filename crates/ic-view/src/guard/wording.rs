@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::format::{count, counted};
+use crate::format::{count, counted, sentence_list};
 use crate::text::{Text, text};
 use crate::view::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, WithheldReason, WithheldRoute,
@@ -12,20 +12,47 @@ use crate::view::{
 pub fn summary(guard: &GuardView) -> String {
     let routes: usize = guard.zones.iter().map(|zone| zone.withheld_count).sum();
     let hosts: BTreeSet<&String> = guard.refusals.iter().map(|it| &it.host).collect();
-    let held = match (routes, hosts.len()) {
-        (0, 0) => "nothing".to_owned(),
-        (routes, 0) => counted(routes, "route"),
-        (0, hosts) => counted(hosts, "host"),
-        (routes, hosts) => format!(
-            "{} and {}",
-            counted(routes, "route"),
-            counted(hosts, "host")
-        ),
+    let counts = [
+        (routes, "route"),
+        (guard.withheld_ports, "port"),
+        (hosts.len(), "host"),
+    ];
+    let counts = counts.into_iter().filter(|(count, _)| *count > 0);
+    let held = match &Vec::from_iter(counts.map(|(count, noun)| counted(count, noun)))[..] {
+        [] => "nothing".to_owned(),
+        parts => sentence_list(parts),
     };
     match guard.mode {
         GuardMode::Off => "The guard is off: the ports are open to all.".to_owned(),
         GuardMode::Report => format!("The guard only reports. It would hold back {held}."),
         GuardMode::Enforce => format!("The guard is enforcing. It holds back {held}."),
+    }
+}
+
+/// Returns the names of zones as a list in a sentence.
+pub fn names(zones: &[String]) -> Text {
+    zones
+        .iter()
+        .enumerate()
+        .fold(Text::new(), |text, (index, zone)| {
+            let separator = match index {
+                0 => "",
+                _ if index + 1 == zones.len() => " and ",
+                _ => ", ",
+            };
+            text!("{}{}{:name}", text, separator, zone)
+        })
+}
+
+/// Returns why a route of a zone is withheld, and which zones learn it nevertheless.
+pub fn reason_in(zone: &GuardedZone, route: &WithheldRoute) -> Text {
+    match zone.seen_by.is_empty() {
+        true => reason(route),
+        false => text!(
+            "{}; not withheld from {}",
+            reason(route),
+            names(&zone.seen_by)
+        ),
     }
 }
 

@@ -135,7 +135,7 @@ fn add_row(
         }),
         Row::Withheld(route) => {
             add_row(zone, &route, rows, requested_chassis);
-            if let Some(route) = zone.routes.last_mut() {
+            if let (Row::Route { .. }, Some(route)) = (&*route, zone.routes.last_mut()) {
                 route.withheld = true;
             }
         }

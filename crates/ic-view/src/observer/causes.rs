@@ -34,6 +34,7 @@ const HIDES: &[Rule] = &[
     // These name the failure themselves.
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
     (&[RoutesWithheld], |_| true, &[NoSubnet]),
+    (&[PortWithheld], |_| true, &[NoPort, NoSubnet, NoPath]),
     // These clients do reach the port.
     (&[StaleData, FollowerOnly], |_| true, &[NorthboundUnreached]),
 ];

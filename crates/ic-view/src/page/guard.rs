@@ -32,7 +32,7 @@ pub fn guard(view: &View) -> Markup {
                             p {
                                 b { (name(&zone.name)) }
                                 @for route in &zone.withheld {
-                                    " " (address(&route.network)) ": " (text(&wording::reason(route))) "."
+                                    " " (address(&route.network)) ": " (text(&wording::reason_in(zone, route))) "."
                                 }
                                 @if let Some(unnamed) = wording::unnamed(zone) { " " (unnamed) "." }
                             }

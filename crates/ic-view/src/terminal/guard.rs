@@ -17,7 +17,10 @@ const LIST_WIDTH: usize = 18;
 pub fn guard(view: &View, guard: &GuardView) -> String {
     let mut out = String::new();
     write_paragraph(&mut out, &wording::summary(guard), BOLD);
-    let has_rules = !guard.zones.is_empty() || guard.operators != RuleHosts::default();
+    let has_rules = !guard.zones.is_empty()
+        || [&guard.operators, &guard.readers]
+            .iter()
+            .any(|it| **it != RuleHosts::default());
     if has_rules {
         out.push('\n');
         rules(guard).write(&mut out);
@@ -27,8 +30,11 @@ pub fn guard(view: &View, guard: &GuardView) -> String {
         held_back(view, guard).write(&mut out);
     }
     let findings = view.findings.iter().filter(|finding| {
-        use FindingKind::{MemberUnguarded, RuleBroken, RulesDiffer};
-        matches!(finding.kind, MemberUnguarded | RuleBroken | RulesDiffer)
+        use FindingKind::{MemberUnguarded, PortWithheld, RuleBroken, RulesDiffer, ZoneUnconfined};
+        matches!(
+            finding.kind,
+            MemberUnguarded | PortWithheld | RuleBroken | RulesDiffer | ZoneUnconfined
+        )
     });
     let findings: Vec<_> = findings.collect();
     if !findings.is_empty() {
@@ -104,11 +110,12 @@ fn rules(guard: &GuardView) -> Table {
         });
         table.row(row);
     }
-    let operators = &guard.operators;
-    let addresses = operators.from.iter().map(Cell::new);
-    let certificates = (operators.certificates.iter()).map(|it| Cell::new(certificate(it)));
-    for host in addresses.chain(certificates) {
-        table.row(vec![Cell::styled("operator", DIM), host]);
+    for (role, hosts) in [("operator", &guard.operators), ("reader", &guard.readers)] {
+        let addresses = hosts.from.iter().map(Cell::new);
+        let certificates = (hosts.certificates.iter()).map(|it| Cell::new(certificate(it)));
+        for host in addresses.chain(certificates) {
+            table.row(vec![Cell::styled(role, DIM), host]);
+        }
     }
     table
 }
@@ -134,7 +141,7 @@ fn held_back(view: &View, guard: &GuardView) -> Table {
         let since = age(view.time, zone.withheld_since.unwrap_or(view.time));
         for route in &zone.withheld {
             let network = ovsdb_util::text::line(&route.network);
-            let reason = sentence(&wording::reason(route), []);
+            let reason = sentence(&wording::reason_in(zone, route), []);
             table.row(vec![
                 label(&mut withheld),
                 Cell::new(format!("{}  {network}", name(&zone.name))),

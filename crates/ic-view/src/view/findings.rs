@@ -169,6 +169,10 @@ pub enum FindingKind {
     InvalidRow,
     /// The guard withholds routes of a zone, or would.
     RoutesWithheld,
+    /// The guard withholds a port that has the address of another zone.
+    PortWithheld,
+    /// The guard does not confine a zone, as its host has further rights.
+    ZoneUnconfined,
     /// The guard refuses writes of a host, or would.
     WriteRefused,
     /// The guard closes the connections of a host, or would.
@@ -226,7 +230,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 53] = [
+    pub const ALL: [FindingKind; 55] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -259,6 +263,8 @@ impl FindingKind {
         FindingKind::TunnelMismatch,
         FindingKind::InvalidRow,
         FindingKind::RoutesWithheld,
+        FindingKind::PortWithheld,
+        FindingKind::ZoneUnconfined,
         FindingKind::WriteRefused,
         FindingKind::HostRefused,
         FindingKind::RuleBroken,

@@ -17,6 +17,9 @@ pub struct GuardView {
     /// The zones that have a rule or withheld routes, by name.
     pub zones: Vec<Arc<GuardedZone>>,
     pub operators: RuleHosts,
+    pub readers: RuleHosts,
+    /// Number of ports that are withheld.
+    pub withheld_ports: usize,
     /// What was refused in the last minutes, oldest first.
     pub refusals: Vec<Refusal>,
 }
@@ -73,6 +76,8 @@ pub struct ShownRule {
     pub prefixes: Vec<String>,
     pub max_prefixes: Option<u32>,
     pub switches: Vec<String>,
+    /// Names that the zone had before, and that the rule still covers.
+    pub former_names: Vec<String>,
 }
 
 impl From<&ZoneRule> for ShownRule {
@@ -82,6 +87,7 @@ impl From<&ZoneRule> for ShownRule {
             prefixes: rule.prefixes.iter().map(ToString::to_string).collect(),
             max_prefixes: rule.max_prefixes,
             switches: rule.switches.clone(),
+            former_names: rule.former_names.clone(),
         }
     }
 }
@@ -103,6 +109,8 @@ pub struct GuardedZone {
     pub withheld: Vec<WithheldRoute>,
     /// Since when there have been any.
     pub withheld_since: Option<Timestamp>,
+    /// The first of the other zones that learn them nevertheless, as they are not confined.
+    pub seen_by: Vec<String>,
 }
 
 /// A prefix that other zones do not learn.

@@ -32,8 +32,9 @@ impl ServerConnection {
         let access = self.guard_access(limit).await?;
         anyhow::ensure!(
             !access.is_some_and(|access| access.caller.filtered),
-            "{}: the guard hides withheld routes from this host, which is not an operator; run the command on a \
-             member without --host, or add this host there with \"ovn-ic-db guard operator\"",
+            "{}: the guard hides withheld routes from this host, which is not an operator or a reader; run the command \
+             on a member without --host, or add this host there with \"ovn-ic-db guard operator\", or for backups \
+             with \"ovn-ic-db guard reader\"",
             self.remote
         );
         Ok(())

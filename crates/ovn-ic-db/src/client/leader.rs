@@ -26,6 +26,10 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to wait for the Unix sockets of this machine's server, which may be restarting.
 const RESTART_GRACE: Duration = Duration::from_secs(1);
 
+/// The hint for a server that closes a connection without a reply, as the guard does.
+pub(super) const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
+    operator's host. On a member, \"ovn-ic-db guard reader --from ADDRESS\" lets this host read.";
+
 /// Why a follower is of no use.
 const NO_LEADER: &str = "is not the leader, and does not reach one";
 
@@ -160,7 +164,7 @@ impl ServerConnection {
                 continue;
             }
             if all_closed {
-                failures += "\nIf the guard is enforcing, run this on a member without --host, or from an operator's host.";
+                failures += &format!("\n{LOCKED_OUT}");
             }
             return match best {
                 Some((candidate, remote)) if requirement == LeaderRequirement::Any => {

@@ -17,7 +17,7 @@ pub use cluster::{
     TransferLeaderFlags,
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
-pub use guard::{GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
+pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
 pub use view::{
     EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
 };
@@ -210,6 +210,9 @@ pub struct RestoreFlags {
     /// Show the changes without making them
     #[arg(long)]
     pub dry_run: bool,
+    /// Do not ask before a change that does harm
+    #[arg(long, short = 'y')]
+    pub yes: bool,
     /// Also restore the guard's rules and mode, instead of keeping the live ones
     #[arg(long)]
     pub with_rules: bool,

@@ -68,6 +68,9 @@ pub struct RemoveZoneFlags {
     /// Show what would be removed without removing it
     #[arg(long)]
     pub dry_run: bool,
+    /// Do not ask before a change that does harm; --force implies it
+    #[arg(long, short = 'y')]
+    pub yes: bool,
     /// Remove the zone even if it is connected, or if that is unknown
     #[arg(long)]
     pub force: bool,

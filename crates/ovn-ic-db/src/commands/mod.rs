@@ -11,6 +11,7 @@ mod guard;
 mod health;
 mod man;
 mod pki;
+mod preview;
 mod repair;
 mod restore;
 mod run;

@@ -62,7 +62,7 @@ fn started() -> Result<Program> {
 }
 
 /// Returns the pairs of `external_ids` in the global row of a database.
-fn stored(program: &Program, db: &str) -> Result<Value> {
+pub fn stored(program: &Program, db: &str) -> Result<Value> {
     let (database, table) = match db {
         "nb" => ("OVN_IC_Northbound", "IC_NB_Global"),
         _ => (SOUTHBOUND, "IC_SB_Global"),
@@ -238,7 +238,9 @@ fn rules_are_stored_in_both_databases_as_people_type_them() -> Result<()> {
         0,
         "",
     )?;
-    ensure!(stored(&program, "sb")? == json!([["other", "1"]]));
+    ensure!(
+        stored(&program, "sb")? == json!([["other", "1"], ["ovn-ic-db-rules-removed", "true"]])
+    );
     Ok(())
 }
 

@@ -17,6 +17,7 @@ mod environment;
 mod foreign;
 mod full_disk;
 mod guard;
+mod guard_changes;
 mod guard_tls;
 mod health;
 mod http;

@@ -217,11 +217,15 @@ impl SharedMonitor {
 
     fn private_owners(&self, changes: &Changes) -> BTreeSet<String> {
         let filter = self.monitor.filter();
-        let owners = filter.and_then(|filter| {
-            let rows = changes.table(filter.table)?.rows.iter();
-            let rows = rows.flat_map(|change| [change.old.as_deref(), change.new.as_deref()]);
-            Some(filter.owners_among(rows.flatten()))
-        });
+        let rows = |table| {
+            let rows = changes
+                .table(table)
+                .into_iter()
+                .flat_map(|it| it.rows.iter());
+            rows.flat_map(|change| [change.old.as_deref(), change.new.as_deref()])
+                .flatten()
+        };
+        let owners = filter.map(|filter| filter.owners_among(rows));
         owners.unwrap_or_default()
     }
 

@@ -77,7 +77,9 @@ impl Viewer {
     ) -> Option<Viewer> {
         let policy = Arc::clone(database.policy()?);
         let private = policy.private_rows(schema)?;
-        monitor.tables().find(|it| *it == private.public.table)?;
+        monitor
+            .tables()
+            .find(|it| private.public.tables().any(|table| table == *it))?;
         Some(Viewer {
             policy,
             peer: Arc::clone(peer),

@@ -31,6 +31,26 @@ impl Service {
         self.raise(ACCESS);
     }
 
+    /// Passes the policy's lock on to the next session if a session of this peer owns it. The owner has work to do for
+    /// all clients, which a peer whose transactions are refused cannot do. It keeps a place in the queue.
+    pub(crate) fn pass_lock_on(&self, peer: &Peer) {
+        let Some(name) = self.policy().map(|policy| policy.lock_name()) else {
+            return;
+        };
+        let mut locks = self.locks.lock();
+        let is_at_peer = |owner: &SessionId| {
+            self.peer_of(*owner)
+                .flatten()
+                .is_some_and(|it| *it == *peer)
+        };
+        if let Some(owner) = locks.owner(name).filter(is_at_peer)
+            && let Some(next) = locks.pass_on(name)
+        {
+            self.notify_lock(&locks, owner, "stolen", name.to_owned());
+            self.notify_lock(&locks, next, "locked", name.to_owned());
+        }
+    }
+
     /// Returns whether a session of a peer owns a lock.
     pub(crate) fn is_lock_at(&self, name: &str, peer: &Peer) -> bool {
         let owner: Option<SessionId> = self.locks.lock().owner(name);

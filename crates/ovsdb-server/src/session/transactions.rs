@@ -282,7 +282,10 @@ impl Session {
         let error = error_of(&results);
         self.record_results(&results, error.is_some());
         let end = self.end_of(error);
-        if self.supervised.is_some() && error == Some(ErrorKind::Ovsdb(Tag::PermissionError)) {
+        if let Some(client) = &self.supervised
+            && error == Some(ErrorKind::Ovsdb(Tag::PermissionError))
+        {
+            self.service.pass_lock_on(&client.peer);
             self.transactions.delay(number, results, (end, executed));
             return self.send_answers();
         }

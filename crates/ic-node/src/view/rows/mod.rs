@@ -185,7 +185,7 @@ impl RowReader {
             },
         };
         Some(match columns {
-            Columns::Route { external_ids, .. }
+            Columns::Route { external_ids, .. } | Columns::Port { external_ids, .. }
                 if map_value(row, external_ids, MARK_KEY).is_some() =>
             {
                 input::Row::Withheld(Box::new(read))

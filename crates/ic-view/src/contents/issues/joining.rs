@@ -234,7 +234,8 @@ fn networks_pattern(network: IpNet) -> String {
             .take_while(|it| *it != ":")
             .collect::<String>(),
     };
-    format!("networks.*\"{start}[^\"]*\\/{length}\"")
+    // A dot stands for the slash, which would end the expression in `awk`.
+    format!("networks.*\"{start}[^\"]*.{length}\"")
 }
 
 /// Returns an issue for each spoke that its hub leads other spokes to, but not back.

@@ -12,6 +12,7 @@ mod overlaps;
 mod shared_networks;
 mod switches;
 mod tunnels;
+mod withheld_ports;
 mod zones;
 
 pub use mend::create_switch;
@@ -40,6 +41,7 @@ pub fn find_link_issues(contents: &Contents) -> Vec<Issue> {
     let free = &mut mend::FreeAddresses::new(&contents.topology);
     let kinds = [
         addresses::addresses_twice(contents, free),
+        withheld_ports::issues(contents, free),
         gateways::ports_without_gateway(contents),
         joining::no_port(contents, free),
         joining::alone(contents, free),

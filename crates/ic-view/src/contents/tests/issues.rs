@@ -157,16 +157,18 @@ fn zones_lack_something() {
         port az9 ts 169.254.100.49 w9";
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
-          Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config.
+          Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config, and restart its controller.
           No zone reaches az6, though all learn its subnet.
           Its port on ts is bound to no gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
+          az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           about az6
         no-gateway-az7 (critical): az7 has no gateway
-          With Kube-OVN: Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config. Otherwise: Set ovn-is-interconn=true on the chassis of its router port.
+          With Kube-OVN: Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config, and restart its controller. Otherwise: Set ovn-is-interconn=true on the chassis of its router port.
           No zone reaches az7.
           It is registered, and has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
+          az7$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           az7$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
           az7$ systemctl start ovn-controller  # there, if it does not run
           about az7
@@ -174,17 +176,18 @@ fn zones_lack_something() {
           With Kube-OVN: See in the log of its ovn-ic-controller why it makes none. Otherwise: Connect one of its routers to a transit switch.
           No zone reaches it.
           No row of Port_Binding belongs to it.
-          az8$ kubectl -n kube-system logs deployment/ovn-ic-controller
-          az8$ ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24
-          az8$ ovn-nbctl lrp-set-gateway-chassis lrp-ts-az8 chassis-w
-          az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- lsp-set-type lsp-ts-az8 router
-          az8$ ovn-nbctl lsp-set-addresses lsp-ts-az8 router -- lsp-set-options lsp-ts-az8 router-port=lrp-ts-az8
+          az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller
+          az8$ ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | grep 'networks.*\"169[.]254[.]100[.][^\"]*.24\"' || ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24 -- lrp-set-gateway-chassis lrp-ts-az8 chassis-w
+          az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
           Set auto-route: \"true\" in its ConfigMap ovn-ic-config.
           No zone learns a route to it; routes that were set by hand still work.
           Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema.
+          az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
+          az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
           az9$ kubectl -n kube-system edit cm ovn-ic-config  # auto-route: \"true\"
+          az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=1
           about az9";
     check(rows, expected);
 }
@@ -212,12 +215,11 @@ fn routes_lead_to_addresses_of_ports() {
         route az1 ts fd01::/64 fe80::ff:fe00:2";
     let expected = "
         next-hop-az1 (critical): az1 has IPv6 subnets, but no IPv6 address on ts
-          Add an IPv6 network to the subnet of the switch. Let each zone join again, with an address in it: turn enable-ic off there, then on.
+          Give the router ports on that switch IPv6 addresses in one network.
           No zone has a route to these subnets.
           Their next hop is a link-local address, and no ovn-ic learns such a route. Its own ovn-ic deletes and inserts it without end.
           $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
-          az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
-          az1$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
+          az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port | xargs)\" networks '\"fd1c:4645:4e70::fe/64\"'
           about az1";
     check(rows, expected);
 }
@@ -290,7 +292,7 @@ fn one_database_lacks_a_switch() {
           Create it again, or remove the ports that are left of it.
           Zones do not use it any more.
           It has 1 row of Port_Binding.
-          $ ovn-ic-nbctl --no-leader-only ts-add ts5
+          $ ovn-ic-nbctl --no-leader-only -- --may-exist ts-add ts5 -- set Transit_Switch ts5 external_ids:subnet=169.254.105.0/24 external_ids:vendor=kube-ovn
           $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Port_Binding transit_switch=ts5
           about ts5";
     check(rows, expected);

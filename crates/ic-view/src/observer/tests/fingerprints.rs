@@ -13,7 +13,7 @@ use ic_guard::rules::Rules;
 use crate::acceptance::StoredAcceptance;
 use crate::contents::Contents;
 use crate::contents::tests::rows::changes;
-use crate::guard::GuardReport;
+use crate::guard::{GuardClient, GuardReport};
 use crate::input::*;
 use crate::observer::Observer;
 use crate::view::{Finding, FindingKind, Refusal, RefusalKind, Role};
@@ -139,6 +139,48 @@ fn of_guard() -> Vec<Finding> {
     of_reports(observer, &[report])
 }
 
+fn of_unconfined_zones() -> Vec<Finding> {
+    let rules = [
+        ("guard.mode", "enforce"),
+        ("guard.zone.az1", "from=10.0.1.1"),
+        ("guard.zone.az2", "from=10.0.1.1"),
+    ];
+    let (mut observer, rules) = (Observer::new("a".to_owned()), Arc::new(Rules::parse(rules)));
+    observer.set_rules(0, [Arc::clone(&rules), rules]);
+    let port = |zone: u128| Row::Port {
+        zone: Some(zone),
+        name: format!("ts-az{zone}"),
+        switch: "ts".to_owned(),
+        kind: None,
+        gateway: None,
+        address: "169.254.100.1/24".to_owned(),
+        key: 1,
+        router: String::new(),
+    };
+    let zones = ["az1", "az2"].map(|name| Row::Zone { name: name.into() });
+    let rows = zones
+        .into_iter()
+        .chain([port(1), Row::Withheld(Box::new(port(2)))]);
+    let (time, origin, rows) = (0, None, (1..).zip(rows.map(Some)).collect());
+    observer.commit(Commit { time, origin, rows });
+    let client = GuardClient {
+        host: "10.0.1.1".to_owned(),
+        certificate: None,
+    };
+    let guard = GuardReport {
+        clients: vec![client],
+        ..GuardReport::default()
+    };
+    of_reports(
+        observer,
+        &[MemberReport {
+            host: "a".to_owned(),
+            guard,
+            ..MemberReport::default()
+        }],
+    )
+}
+
 /// Returns the findings of all set-ups, by their names.
 fn all_findings(testdata: &Path) -> BTreeMap<String, Vec<Finding>> {
     let rows: Vec<&str> = ROWS.lines().map(str::trim).collect();
@@ -149,6 +191,7 @@ fn all_findings(testdata: &Path) -> BTreeMap<String, Vec<Finding>> {
             of_rows(&read(&testdata.join("paths/mistakes.txt"))),
         ),
         ("guard", of_guard()),
+        ("unconfined", of_unconfined_zones()),
         ("removed", of_members(|_, raft| raft.has_left = true)),
         (
             "missing",

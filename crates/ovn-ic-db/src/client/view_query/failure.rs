@@ -9,6 +9,7 @@ use ic_node::repair::describe_failed_start;
 use ic_view::terminal;
 use ovsdb_net::address::Address;
 
+use crate::client::leader::LOCKED_OUT;
 use crate::screen_output::plain;
 
 /// A server that has not replied.
@@ -82,7 +83,16 @@ impl fmt::Display for NoReply {
             };
             write!(out, "{separator}{server} ({why})")?;
         }
-        out.write_str(".")
+        let is_closed = |it: &ServerFailure| {
+            let has_sign = ["closed", "reset", "Broken pipe"]
+                .iter()
+                .any(|sign| it.why.contains(sign));
+            has_sign && matches!(it.server, Address::Network { .. })
+        };
+        match failures.iter().any(is_closed) {
+            true => write!(out, ". {LOCKED_OUT}"),
+            false => out.write_str("."),
+        }
     }
 }
 

@@ -3,153 +3,269 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::bail;
-use ic_guard::rules::{MODE_KEY, Mode, Rules, ZoneRule};
+use anyhow::{bail, ensure};
+use ic_guard::rules::{MODE_KEY, Mode, Rules};
 use ic_schemas::IcDatabase;
-use ic_view::format::{counted, sentence_list, short_name};
-use ic_view::guard::{Cutoff, GuardClient, cutoff, revision, route_changes, rule_changes};
+use ic_view::format::{sentence_list, short_name};
+use ic_view::guard::{RuleChange, revision, rule_changes};
 use ic_view::terminal;
-use ic_view::view::{GuardMode, View};
-use ovsdb_daemon::program;
+use ic_view::view::GuardMode;
 use ovsdb_server::service::client_host;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::store::{self, RulesCopy, StoredChange, StoredRules};
-use super::{connected_clients, edit, view_with};
+use super::{edit, view_with};
 use crate::client::view_query::{ViewQuery, record};
-use crate::command_line::{GuardZoneFlags, Networks, OutputFormat};
+use crate::command_line::{ChangeFlags, GuardZoneFlags, OutputFormat};
+use crate::commands::preview::{Preview, check_known, listed, present_rows};
 use crate::screen_output::{print_json, print_screen};
 
 /// Members that have just started may need this long to connect to each other and announce the guard.
 const ANNOUNCEMENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pause between two queries for the announcements.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Maximum number of obstacles or warnings that a text lists.
-const MAX_LISTED: usize = 20;
 
-/// A change that is made, and what the operator should know about it.
-pub struct ChangeReport {
-    change: StoredChange,
-    /// The sentence about the guard after a change of its mode.
-    summary: Option<String>,
-    warnings: Vec<String>,
+/// A change of the rules that is yet to be made.
+pub struct Change<'a> {
+    query: &'a ViewQuery,
+    flags: &'a ChangeFlags,
+    force: bool,
+    /// Whether the output is the sentence about the guard, instead of the changed keys.
+    is_of_mode: bool,
+    /// Warnings that only the subcommand knows.
+    notes: Vec<String>,
+    /// See [`RulesCopy::renamed_row`].
+    renamed_row: Option<(String, String)>,
 }
 
-/// Sets the rule of a zone.
-pub async fn zone(query: &ViewQuery, flags: &GuardZoneFlags) -> anyhow::Result<ChangeReport> {
-    let rule = ZoneRule {
-        hosts: flags.hosts.hosts(),
-        prefixes: Networks::all(&flags.prefixes),
-        max_prefixes: flags.max_prefixes,
-        switches: flags.switches.clone(),
-    };
-    let mut unregistered = None;
-    let mut report = rules(query, |copy| {
-        let name = edit::zone_name(&flags.name, &copy.rules, &copy.zones, flags.force)?;
-        unregistered = (!copy.zones.contains(&name)).then(|| short_name(&name));
-        edit::set_zone(&copy.rules, &name, &rule, flags.force)
-    })
-    .await?;
-    let warning = unregistered.map(|name| format!("no zone {name} is registered yet"));
-    report.warnings.extend(warning);
-    Ok(report)
-}
-
-/// Changes the rules and keeps the mode. Warns of what the change cuts off.
-pub async fn rules(
-    query: &ViewQuery,
-    edit: impl FnMut(&RulesCopy) -> anyhow::Result<StoredRules>,
-) -> anyhow::Result<ChangeReport> {
-    let mut southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
-    // The clients that the change cuts off are only connected before it.
-    let today = match southbound.rules.mode() {
-        Mode::Enforce => Today::query(query, &mut southbound).await.ok(),
-        Mode::Off | Mode::Report => None,
-    };
-    let change = store::change(query, &mut southbound, edit).await?;
-    let mut warnings = Vec::new();
-    if let Some(today) = today {
-        let [old, new] =
-            [&change.old, &change.new].map(|rules| warnings_of(today.cutoff(rules, &southbound)));
-        warnings.extend(new.into_iter().filter(|text| !old.contains(text)));
-        // The change may have cut off this command.
-        let after = view_with(query, &revision(&change.new)).await.ok();
-        if let (Some(before), Some(after)) = (&today.view.guard, after.and_then(|it| it.guard)) {
-            warnings.extend(route_changes(before, &after));
+impl<'a> Change<'a> {
+    pub fn new(query: &'a ViewQuery, flags: &'a ChangeFlags, force: bool) -> Change<'a> {
+        Change {
+            query,
+            flags,
+            force,
+            is_of_mode: false,
+            notes: Vec::new(),
+            renamed_row: None,
         }
     }
-    let summary = None;
-    Ok(ChangeReport {
-        change,
-        summary,
-        warnings,
-    })
-}
 
-/// Sets the mode. `force` enforces the rules even if they cut off the caller or a zone.
-pub async fn mode(query: &ViewQuery, mode: Mode, force: bool) -> anyhow::Result<ChangeReport> {
-    let mut southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
-    let was_enforcing = southbound.rules.mode() == Mode::Enforce;
-    let mut today = None;
-    if mode == Mode::Enforce && !was_enforcing {
-        check_members(query, force).await?;
-        today = match Today::query(query, &mut southbound).await {
-            Err(error) if !force => return Err(error.context("not changed")),
-            today => today.ok(),
-        };
+    /// Sets or edits the rule of a zone.
+    pub async fn zone(mut self, flags: &GuardZoneFlags) -> anyhow::Result<ExitCode> {
+        let copies = RulesCopy::read_both(self.query).await?;
+        let (rules, zones) = (&copies.0.rules, &copies.0.zones);
+        let name = edit::zone_name(&flags.name, rules, zones, flags.force)
+            .map_err(|it| it.context("not changed"))?;
+        let name = rules.present_name(&name).to_owned();
+        if !zones.iter().any(|zone| rules.present_name(zone) == name) {
+            self.notes
+                .push(format!("no zone {} is registered yet", short_name(&name)));
+        }
+        self.make_in(copies, |copy| edit::set_zone(&copy.rules, &name, flags))
+            .await
     }
-    let mut warnings = Vec::new();
-    if mode != Mode::Enforce && was_enforcing {
-        warnings.push(publication_warning(query, &southbound.rules).await);
-    }
-    let change = store::change(query, &mut southbound, |copy| {
-        if let Some(today) = &today {
-            let found = today.cutoff(&copy.rules, copy);
-            if !found.obstacles.is_empty() && !force {
-                bail!(
-                    "enforcing would cut off this command or a zone:\n  {}\n\
-                     \"ovn-ic-db guard suggest\" prints rules for them; --force enforces nevertheless",
-                    listed(&found.obstacles).join("\n  ")
-                );
+
+    /// Renames the rule of a zone.
+    pub async fn rename(mut self, old: &str, new: &str) -> anyhow::Result<ExitCode> {
+        let copies = RulesCopy::read_both(self.query).await?;
+        let (rules, zones) = (&copies.0.rules, &copies.0.zones);
+        let (old, new) = (
+            edit::zone_name(old, rules, zones, true)?,
+            edit::zone_name(new, rules, zones, true)?,
+        );
+        // `ovn-ic` renames its row only once. If the guard has refused that, it would now register a second zone, whose
+        // gateways and ports collide with those of the first.
+        if zones.contains(&old) && !zones.contains(&new) {
+            let guard = view_with(self.query, &revision(rules)).await?.guard;
+            let mut refusals = guard.iter().flat_map(|it| &it.refusals);
+            if refusals
+                .any(|it| it.enforced && it.zones.contains(&old) && it.owner.as_ref() == Some(&new))
+            {
+                self.renamed_row = Some((old.clone(), new.clone()));
             }
-            warnings = warnings_of(found);
+        } else if zones.contains(&old) && old != new {
+            let old = short_name(&old);
+            self.notes.push(format!("both names are registered; if {old} is left over, remove it with \"ovn-ic-db zone remove\""));
         }
-        let mut stored = copy.rules.stored().clone();
-        stored.insert(MODE_KEY.to_owned(), mode.to_string());
-        Ok(stored)
-    })
-    .await?;
-    if change.old.mode() != mode {
-        record(&query.servers, &format!("ran guard {mode}")).await;
+        let force = self.force;
+        self.make_in(copies, |copy| {
+            edit::rename(&copy.rules, (&old, &new), &copy.zones, force)
+        })
+        .await
     }
-    // The change may have cut off this command.
-    let view = view_with(query, &revision(&change.new)).await.ok();
-    let guard = view.and_then(|view| view.guard);
-    let guard = guard.filter(|guard| guard.mode == GuardMode::from(mode));
-    let summary = guard.map(|guard| terminal::guard_summary(&guard));
-    Ok(ChangeReport {
-        change,
-        summary,
-        warnings,
-    })
+
+    /// Sets the mode.
+    pub async fn mode(mut self, mode: Mode) -> anyhow::Result<ExitCode> {
+        self.is_of_mode = true;
+        self.make(|copy| {
+            let mut stored = copy.rules.stored().clone();
+            stored.insert(MODE_KEY.to_owned(), mode.to_string());
+            Ok(stored)
+        })
+        .await
+    }
+
+    /// Shows what an edit of the rules does, and makes it.
+    pub async fn make(
+        self,
+        edit: impl Fn(&RulesCopy) -> anyhow::Result<StoredRules>,
+    ) -> anyhow::Result<ExitCode> {
+        let copies = RulesCopy::read_both(self.query).await?;
+        self.make_in(copies, edit).await
+    }
+
+    async fn make_in(
+        self,
+        (mut southbound, northbound): (RulesCopy, RulesCopy),
+        edit: impl Fn(&RulesCopy) -> anyhow::Result<StoredRules>,
+    ) -> anyhow::Result<ExitCode> {
+        let (query, old) = (self.query, southbound.rules.clone());
+        let new = Rules::parse(edit(&southbound).map_err(|it| it.context("not changed"))?);
+        check_all_know(query, &old, &new).await?;
+        let preview = self.preview(&mut southbound, &new).await?;
+        if self.flags.dry_run {
+            let change = StoredChange {
+                old,
+                new,
+                northbound: northbound.rules,
+            };
+            return Ok(self.print(&change, &preview, None));
+        }
+        let is_text = self.flags.query.format == OutputFormat::Text;
+        let has_asked = is_text && preview.confirm(!self.flags.yes && !self.force)?;
+        if has_asked {
+            // The server may have closed a connection that did not answer its probes meanwhile.
+            southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
+        }
+        southbound.renamed_row.clone_from(&self.renamed_row);
+        let change = store::change(query, &mut southbound, |copy| {
+            ensure!(
+                !has_asked || copy.rules == old,
+                "another client has changed the rules; repeat the command"
+            );
+            edit(copy)
+        })
+        .await?;
+        let mode = change.new.mode();
+        if change.old.mode() != mode {
+            record(&query.servers, &format!("ran guard {mode}")).await;
+        }
+        let mut summary = None;
+        if self.is_of_mode || mode == Mode::Enforce {
+            // The next command then shows the change, which may have cut off this one.
+            let guard = view_with(query, &revision(&change.new))
+                .await
+                .ok()
+                .and_then(|view| view.guard);
+            let guard =
+                guard.filter(|guard| self.is_of_mode && guard.mode == GuardMode::from(mode));
+            summary = guard.map(|guard| terminal::guard_summary(&guard));
+        }
+        Ok(self.print(&change, &preview, summary))
+    }
+
+    /// Returns what the new rules do. Fails if they begin an enforcement that cuts off the caller or a zone.
+    async fn preview(&self, southbound: &mut RulesCopy, new: &Rules) -> anyhow::Result<Preview> {
+        let (query, old) = (self.query, southbound.rules.clone());
+        let begins = new.mode() == Mode::Enforce && old.mode() != Mode::Enforce;
+        if begins {
+            check_members(query, self.force).await?;
+        }
+        let mut preview = Preview::of_rules(&old, new);
+        if old != *new && old.mode().max(new.mode()) == Mode::Enforce {
+            let of_rows = async {
+                let rows = present_rows(query, &mut southbound.server).await?;
+                Preview::of_rows(query, &mut southbound.server, (&rows, &rows), Some(new)).await
+            };
+            preview = match of_rows.await {
+                Ok(preview) => preview,
+                Err(error) if begins && !self.force => return Err(error.context("not changed")),
+                Err(error) => preview.or_unknown(&error),
+            };
+        }
+        if begins && !self.force && !preview.obstacles.is_empty() {
+            bail!(
+                "not changed: enforcing would cut off this command or a zone:\n  {}\n\
+                 \"ovn-ic-db guard suggest\" prints rules for them; --force enforces nevertheless",
+                listed(&preview.obstacles).join("\n  ")
+            );
+        }
+        preview.effects.notes.extend(self.notes.iter().cloned());
+        Ok(preview)
+    }
+
+    fn print(&self, change: &StoredChange, preview: &Preview, summary: Option<String>) -> ExitCode {
+        let StoredChange {
+            old,
+            new,
+            northbound,
+        } = change;
+        let (changes, dry_run) = (rule_changes(old, new), self.flags.dry_run);
+        // The server may have copied the first rules already.
+        let is_repaired = northbound != old && northbound != new;
+        let mut replaced = rule_changes(northbound, new);
+        replaced.retain(|it| {
+            it.old.is_some() && it.old != old.stored().get(it.key).map(String::as_str)
+        });
+        if self.flags.query.format == OutputFormat::Json {
+            let list = |changes: &[RuleChange]| {
+                Vec::from_iter(
+                    changes
+                        .iter()
+                        .map(|it| json!({"key": it.key, "old": it.old, "new": it.new})),
+                )
+            };
+            return print_json(&json!({
+                "mode": new.mode().as_str(),
+                "changes": list(&changes),
+                "repaired": is_repaired,
+                "northbound_changes": list(&replaced),
+                "warnings": preview.warnings(),
+                "dry_run": dry_run,
+            }));
+        }
+        let lines =
+            |changes: &[RuleChange]| String::from_iter(changes.iter().map(|it| format!("{it}\n")));
+        let mut text = summary.unwrap_or_else(|| match changes.is_empty() {
+            true => "The rules are unchanged.\n".to_owned(),
+            false => lines(&changes),
+        });
+        if is_repaired {
+            text += match dry_run {
+                true => {
+                    "The northbound database has other rules, and would get the southbound ones.\n"
+                }
+                false => {
+                    "The northbound database had other rules, and has the southbound ones now.\n"
+                }
+            };
+            text += &lines(&replaced);
+        }
+        if dry_run {
+            text += &(preview.text() + "Nothing was changed (--dry-run).\n");
+        }
+        print_screen(&text)
+    }
 }
 
-fn warnings_of(found: Cutoff) -> Vec<String> {
-    let cut_off = found.obstacles.iter().chain(&found.warnings);
-    let cut_off = cut_off.map(|text| format!("cut off: {text}"));
-    cut_off.chain(found.unconfined).collect()
-}
-
-async fn publication_warning(query: &ViewQuery, rules: &Rules) -> String {
-    let view = view_with(query, &revision(rules)).await.ok();
-    let zones = view.and_then(|view| view.guard).map(|guard| guard.zones);
-    let count: Option<usize> = zones.map(|zones| zones.iter().map(|it| it.withheld_count).sum());
-    let count = count.map(|count| format!(" ({})", counted(count, "route")));
-    format!(
-        "this publishes all withheld routes at once{}, and opens the ports to all",
-        count.unwrap_or_default()
-    )
+/// Checks that all members of both clusters can read the new rules.
+async fn check_all_know(query: &ViewQuery, old: &Rules, new: &Rules) -> anyhow::Result<()> {
+    let deadline = Instant::now() + ANNOUNCEMENT_TIMEOUT;
+    for database in IcDatabase::BOTH
+        .into_iter()
+        .filter(|_| !new.later_keys().is_empty())
+    {
+        while let Err(error) =
+            check_known(&RulesCopy::read(query, database).await?.access, old, new)
+        {
+            if Instant::now() >= deadline {
+                return Err(error);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
 }
 
 /// Checks that all members of both clusters will enforce the rules, and will still reach each other.
@@ -181,73 +297,4 @@ async fn check_members(query: &ViewQuery, force: bool) -> anyhow::Result<()> {
         }
     }
     Ok(())
-}
-
-/// The zones and the clients that are connected now.
-struct Today {
-    view: View,
-    clients: Vec<GuardClient>,
-}
-
-impl Today {
-    async fn query(query: &ViewQuery, southbound: &mut RulesCopy) -> anyhow::Result<Today> {
-        let clients = connected_clients(&mut southbound.server.client, query.limit).await?;
-        Ok(Today {
-            clients: clients.clients,
-            view: view_with(query, &revision(&southbound.rules)).await?,
-        })
-    }
-
-    fn cutoff(&self, rules: &Rules, southbound: &RulesCopy) -> Cutoff {
-        cutoff(
-            rules,
-            &southbound.zones,
-            &self.view,
-            &southbound.caller(),
-            &self.clients,
-        )
-    }
-}
-
-/// Returns the first texts, and how many are left out.
-fn listed(texts: &[String]) -> Vec<String> {
-    let mut listed: Vec<String> = texts.iter().take(MAX_LISTED).cloned().collect();
-    if texts.len() > MAX_LISTED {
-        listed.push(format!("and {} more", texts.len() - MAX_LISTED));
-    }
-    listed
-}
-
-impl ChangeReport {
-    pub fn print(&self, format: OutputFormat) -> ExitCode {
-        let StoredChange {
-            old,
-            new,
-            is_repaired,
-        } = &self.change;
-        let changes = rule_changes(old, new);
-        if format == OutputFormat::Json {
-            let changes = changes
-                .iter()
-                .map(|it| json!({"key": it.key, "old": it.old, "new": it.new}));
-            return print_json(&json!({
-                "mode": new.mode().as_str(),
-                "changes": changes.collect::<Vec<_>>(),
-                "repaired": is_repaired,
-                "warnings": self.warnings,
-            }));
-        }
-        for warning in listed(&self.warnings) {
-            program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
-        }
-        let mut text = match &self.summary {
-            Some(summary) => summary.clone(),
-            None if changes.is_empty() => "The rules are unchanged.\n".to_owned(),
-            None => changes.iter().map(|change| format!("{change}\n")).collect(),
-        };
-        if *is_repaired {
-            text += "The northbound database had other rules, and has the southbound ones now.\n";
-        }
-        print_screen(&text)
-    }
 }

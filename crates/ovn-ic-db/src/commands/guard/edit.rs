@@ -1,14 +1,15 @@
-//! What `guard zone`, `guard operator` and `guard remove` make of the stored rules.
+//! What the subcommands of `guard` make of the stored rules.
 
-use anyhow::{anyhow, bail};
-use ic_guard::rules::{Hosts, Rules, ZoneRule, network_text, parse_network, unquoted, zone_key};
+use std::collections::BTreeSet;
+
+use anyhow::{Context, anyhow, bail, ensure};
+use ic_guard::rules::{
+    Hosts, MODE_KEY, Role, Rules, ZoneRule, network_text, parse_network, unquoted, zone_key,
+};
 use ic_view::format::short_name;
 
 use super::store::StoredRules;
-use crate::command_line::parse_name;
-
-/// The name that stands for the operators.
-const OPERATOR: &str = "operator";
+use crate::command_line::{GuardZoneFlags, Networks, parse_name};
 
 /// Returns the zone that a typed name means. Quotes and spaces around it only count if a zone has them.
 pub fn zone_name(
@@ -37,54 +38,201 @@ pub fn zone_name(
     Ok(name)
 }
 
-/// Returns the rules with another rule for a zone.
-pub fn set_zone(
-    rules: &Rules,
-    zone: &str,
-    rule: &ZoneRule,
-    force: bool,
-) -> anyhow::Result<StoredRules> {
-    let mut stored = rules.stored().clone();
-    stored.insert(zone_key(zone), rule.to_value());
-    if force {
-        return Ok(stored);
-    }
-    let new = Rules::parse(&stored);
-    for (name, rule) in new.zones() {
+/// Returns a sentence for each overlap of the prefixes of two zones, of which one is `zone` unless that is `None`.
+fn overlaps(rules: &Rules, zone: Option<&str>) -> BTreeSet<String> {
+    let mut found = BTreeSet::new();
+    for (name, rule) in rules.zones() {
         for inner in &rule.prefixes {
-            let mut owners = new.prefix_owners(*inner);
-            if let Some((owner, outer)) =
-                owners.find(|(owner, _)| (*owner == zone) != (name == zone))
+            let counts =
+                |owner: &str| owner != name && zone.is_none_or(|it| it == owner || it == name);
+            for (owner, outer) in rules
+                .prefix_owners(*inner)
+                .filter(|(owner, _)| counts(owner))
             {
                 let (name, owner) = (short_name(name), short_name(owner));
-                bail!(
-                    "{inner} of zone {name} overlaps {outer} of zone {owner}; --force lets both advertise it"
-                );
+                found.insert(format!(
+                    "{inner} of zone {name} overlaps {outer} of zone {owner}"
+                ));
             }
         }
+    }
+    found
+}
+
+/// Checks that there are no other overlaps than the `accepted` ones.
+fn check_overlaps(
+    stored: &StoredRules,
+    zone: Option<&str>,
+    accepted: &BTreeSet<String>,
+) -> anyhow::Result<()> {
+    match overlaps(&Rules::parse(stored), zone)
+        .difference(accepted)
+        .next()
+    {
+        Some(overlap) => bail!("{overlap}; --force lets both advertise it"),
+        None => Ok(()),
+    }
+}
+
+/// Returns the rules with the rule for a zone that the flags describe: a whole one, or a change of the present one.
+pub fn set_zone(rules: &Rules, zone: &str, flags: &GuardZoneFlags) -> anyhow::Result<StoredRules> {
+    let (hosts, present) = (flags.hosts.hosts(), rules.zones().get(zone));
+    let (rule, accepted) = if hosts.is_empty() {
+        let missing = || {
+            format!(
+                "{} has no rule that parses; set one with --from or --certificate",
+                short_name(zone)
+            )
+        };
+        (
+            edited(present.with_context(missing)?, flags)?,
+            overlaps(rules, Some(zone)),
+        )
+    } else {
+        let rule = ZoneRule {
+            hosts,
+            prefixes: Networks::all(&flags.prefixes),
+            max_prefixes: flags.max_prefixes,
+            switches: flags.switches.clone(),
+            former_names: present
+                .map(|it| it.former_names.clone())
+                .unwrap_or_default(),
+        };
+        (rule, BTreeSet::new())
+    };
+    let mut stored = rules.stored().clone();
+    stored.insert(zone_key(zone), rule.to_value());
+    if !flags.force {
+        check_overlaps(&stored, Some(zone), &accepted)?;
     }
     Ok(stored)
 }
 
-/// Returns the rules with further operators.
-pub fn add_operators(rules: &Rules, hosts: &Hosts) -> StoredRules {
+fn edit_list<T: Ord + Clone + ToString>(
+    list: &mut Vec<T>,
+    added: &[T],
+    removed: &[T],
+) -> anyhow::Result<()> {
+    if let Some(missing) = removed.iter().find(|it| !list.contains(it)) {
+        bail!(
+            "the rule does not have {}",
+            short_name(&missing.to_string())
+        );
+    }
+    let kept = list.iter().filter(|it| !removed.contains(it));
+    *list = Vec::from_iter(BTreeSet::from_iter(kept.chain(added).cloned()));
+    Ok(())
+}
+
+fn edited(present: &ZoneRule, flags: &GuardZoneFlags) -> anyhow::Result<ZoneRule> {
+    let (mut rule, all) = (present.clone(), Networks::all);
+    edit_list(
+        &mut rule.hosts.from,
+        &all(&flags.add_from),
+        &all(&flags.remove_from),
+    )?;
+    edit_list(
+        &mut rule.hosts.certificates,
+        &flags.add_certificate,
+        &flags.remove_certificate,
+    )?;
+    edit_list(
+        &mut rule.prefixes,
+        &all(&flags.add_prefixes),
+        &all(&flags.remove_prefixes),
+    )?;
+    edit_list(
+        &mut rule.switches,
+        &flags.add_switches,
+        &flags.remove_switches,
+    )?;
+    rule.max_prefixes = flags.max_prefixes.or(rule.max_prefixes);
+    ensure!(
+        !rule.hosts.is_empty(),
+        "the rule would have no host; \"guard remove\" removes a rule"
+    );
+    // An empty list allows more than any other, so the flag would do the opposite of its name.
+    ensure!(
+        flags.force || rule.prefixes.is_empty() == present.prefixes.is_empty(),
+        "a rule without prefixes allows all that is not another zone's, so this would {} the zone; --force does that",
+        if present.prefixes.is_empty() {
+            "restrict"
+        } else {
+            "free"
+        }
+    );
+    Ok(rule)
+}
+
+/// Returns the rules with a zone's rule under a new name. It also covers the former names that `registered` has.
+pub fn rename(
+    rules: &Rules,
+    (old, new): (&str, &str),
+    registered: &[String],
+    force: bool,
+) -> anyhow::Result<StoredRules> {
     let mut stored = rules.stored().clone();
-    stored.extend(hosts.operator_entries());
+    if rules.present_name(old) == new && rules.zones().contains_key(new) {
+        return Ok(stored);
+    }
+    let mut rule = rules
+        .zones()
+        .get(old)
+        .with_context(|| format!("{} has no rule that parses", short_name(old)))?
+        .clone();
+    let is_other = rules.zones().get(new).is_none_or(|it| *it != rule);
+    ensure!(
+        force || !is_other || !stored.contains_key(&zone_key(new)),
+        "{} has a rule already; --force replaces it",
+        short_name(new)
+    );
+    rule.former_names.push(old.to_owned());
+    rule.former_names
+        .retain(|it| it != new && registered.contains(it));
+    stored.remove(&zone_key(old));
+    stored.insert(zone_key(new), rule.to_value());
+    Ok(stored)
+}
+
+/// Returns the rules of a file, with the present mode unless it has another one.
+pub fn replace_all(
+    rules: &Rules,
+    wanted: &StoredRules,
+    force: bool,
+) -> anyhow::Result<StoredRules> {
+    let mut stored = wanted.clone();
+    let present = rules.stored().get(MODE_KEY);
+    match (wanted.get(MODE_KEY), present) {
+        (None, Some(mode)) => drop(stored.insert(MODE_KEY.to_owned(), mode.clone())),
+        (Some(mode), None) if mode == rules.mode().as_str() => drop(stored.remove(MODE_KEY)),
+        _ => {}
+    }
+    if !force {
+        check_overlaps(&stored, None, &overlaps(rules, None))?;
+    }
+    Ok(stored)
+}
+
+/// Returns the rules with further operators or readers.
+pub fn add_hosts(rules: &Rules, role: Role, hosts: &Hosts) -> StoredRules {
+    let mut stored = rules.stored().clone();
+    stored.extend(hosts.entries(role));
     stored
 }
 
-/// Returns the rules without a zone's rule, without operators, or without a key that does not parse.
+/// Returns the rules without a zone's rule, without operators or readers, or without a key that does not parse.
 pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Result<StoredRules> {
-    let typed = name.unwrap_or(OPERATOR);
+    let typed = name.unwrap_or(Role::Operator.as_str());
     let name = unquoted(typed);
+    let role = Role::ALL.into_iter().find(|role| role.as_str() == name);
     if !hosts.is_empty() {
-        if name != OPERATOR {
+        let Some(role) = role else {
             let name = short_name(name);
             bail!(
-                "--from and --certificate remove operators; \"guard zone {name}\" replaces a zone's hosts"
+                "--from and --certificate remove operators and readers; \"guard zone {name} --remove-from\" removes a zone's hosts"
             );
-        }
-        return remove_operators(rules, hosts);
+        };
+        return remove_hosts(rules, role, hosts);
     }
     let mut stored = rules.stored().clone();
     let broken = rules.broken().iter().map(|rule| &rule.key);
@@ -93,8 +241,11 @@ pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Resul
     if keys.any(|key| stored.remove(&key).is_some()) {
         return Ok(stored);
     }
-    if name == OPERATOR && !rules.operators().is_empty() {
-        stored.retain(|key, _| !rules.operators().contains_key(key));
+    if let Some(holders) = role
+        .map(|role| rules.holders(role))
+        .filter(|it| !it.is_empty())
+    {
+        stored.retain(|key, _| !holders.contains_key(key));
         return Ok(stored);
     }
     let Ok(network) = parse_network(name) else {
@@ -107,31 +258,34 @@ pub fn remove(rules: &Rules, name: Option<&str>, hosts: &Hosts) -> anyhow::Resul
         from: vec![network],
         ..Hosts::default()
     };
-    remove_operators(rules, &hosts)
+    remove_hosts(rules, Role::Operator, &hosts)
 }
 
-fn remove_operators(rules: &Rules, removed: &Hosts) -> anyhow::Result<StoredRules> {
-    let operators = || rules.operators().values();
+fn remove_hosts(rules: &Rules, role: Role, removed: &Hosts) -> anyhow::Result<StoredRules> {
+    let (holders, word) = (rules.holders(role), role.as_str());
     for network in &removed.from {
-        if !operators().any(|hosts| hosts.from.contains(network)) {
-            bail!("no operator has the network {}", network_text(network));
+        if !holders.values().any(|hosts| hosts.from.contains(network)) {
+            bail!("no {word} has the network {}", network_text(network));
         }
     }
     for name in &removed.certificates {
-        if !operators().any(|hosts| hosts.certificates.contains(name)) {
-            bail!("no operator has the certificate {}", short_name(name));
+        if !holders
+            .values()
+            .any(|hosts| hosts.certificates.contains(name))
+        {
+            bail!("no {word} has the certificate {}", short_name(name));
         }
     }
     let mut stored = rules.stored().clone();
     let mut kept = Vec::new();
-    for (key, hosts) in rules.operators() {
+    for (key, hosts) in holders {
         let mut rest = hosts.clone();
         rest.from.retain(|it| !removed.from.contains(it));
         rest.certificates
             .retain(|it| !removed.certificates.contains(it));
         if rest != *hosts {
             stored.remove(key);
-            kept.extend(rest.operator_entries());
+            kept.extend(rest.entries(role));
         }
     }
     stored.extend(kept);

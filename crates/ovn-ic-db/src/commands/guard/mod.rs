@@ -2,6 +2,7 @@
 
 mod change;
 mod edit;
+mod file;
 mod store;
 mod suggest;
 
@@ -9,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_guard::rules::Mode;
+use ic_guard::rules::{Mode, Role};
 use ic_node::view::GUARD;
 use ic_view::guard::GuardClients;
 use ic_view::terminal;
@@ -18,6 +19,7 @@ use ovsdb_daemon::program;
 use ovsdb_net::client::{CallError, Client};
 use tokio::time::timeout;
 
+use self::change::Change;
 use crate::client::view_query::ViewQuery;
 use crate::command_line::{GuardCommand, GuardFlags, OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
@@ -28,13 +30,14 @@ const NO_GUARD: &str = "the server has no guard: it is an ovsdb-server or an ear
 pub fn main(flags: &GuardFlags) -> ExitCode {
     let query_flags = match &flags.command {
         None => &flags.query,
-        Some(
-            GuardCommand::Suggest(flags) | GuardCommand::Report(flags) | GuardCommand::Off(flags),
-        ) => flags,
-        Some(GuardCommand::Zone(flags)) => &flags.query,
-        Some(GuardCommand::Operator(flags)) => &flags.query,
-        Some(GuardCommand::Remove(flags)) => &flags.query,
-        Some(GuardCommand::Enforce(flags)) => &flags.query,
+        Some(GuardCommand::Suggest(flags) | GuardCommand::Export(flags)) => flags,
+        Some(GuardCommand::Report(flags) | GuardCommand::Off(flags)) => &flags.query,
+        Some(GuardCommand::Zone(flags)) => &flags.change.query,
+        Some(GuardCommand::Rename(flags)) => &flags.change.query,
+        Some(GuardCommand::Operator(flags) | GuardCommand::Reader(flags)) => &flags.change.query,
+        Some(GuardCommand::Apply(flags)) => &flags.change.query,
+        Some(GuardCommand::Remove(flags)) => &flags.change.query,
+        Some(GuardCommand::Enforce(flags)) => &flags.change.query,
     };
     let query = match ViewQuery::for_change(query_flags) {
         Ok(query) => query,
@@ -50,23 +53,46 @@ async fn run(
     command: Option<&GuardCommand>,
     flags: &QueryFlags,
 ) -> anyhow::Result<ExitCode> {
-    let report = match command {
-        None => return show(query, flags.format).await,
-        Some(GuardCommand::Suggest(_)) => return suggest::main(query, flags).await,
-        Some(GuardCommand::Zone(flags)) => change::zone(query, flags).await,
-        Some(GuardCommand::Operator(flags)) => {
-            let hosts = flags.hosts.hosts();
-            change::rules(query, |copy| Ok(edit::add_operators(&copy.rules, &hosts))).await
+    let change = |flags, force| Change::new(query, flags, force);
+    match command {
+        None => show(query, flags.format).await,
+        Some(GuardCommand::Suggest(_)) => suggest::main(query, flags).await,
+        Some(GuardCommand::Export(_)) => file::export(query, flags.format).await,
+        Some(GuardCommand::Apply(flags)) => {
+            let wanted = file::read(&flags.file)?;
+            let change = change(&flags.change, flags.force);
+            change
+                .make(|copy| edit::replace_all(&copy.rules, &wanted, flags.force))
+                .await
+        }
+        Some(GuardCommand::Zone(flags)) => change(&flags.change, flags.force).zone(flags).await,
+        Some(GuardCommand::Rename(flags)) => {
+            change(&flags.change, flags.force)
+                .rename(&flags.old, &flags.new)
+                .await
+        }
+        Some(command @ (GuardCommand::Operator(flags) | GuardCommand::Reader(flags))) => {
+            let role = match command {
+                GuardCommand::Reader(_) => Role::Reader,
+                _ => Role::Operator,
+            };
+            let (change, hosts) = (change(&flags.change, false), flags.hosts.hosts());
+            change
+                .make(|copy| Ok(edit::add_hosts(&copy.rules, role, &hosts)))
+                .await
         }
         Some(GuardCommand::Remove(flags)) => {
             let (name, hosts) = (flags.name.as_deref(), flags.hosts.hosts());
-            change::rules(query, |copy| edit::remove(&copy.rules, name, &hosts)).await
+            change(&flags.change, false)
+                .make(|copy| edit::remove(&copy.rules, name, &hosts))
+                .await
         }
-        Some(GuardCommand::Report(_)) => change::mode(query, Mode::Report, false).await,
-        Some(GuardCommand::Enforce(flags)) => change::mode(query, Mode::Enforce, flags.force).await,
-        Some(GuardCommand::Off(_)) => change::mode(query, Mode::Off, false).await,
-    };
-    Ok(report?.print(flags.format))
+        Some(GuardCommand::Report(flags)) => change(flags, false).mode(Mode::Report).await,
+        Some(GuardCommand::Enforce(flags)) => {
+            change(&flags.change, flags.force).mode(Mode::Enforce).await
+        }
+        Some(GuardCommand::Off(flags)) => change(flags, false).mode(Mode::Off).await,
+    }
 }
 
 /// Prints the rules and what they hold back. Needs no leader.
@@ -98,13 +124,16 @@ fn has_revision(view: &View, revision: &str) -> bool {
 }
 
 /// Returns the view as soon as it has a revision of the rules, or after a few seconds as it is.
-async fn view_with(query: &ViewQuery, revision: &str) -> anyhow::Result<View> {
+pub(super) async fn view_with(query: &ViewQuery, revision: &str) -> anyhow::Result<View> {
     query.wait(|view| has_revision(view, revision)).await;
     Ok(query.view(None).await?.view)
 }
 
 /// Asks a server for the clients of all members.
-async fn connected_clients(client: &mut Client, limit: Duration) -> anyhow::Result<GuardClients> {
+pub(super) async fn connected_clients(
+    client: &mut Client,
+    limit: Duration,
+) -> anyhow::Result<GuardClients> {
     let reply = timeout(limit, client.call(GUARD, "[]")).await;
     match reply.with_context(|| format!("no answer within {} s", limit.as_secs()))? {
         Err(CallError::UnknownMethod) => bail!(NO_GUARD),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
 use ic_node::guard::AccessReport;
 use ic_schemas::IcDatabase;
@@ -36,6 +37,8 @@ pub struct RulesCopy {
     pub zones: Vec<String>,
     /// The global row with its `external_ids`, in a list that is empty if there is no row.
     rows: Value,
+    /// The old and the new name of a row of `Availability_Zone` that is renamed together with the next write.
+    pub renamed_row: Option<(String, String)>,
 }
 
 impl RulesCopy {
@@ -54,9 +57,30 @@ impl RulesCopy {
             rules: Rules::default(),
             zones: Vec::new(),
             rows: Value::Null,
+            renamed_row: None,
         };
         copy.refresh().await?;
         Ok(copy)
+    }
+
+    /// Reads the southbound and the northbound copy. A southbound database that has never had rules is lost or new, and
+    /// gets the northbound ones first, so that no command replaces the only copy.
+    pub async fn read_both(query: &ViewQuery) -> anyhow::Result<(RulesCopy, RulesCopy)> {
+        let mut southbound = RulesCopy::read(query, IcDatabase::Southbound).await?;
+        let northbound = RulesCopy::read(query, IcDatabase::Northbound).await?;
+        if southbound.has_never_had_rules() && !northbound.rules.stored().is_empty() {
+            southbound.write(&northbound.rules).await?;
+            southbound.refresh().await?;
+        }
+        Ok((southbound, northbound))
+    }
+
+    fn has_never_had_rules(&self) -> bool {
+        let mut pairs = self.rows[0]["external_ids"][1]
+            .as_array()
+            .into_iter()
+            .flatten();
+        self.rules.stored().is_empty() && !pairs.any(|pair| pair[0] == EMPTIED_KEY)
     }
 
     /// Returns this command as the rules see it.
@@ -106,7 +130,7 @@ impl RulesCopy {
     /// Stores rules, unless the row has changed since it was read.
     async fn write(&mut self, wanted: &Rules) -> anyhow::Result<Attempt> {
         let (table, changes) = (self.table(), rule_changes(&self.rules, wanted));
-        if changes.is_empty() {
+        if changes.is_empty() && self.renamed_row.is_none() {
             return Ok(Attempt::Done);
         }
         let keys: Vec<&str> = changes.iter().map(|change| change.key).collect();
@@ -118,13 +142,16 @@ impl RulesCopy {
             false => json!({"op": "mutate", "table": table, "where": [], "mutations": [
                 ["external_ids", "delete", ["set", keys]], ["external_ids", "insert", ["map", pairs]]]}),
         };
-        let operations = vec![
+        let mut operations = vec![
             json!({"op": "wait", "table": table, "where": [], "columns": ["external_ids"], "until": "==",
                 "rows": self.rows, "timeout": 0}),
             write,
             json!({"op": "comment", "comment": "ovn-ic-db guard"}),
             json!({"op": "commit", "durable": true}),
         ];
+        operations.extend(self.renamed_row.iter().map(|(old, new)| {
+            json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", old]], "row": {"name": new}})
+        }));
         let results = self.server.transact(operations, self.limit).await;
         let remote = &self.server.remote;
         match results.map(|results| read_results(&results, 1)) {
@@ -153,8 +180,8 @@ enum Attempt {
 pub struct StoredChange {
     pub old: Rules,
     pub new: Rules,
-    /// Whether the northbound copy differed before.
-    pub is_repaired: bool,
+    /// The northbound copy before the change.
+    pub northbound: Rules,
 }
 
 /// Changes the rules in both databases. Calls `edit` again if another client changes them at the same time.
@@ -184,11 +211,10 @@ pub async fn change(
             let former = copied.context(
                 "the southbound database has the change, but the northbound one may not; repeat the command",
             )?;
-            let is_repaired = former != old;
             return Ok(StoredChange {
                 old,
                 new,
-                is_repaired,
+                northbound: former,
             });
         }
     }

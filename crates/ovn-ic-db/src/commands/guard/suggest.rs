@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::process::ExitCode;
 
-use anyhow::Context;
 use ic_guard::rules::{network_text, route_prefix};
 use ic_node::view::RowReader;
 use ic_schemas::IcDatabase;
@@ -16,13 +15,12 @@ use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_util::text::{is_invisible, line, shell_word};
 use serde_json::json;
-use tokio::time::timeout;
 
 use super::connected_clients;
 use super::store::RulesCopy;
-use crate::client::fetch;
 use crate::client::view_query::ViewQuery;
 use crate::command_line::{OutputFormat, QueryFlags, ServerFlags};
+use crate::commands::preview::present_rows;
 use crate::screen_output::print_json;
 
 /// Maximum number of networks in one argument, whose length the kernel limits.
@@ -32,9 +30,7 @@ const MAX_NETWORKS: usize = 500;
 pub async fn main(query: &ViewQuery, flags: &QueryFlags) -> anyhow::Result<ExitCode> {
     let mut copy = RulesCopy::read(query, IcDatabase::Southbound).await?;
     let clients = connected_clients(&mut copy.server.client, query.limit).await?;
-    let fetched = timeout(query.limit, fetch(&mut copy.server, |_| {})).await;
-    let fetched = fetched.context("the rows were not read in time; see --timeout")??;
-    let advertised = advertised(&fetched.version);
+    let advertised = advertised(&present_rows(query, &mut copy.server).await?);
     query
         .wait(|view| view.zones.len() >= advertised.len())
         .await;

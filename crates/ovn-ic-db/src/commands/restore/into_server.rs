@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
 use serde_json::Value;
@@ -14,10 +15,12 @@ use super::live_rules::{self, RulesSource};
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
 use super::{live_values, size};
+use crate::client::view_query::ViewQuery;
 use crate::client::{
     Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
     fetch_for_update, read_results,
 };
+use crate::commands::preview::{Preview, check_known};
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -34,6 +37,8 @@ pub struct RestoreTarget {
     rules: RulesSource,
     leader: ServerConnection,
     present: Fetched,
+    /// The data after the restore.
+    wanted: Version,
     difference: Difference,
     key_changes: Vec<KeyChange>,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
@@ -80,6 +85,7 @@ impl RestoreTarget {
             rules,
             leader,
             present,
+            wanted,
             difference,
             key_changes,
             transaction,
@@ -101,6 +107,28 @@ impl RestoreTarget {
             done,
         );
         rows + &tunnel_keys::describe(&self.key_changes, done) + &rules
+    }
+
+    /// Returns what the restore does to the zones. `None` for the northbound database.
+    ///
+    /// # Errors
+    /// If not all members can read the rules that it would store.
+    pub async fn preview(&mut self, query: &ViewQuery) -> anyhow::Result<Option<Preview>> {
+        let versions = (&self.present.version, &self.wanted);
+        let (old, new) = (
+            live_rules::rules_of(versions.0),
+            live_rules::rules_of(versions.1),
+        );
+        if let Some(access) = self.leader.guard_access(query.limit).await? {
+            check_known(&access, &old, &new)?;
+        }
+        if self.backup.database != IcDatabase::Southbound || self.difference.is_empty() {
+            return Ok(None);
+        }
+        let preview = Preview::of_rows(query, &mut self.leader, versions, None).await;
+        Ok(Some(preview.unwrap_or_else(|error| {
+            Preview::of_rules(&old, &new).or_unknown(&error)
+        })))
     }
 
     /// Returns the connection to the server.

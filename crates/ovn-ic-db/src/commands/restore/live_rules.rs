@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use ic_guard::mark::MARK_KEY;
+use ic_guard::mark::{EMPTIED_KEY, MARK_KEY};
 use ic_guard::rules::{KEY_PREFIX, Mode, Rules};
 use ic_node::member::added_nodes;
 use ic_view::guard::rule_changes;
@@ -61,13 +61,18 @@ pub fn rules_of(version: &Version) -> Rules {
 /// The server corrects the marks in the transaction. Live ones are kept here only so that they do not count as changes.
 pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Result<Version> {
     let (of_live, of_backup) = (rules_of(live), rules_of(&backup));
+    let had_rules = !of_live.stored().is_empty();
     let rules = match source.is_backup(&of_live, &of_backup) {
         true => of_backup,
         false => of_live,
     };
     let is_node = |key: &String| key.starts_with(added_nodes::KEY_PREFIX);
     let mut kept = (global(live).map(|row| row.pairs(EXTERNAL_IDS))).unwrap_or_default();
-    kept.retain(|key, _| is_node(key));
+    kept.retain(|key, _| is_node(key) || key == EMPTIED_KEY && rules.stored().is_empty());
+    // Without it, the server would take the database for a lost one, and copy the rules of the other one back.
+    if had_rules && rules.stored().is_empty() {
+        kept.insert(EMPTIED_KEY.to_owned(), "true".to_owned());
+    }
     kept.extend(rules.stored().clone());
     let mut record = json!({});
     let mut set = |row: NamedRow<'_>, pairs: &Pairs| {
@@ -77,7 +82,9 @@ pub fn keep(live: &Version, backup: Version, source: RulesSource) -> anyhow::Res
     match (global(&backup), global(live)) {
         (Some(row), _) => {
             let mut pairs = row.pairs(EXTERNAL_IDS);
-            pairs.retain(|key, _| !key.starts_with(KEY_PREFIX) && !is_node(key));
+            pairs.retain(|key, _| {
+                !key.starts_with(KEY_PREFIX) && !is_node(key) && key != EMPTIED_KEY
+            });
             pairs.extend(kept);
             set(row, &pairs);
         }

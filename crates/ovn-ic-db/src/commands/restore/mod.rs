@@ -18,7 +18,7 @@ use anyhow::{Context, bail};
 use ic_node::backup::write::OverwritePolicy;
 
 use crate::client::ServerAddresses;
-use crate::client::view_query::record;
+use crate::client::view_query::{ViewQuery, record};
 use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 pub use backup_file::BackupFile;
@@ -46,7 +46,7 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         return restore_to_files(&backups, to, flags.dry_run);
     }
     let limit = Duration::from_secs(flags.timeout);
-    let dry_run = flags.dry_run;
+    let (dry_run, may_ask) = (flags.dry_run, !flags.yes);
     let rules = match flags.with_rules {
         true => RulesSource::Backup,
         false => RulesSource::Live,
@@ -58,6 +58,18 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             let checked = target.server().check_unfiltered(limit).await;
             checked.context("nothing was changed")?;
             targets.push(target);
+        }
+        let query = ViewQuery {
+            servers: remotes.clone(),
+            limit,
+        };
+        let mut preview = None;
+        for target in &mut targets {
+            preview = target.preview(&query).await?.or(preview);
+        }
+        let preview = preview.unwrap_or_default();
+        if !dry_run {
+            preview.confirm(may_ask)?;
         }
         let mut restored: Vec<&str> = Vec::new();
         for target in &mut targets {
@@ -76,7 +88,9 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
             program::print(&changes);
             restored.push(target.database_name());
         }
-        if !dry_run {
+        if dry_run {
+            program::print(&preview.text());
+        } else {
             let event = format!("restored {} from backups", restored.join(" and "));
             record(&remotes, &event).await;
         }

@@ -8,7 +8,11 @@ use ic_schemas::IcDatabase;
 use ic_view::format::short_name;
 use ic_view::terminal;
 use ic_view::view::View;
+use ovsdb::Uuid;
+use ovsdb::json::Document;
 use ovsdb_daemon::program;
+use ovsdb_engine::Version;
+use ovsdb_engine::record::{Strictness, replay};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -20,6 +24,7 @@ use crate::client::{
     LeaderRequirement, ServerConnection, TransactionOutcome, forwarding_operation, read_results,
 };
 use crate::command_line::{OutputFormat, RemoveZoneFlags};
+use crate::commands::preview::{Preview, present_rows};
 use crate::screen_output::{plain, print_json, print_screen};
 
 /// Maximum number of attempts. An attempt fails if other clients write rows of the zone at the same time.
@@ -40,10 +45,22 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
     let fail = |error: &str| program::fail(error, ExitCode::FAILURE);
     let mut view = query.run(Some(&flags.name))?.view;
-    find_zone(&view, &flags.name).map_err(|error| fail(&error))?;
+    let zone = find_zone(&view, &flags.name).map_err(|error| fail(&error))?;
+    let (id, is_refused) = (zone.id.clone(), !flags.force && zone.may_be_running());
+    let mut preview = Preview::default();
     let removal = program::block_on(async {
+        if flags.dry_run || !is_refused {
+            preview = preview_of(&query, &id).await?;
+        }
+        if !flags.dry_run
+            && flags.query.format == OutputFormat::Text
+            && preview.confirm(!flags.yes && !flags.force)?
+        {
+            // The zone may have come back while the question was open.
+            view = query.view(Some(&flags.name)).await?.view;
+        }
         match flags.dry_run {
-            true => preview(&query, &flags.name).await,
+            true => inventory_of(&query, &flags.name).await,
             false => remove(&query, flags, &mut view).await,
         }
     });
@@ -56,20 +73,65 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     Ok(match flags.query.format {
         OutputFormat::Text => {
             let screen = terminal::zone_removal(&view, &flags.name, &inventory.others, is_done);
-            print_screen(&screen)
+            print_screen(&if is_done {
+                screen
+            } else {
+                screen + &preview.text()
+            })
         }
         OutputFormat::Json => {
             let zone = view.zones.iter().find(|zone| zone.name == flags.name);
             print_json(&json!({
                 "removed": is_done, "zone": zone, "rows": inventory.rows,
-                "offline_health_checks": inventory.others.offline_checks
+                "offline_health_checks": inventory.others.offline_checks, "warnings": preview.warnings()
             }))
         }
     })
 }
 
+/// Returns what a removal does to the other zones. It needs no quorum.
+async fn preview_of(query: &ViewQuery, zone: &str) -> anyhow::Result<Preview> {
+    let database = IcDatabase::Southbound;
+    let (servers, name) = (query.servers.of(database), database.database());
+    let mut server =
+        ServerConnection::find(servers, name, LeaderRequirement::Any, query.limit).await?;
+    let preview = async {
+        let before = present_rows(query, &mut server).await?;
+        let after = without_paths_of(&before, zone.parse()?)?;
+        Preview::of_rows(query, &mut server, (&before, &after), None).await
+    };
+    Ok(preview
+        .await
+        .unwrap_or_else(|error| Preview::default().or_unknown(&error)))
+}
+
+/// Returns the rows without the ports and routes of a zone.
+fn without_paths_of(version: &Version, zone: Uuid) -> anyhow::Result<Version> {
+    let (schema, mut record) = (version.schema(), json!({}));
+    for name in ["Port_Binding", "Route"] {
+        let table = schema.find(name).context("not a southbound schema")?;
+        let column = schema
+            .table(table)
+            .find("availability_zone")
+            .context("not a southbound schema")?;
+        for row in version.table(table).rows() {
+            if row.get(column).keys().any(|it| it.as_uuid() == Some(zone)) {
+                record[name][row.uuid().to_string()] = json!(null);
+            }
+        }
+    }
+    let record = Document::parse(record.to_string())?;
+    Ok(replay(
+        version.clone(),
+        record.root(),
+        Strictness::Exact,
+        &mut Uuid::new_v4,
+    )?
+    .0)
+}
+
 /// Returns what a removal would take. It needs no quorum.
-async fn preview(query: &ViewQuery, name: &str) -> anyhow::Result<Removal> {
+async fn inventory_of(query: &ViewQuery, name: &str) -> anyhow::Result<Removal> {
     let (mut server, rows) = find_rows(query, name, LeaderRequirement::Any).await?;
     let selects = inventory::selects(&server.schema, name, &rows);
     let results = server.transact(selects, query.limit).await?;

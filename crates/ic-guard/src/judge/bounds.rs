@@ -1,0 +1,81 @@
+//! The values that a zone may write into rows that it may change: their sizes, and the counters.
+
+use std::collections::BTreeSet;
+
+use ovsdb::Datum;
+use ovsdb_engine::{Proposed, Row};
+
+use super::cells::Cells;
+use super::violation::Violation;
+
+const COUNTER: &str = "nb_ic_cfg";
+
+/// Returns the maximum size of the values in a zone's row, in bytes. A transaction that grows one beyond it is refused.
+fn max_size(table: &str) -> usize {
+    match table {
+        "Route" => 4 << 10,
+        "Address_Set" => 4 << 20,
+        _ => 64 << 10,
+    }
+}
+
+/// Checks the values that a client with the rights of `zones` writes.
+pub(super) fn check(proposed: Proposed<'_>, zones: &BTreeSet<String>) -> Result<(), Violation> {
+    let size = |row: &Row| row.columns().iter().map(Datum::heap_size).sum::<usize>();
+    for (table, change) in proposed.changes() {
+        let (old, Some(new)) = (change.old.as_deref(), change.new.as_deref()) else {
+            continue;
+        };
+        let name = &*proposed.before.schema().table(table).name;
+        let limit = max_size(name);
+        if size(new) > limit.max(old.map_or(0, size)) {
+            let what = format!("store a row of more than {} KiB in {name}", limit >> 10);
+            return Err(Violation::of_value(what, name, "shorten its values"));
+        }
+        let cells = |row| Cells::new(proposed.before, table, row);
+        if let Some(old) = old
+            && let Some(column) = wrong_counter(proposed, zones, name, cells(old), cells(new))
+        {
+            let what = format!("set {column} of {name} to {}", cells(new).integer(column));
+            return Err(Violation::of_value(
+                what,
+                name,
+                "only an operator may: do it on the server's host",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns a counter that gets a value that neither `ovn-ic` nor `--wait=sb` would write. Each `ovn-ic` counts towards
+/// the northbound's counter with one transaction for each step, and without end if that lies behind its own.
+fn wrong_counter(
+    proposed: Proposed<'_>,
+    zones: &BTreeSet<String>,
+    table: &str,
+    old: Cells<'_>,
+    new: Cells<'_>,
+) -> Option<&'static str> {
+    let is_changed = |column| old.integer(column) != new.integer(column);
+    let value = new.integer(COUNTER);
+    let is_own_counter = || {
+        let after = proposed.after;
+        after.schema().find("Availability_Zone").is_some_and(|id| {
+            let mut rows = after.table(id).rows().map(|row| Cells::new(after, id, row));
+            rows.any(|zone| zone.integer(COUNTER) == value && zones.contains(zone.text("name")))
+        })
+    };
+    match table {
+        // At the maximum, `ovn-ic-nbctl` sets the counter to 0 before it adds 1.
+        "IC_NB_Global"
+            if is_changed(COUNTER) && value != old.integer(COUNTER).checked_add(1).unwrap_or(1) =>
+        {
+            Some(COUNTER)
+        }
+        "IC_NB_Global" if is_changed("sb_ic_cfg") && new.integer("sb_ic_cfg") > value => {
+            Some("sb_ic_cfg")
+        }
+        "IC_SB_Global" if is_changed(COUNTER) && !is_own_counter() => Some(COUNTER),
+        _ => None,
+    }
+}

@@ -1,0 +1,11 @@
+//! Common names of `ovs-pki`, which are `NAME id:UUID` with a new UUID at each renewal.
+
+/// The end of a name in a rule that stands for any ID.
+pub(super) const ANY_ID: &str = " id:*";
+
+/// Returns the name for a rule that also matches the renewals of a certificate. `None` if the name has no ID.
+pub fn renewable_name(common_name: &str) -> Option<String> {
+    let (name, id) = common_name.rsplit_once(" id:")?;
+    let is_id = !id.is_empty() && id.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    is_id.then(|| format!("{name}{ANY_ID}"))
+}

@@ -1,0 +1,116 @@
+//! All rules as one text, for `guard export` and `guard apply`.
+//!
+//! A line is a stored key without `guard.`, and its value: `zone az1 from=10.0.1.0/24`, `mode enforce`.
+
+use std::collections::BTreeMap;
+
+use super::stored::{decode, encode, parse_value};
+use super::{KEY_PREFIX, MODE_KEY, Role, Rules, unquoted, zone_key};
+
+/// Returns the text of the rules. Keys that do not parse become comments.
+pub fn export(rules: &Rules) -> String {
+    let mut lines =
+        vec!["# The guard's rules. To apply them: ovn-ic-db guard apply FILE".to_owned()];
+    lines.push(format!("mode {}", rules.mode()));
+    for role in Role::ALL {
+        let entries = rules
+            .holders(role)
+            .values()
+            .flat_map(|hosts| hosts.entries(role));
+        lines.extend(entries.map(|(_, value)| format!("{} {value}", role.as_str())));
+    }
+    for (zone, rule) in rules.zones() {
+        let name = encode(zone).replace('#', "%23");
+        lines.push(format!("zone {name} {}", rule.to_value()));
+    }
+    let broken = rules.broken().iter();
+    lines.extend(broken.map(|it| format!("# Does not parse: {:?} = {:?}", it.key, it.value)));
+    lines.join("\n") + "\n"
+}
+
+/// Reads a text, and returns the keys and values to store. They have no mode if the text has none.
+///
+/// # Errors
+/// The number of the first wrong line, and what is wrong with it.
+pub fn import(text: &str) -> Result<BTreeMap<String, String>, (usize, String)> {
+    let text = text.replace("\r\n", "\n");
+    let mut stored = BTreeMap::new();
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let words = line.trim_start_matches('\u{feff}').split_whitespace();
+        let words: Vec<&str> = words.take_while(|word| !word.starts_with('#')).collect();
+        for (key, value) in entries(&words).map_err(|why| (number, why))? {
+            if stored.get(&key).is_some_and(|earlier| *earlier != value) {
+                let what = key.trim_start_matches(KEY_PREFIX).replacen('.', " ", 1);
+                return Err((number, format!("{what} is already in an earlier line")));
+            }
+            stored.insert(key, value);
+        }
+    }
+    Ok(stored)
+}
+
+fn entries(words: &[&str]) -> Result<Vec<(String, String)>, String> {
+    let checked = |key: String, value: String| match Rules::parse([(&key, &value)]).broken() {
+        [broken, ..] => Err(broken.error.clone()),
+        [] => Ok((key, parse_value(&value).0)),
+    };
+    let role = Role::ALL
+        .into_iter()
+        .find(|role| words.first() == Some(&role.as_str()));
+    match (words, role) {
+        ([], _) => Ok(Vec::new()),
+        _ if words
+            .iter()
+            .any(|it| it.contains(char::REPLACEMENT_CHARACTER)) =>
+        {
+            Err("it is not UTF-8".to_owned())
+        }
+        (["mode", mode], _) => {
+            let (key, _) = checked(MODE_KEY.to_owned(), (*mode).to_owned())?;
+            Ok(vec![(key, unquoted(mode).to_lowercase())])
+        }
+        (["zone", name, rest @ ..], _) => {
+            let (key, rule) = checked(zone_key(&decode(name)?), rest.join(" "))?;
+            Ok(vec![(key, rule.to_value())])
+        }
+        ([word, rest @ ..], Some(role)) => {
+            let (_, rule) = checked(format!("{KEY_PREFIX}{word}."), rest.join(" "))?;
+            Ok(rule.hosts.entries(role))
+        }
+        _ => Err(
+            "expected \"mode MODE\", \"zone NAME ...\", \"operator ...\" or \"reader ...\""
+                .to_owned(),
+        ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_read_as_editors_save_it_and_written_back() {
+        let text = "\u{feff}# rules\r\n\r\nzone a%20b\tfrom=10.0.1.7/24 formerly=c # east\r\nmode Enforce\rreader from=::1";
+        let rules = Rules::parse(import(text).expect("rules"));
+        assert_eq!(
+            rules.stored()["guard.zone.a b"],
+            "from=10.0.1.0/24 formerly=c"
+        );
+        assert_eq!(rules.later_keys().len(), 2);
+        assert_eq!(import(&export(&rules)).as_ref(), Ok(rules.stored()));
+    }
+
+    #[test]
+    fn error_names_its_line() {
+        for wrong in [
+            "zone b from=x",
+            "zone a from=::2",
+            "mode on",
+            "zones",
+            "reader from=::1 switches=a",
+        ] {
+            let error = import(&format!("zone a from=::1\r\n\r\n{wrong}")).expect_err(wrong);
+            assert_eq!(error.0, 3, "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! What the guards of the two databases do together: a lost database gets the rules of the other one back, and a rule
+//! stops covering the former name of a zone.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_guard::judge::{global_table, has_never_had_rules, registered_zones};
+use ic_guard::rules::{Mode, Rules, zone_key};
+use ovsdb_engine::Version;
+use ovsdb_server::own_transaction;
+use serde_json::json;
+
+use super::Guard;
+
+/// Maximum time to wait for a write. Without a quorum there is no result, and the write is tried again.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Guard {
+    /// Makes the guards of the two databases of a node known to each other.
+    pub(crate) fn pair(one: &Arc<Guard>, other: &Arc<Guard>) {
+        let _ = one.sibling.set(Arc::downgrade(other));
+        let _ = other.sibling.set(Arc::downgrade(one));
+    }
+
+    fn version(&self) -> Option<Version> {
+        let database = self.service.upgrade()?.database(self.database)?;
+        Some(database.committed().version.clone())
+    }
+
+    /// Returns the rules of the other database if this one has never had any. `None` otherwise.
+    fn missing_rules(&self, version: &Version) -> Option<Arc<Rules>> {
+        let rules = self.sibling.get()?.upgrade()?.rules();
+        (!rules.stored().is_empty() && has_never_had_rules(version)).then_some(rules)
+    }
+
+    /// Returns whether enforced rules are yet to be copied to this database. Until then it must not serve zones, which
+    /// would fill it with routes that nothing withholds.
+    pub(super) fn awaits_rules(&self, version: &Version) -> bool {
+        self.missing_rules(version)
+            .is_some_and(|rules| rules.mode() == Mode::Enforce)
+    }
+
+    /// Returns the rules that change because a renamed zone has its new name, and the old one is gone.
+    fn finished_renames(&self, version: &Version) -> Option<BTreeMap<String, String>> {
+        let rules = self.rules_of(version);
+        let mut renamed = rules
+            .zones()
+            .iter()
+            .filter(|(_, it)| !it.former_names.is_empty())
+            .peekable();
+        renamed.peek()?;
+        let other = self.sibling.get()?.upgrade()?.version()?;
+        let mut registered = registered_zones(version);
+        registered.extend(registered_zones(&other));
+        let finished = renamed.filter_map(|(zone, old)| {
+            let mut rule = old.clone();
+            rule.former_names
+                .retain(|it| registered.contains(it.as_str()));
+            (registered.contains(zone.as_str()) && rule != *old)
+                .then(|| (zone_key(zone), rule.to_value()))
+        });
+        Some(finished.collect())
+    }
+
+    /// Writes what the other database shows to be due, if this server leads. Returns `None` if it has written nothing.
+    pub(super) async fn follow_sibling(&self) -> Option<()> {
+        self.handle().filter(|database| database.leads())?;
+        let version = self.version()?;
+        let (pairs, why) = match self.missing_rules(&version) {
+            Some(rules) => (
+                rules.stored().clone(),
+                "guard: copied the rules of the other database",
+            ),
+            None => (
+                self.finished_renames(&version)?,
+                "guard: a renamed zone no longer needs its former name",
+            ),
+        };
+        if pairs.is_empty() {
+            return None;
+        }
+        let id = global_table(version.schema())?;
+        let table = &*version.schema().table(id).name;
+        let column = version.schema().table(id).find("external_ids")?;
+        let rows = version.table(id).rows().map(|row| {
+            let pairs = row
+                .get(column)
+                .pairs()
+                .iter()
+                .map(|(k, v)| (k.as_str(), v.as_str()));
+            json!({"external_ids": ["map", Vec::from_iter(pairs)]})
+        });
+        let map = json!(["map", Vec::from_iter(&pairs)]);
+        let write = match version.table(id).is_empty() {
+            true => json!({"op": "insert", "table": table, "row": {"external_ids": map}}),
+            false => json!({"op": "mutate", "table": table, "where": [], "mutations": [
+                ["external_ids", "delete", ["set", Vec::from_iter(pairs.keys())]], ["external_ids", "insert", map]]}),
+        };
+        let params = json!([self.database,
+            {"op": "wait", "table": table, "where": [], "columns": ["external_ids"], "until": "==",
+                "rows": Vec::from_iter(rows), "timeout": 0},
+            write, {"op": "comment", "comment": why}]);
+        let database = self.service.upgrade()?.database(self.database)?;
+        let execute = own_transaction::execute(&database, &version, params.to_string());
+        let results = tokio::time::timeout(WRITE_TIMEOUT, execute)
+            .await
+            .ok()?
+            .ok()?;
+        (own_transaction::first_error(&results) == Ok(None))
+            .then(|| tracing::info!(db = self.database, "{why}"))
+    }
+}

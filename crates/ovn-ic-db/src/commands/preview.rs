@@ -1,0 +1,195 @@
+//! What a change would do, for all commands that change the rules or replace rows of zones, and the question before it.
+
+use std::io::{IsTerminal, Write};
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+use ic_guard::judge::{RulesCache, all_marks, registered_zones};
+use ic_guard::rules::{Mode, Rules};
+use ic_node::guard::AccessReport;
+use ic_node::view::RowReader;
+use ic_view::guard::{Cutoff, Effects, GuardClient, Rows, cutoff, effects, revision, shared_hosts};
+use ovsdb_daemon::program;
+use ovsdb_engine::{Amendments, Version};
+use tokio::time::timeout;
+
+use super::guard::{connected_clients, view_with};
+use crate::client::view_query::ViewQuery;
+use crate::client::{ServerConnection, fetch};
+
+/// Maximum number of obstacles or warnings that a text lists.
+const MAX_LISTED: usize = 20;
+
+/// What a change would do.
+#[derive(Debug, Default)]
+pub struct Preview {
+    pub effects: Effects,
+    /// What would newly cut off the caller or a zone. The harms have these too.
+    pub obstacles: Vec<String>,
+}
+
+/// Fetches all rows of a server.
+pub async fn present_rows(
+    query: &ViewQuery,
+    server: &mut ServerConnection,
+) -> anyhow::Result<Version> {
+    let fetched = timeout(query.limit, fetch(server, |_| {})).await;
+    Ok(fetched
+        .context("the rows were not read in time; see --timeout")??
+        .version)
+}
+
+fn rows(version: &Version, amendments: &Amendments) -> Rows {
+    let reader = RowReader::new(version.schema());
+    let stored = version
+        .tables()
+        .flat_map(|(id, table)| table.rows().map(move |row| (id, &**row)));
+    let all = stored.chain(amendments.iter().map(|(id, row)| (*id, row)));
+    all.filter_map(|(table, row)| Some((row.uuid().as_u128(), reader.read(table, row)?)))
+        .collect()
+}
+
+/// Checks that all members will understand the rules that a change stores.
+pub fn check_known(access: &AccessReport, old: &Rules, new: &Rules) -> anyhow::Result<()> {
+    let is_new = |key: &String| old.stored().get(key) != new.stored().get(key);
+    match new.later_keys().into_iter().find(is_new) {
+        Some(key) if !access.knows_later_rules => bail!(
+            "not changed: not all members have announced that they can read the rule {}; start or upgrade them first",
+            key.escape_debug()
+        ),
+        _ => Ok(()),
+    }
+}
+
+impl Preview {
+    /// Returns what the rules alone show of their change.
+    pub fn of_rules(old: &Rules, new: &Rules) -> Preview {
+        let mut preview = Preview::default();
+        let harms = &mut preview.effects.harms;
+        if old.mode() == Mode::Enforce && new.mode() != Mode::Enforce {
+            harms.push(
+                "this publishes all withheld routes at once, and opens the ports to all".to_owned(),
+            );
+        }
+        let (shared, now) = (shared_hosts(old), shared_hosts(new));
+        let begins = old.mode() != Mode::Enforce && new.mode() == Mode::Enforce;
+        harms.extend(now.into_iter().filter(|it| begins || !shared.contains(it)));
+        preview
+    }
+
+    /// Returns what replacing the southbound rows of a server does. `rules` replace those in `after`, unless `None`.
+    pub async fn of_rows(
+        query: &ViewQuery,
+        server: &mut ServerConnection,
+        (before, after): (&Version, &Version),
+        rules: Option<&Rules>,
+    ) -> anyhow::Result<Preview> {
+        let Some(access) = server.guard_access(query.limit).await? else {
+            // A server without the guard publishes all routes.
+            let [before, after] =
+                [before, after].map(|it| rows(it, &all_marks(it, it, &Rules::default())));
+            return Ok(Preview {
+                effects: effects(&before, &after),
+                ..Preview::default()
+            });
+        };
+        let [old, stored] = [before, after].map(|it| RulesCache::default().rules_of(it));
+        let new = rules.unwrap_or(&stored);
+        let mut preview = Preview::of_rules(&old, new);
+        if new.mode() == Mode::Enforce && *old != *new {
+            let clients = connected_clients(&mut server.client, query.limit)
+                .await?
+                .clients;
+            let view = view_with(query, &revision(&old)).await?;
+            let caller = GuardClient {
+                host: access
+                    .caller
+                    .address
+                    .map(|it| it.to_string())
+                    .unwrap_or_default(),
+                certificate: access.caller.certificate,
+            };
+            let zones = Vec::from_iter(registered_zones(before).into_iter().map(str::to_owned));
+            let under = |rules| cutoff(rules, &zones, &view, &caller, &clients);
+            let known = if old.mode() == Mode::Enforce {
+                under(&old)
+            } else {
+                Cutoff::default()
+            };
+            preview.add_cutoff(&known, under(new));
+        }
+        let found = effects(
+            &rows(before, &Amendments::new()),
+            &rows(after, &all_marks(before, after, new)),
+        );
+        preview.effects.harms.extend(found.harms);
+        preview.effects.notes.extend(found.notes);
+        Ok(preview)
+    }
+
+    fn add_cutoff(&mut self, known: &Cutoff, mut found: Cutoff) {
+        found.obstacles.retain(|it| !known.obstacles.contains(it));
+        found.warnings.retain(|it| !known.warnings.contains(it));
+        found.unconfined.retain(|it| !known.unconfined.contains(it));
+        let cut_off = found
+            .obstacles
+            .iter()
+            .chain(&found.warnings)
+            .map(|it| format!("cut off: {it}"));
+        self.effects.harms.extend(cut_off.chain(found.unconfined));
+        self.obstacles = found.obstacles;
+    }
+
+    /// Returns the preview of a change whose effects could not be found out. It must stay possible, as it may be the repair.
+    pub fn or_unknown(mut self, error: &anyhow::Error) -> Preview {
+        self.effects
+            .harms
+            .push(format!("what this does to the zones is unknown: {error:#}"));
+        self
+    }
+
+    pub fn warnings(&self) -> Vec<String> {
+        [&self.effects.harms[..], &self.effects.notes].concat()
+    }
+
+    /// Prints the warnings, and asks whether to go on if the change does harm, `may_ask`, and a person is there. Returns
+    /// whether it has asked.
+    ///
+    /// # Errors
+    /// If the answer is not yes.
+    pub fn confirm(&self, may_ask: bool) -> anyhow::Result<bool> {
+        for warning in listed(&self.warnings()) {
+            program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+        }
+        let (input, mut errors) = (std::io::stdin(), std::io::stderr());
+        let is_person =
+            input.is_terminal() && std::io::stdout().is_terminal() && errors.is_terminal();
+        if self.effects.harms.is_empty() || !may_ask || !is_person {
+            return Ok(false);
+        }
+        write!(errors, "Make this change? [y/N] ")?;
+        let mut answer = String::new();
+        input.read_line(&mut answer)?;
+        if !["y", "yes"].contains(&answer.trim().to_lowercase().as_str()) {
+            bail!("not changed");
+        }
+        Ok(true)
+    }
+
+    /// Returns the warnings as the lines that `--dry-run` prints.
+    pub fn text(&self) -> String {
+        let lines = listed(&self.warnings()).into_iter();
+        lines
+            .map(|it| format!("warning: {}\n", ovsdb_util::text::line(&it)))
+            .collect()
+    }
+}
+
+/// Returns the first texts, and how many are left out.
+pub fn listed(texts: &[String]) -> Vec<String> {
+    let mut listed: Vec<String> = texts.iter().take(MAX_LISTED).cloned().collect();
+    if texts.len() > MAX_LISTED {
+        listed.push(format!("and {} more", texts.len() - MAX_LISTED));
+    }
+    listed
+}

@@ -1,0 +1,165 @@
+//! Tests of the changes that rules go through: edits, files, renames, a lost database.
+
+use anyhow::{Context, Result, ensure};
+use ovn_ic_db_tests::client::Client;
+use serde_json::json;
+
+use crate::guard::{expect, shell, stored, visible_routes, with_withheld_route};
+use crate::program::Program;
+
+const SOUTHBOUND: &str = "OVN_IC_Southbound";
+
+fn tcp(program: &Program) -> Result<Client> {
+    Ok(Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?)
+}
+
+#[test]
+fn edit_keeps_the_rest_of_a_rule_and_dry_run_changes_nothing() -> Result<()> {
+    let program = with_withheld_route()?;
+    let before = stored(&program, "sb")?;
+    for (line, status, text) in [
+        (
+            "zone az1 --from ::1 --prefixes 10.9.0.0/16 --dry-run",
+            0,
+            "withholds all routes of az1: 10.1.0.0/16",
+        ),
+        (
+            "off --dry-run",
+            0,
+            "publishes 1 route of az2: 10.1.0.0/24, in a subnet of az1",
+        ),
+        (
+            "zone az3 --from 192.0.2.2 --dry-run",
+            0,
+            "az2 and az3 share 192.0.2.2",
+        ),
+        (
+            "zone az1 --remove-prefixes 10.1.0.0/16",
+            1,
+            "would free the zone",
+        ),
+        ("zone az1 --remove-from 127.0.0.1", 1, "would have no host"),
+        (
+            "zone az1 --from ::1 --add-from ::2",
+            2,
+            "cannot be used with",
+        ),
+        ("zone az7 --add-from ::2", 1, "az7 has no rule"),
+    ] {
+        expect(&program, &format!("guard {line}"), status, text)?;
+    }
+    ensure!(stored(&program, "sb")? == before);
+    let both = "-> from=127.0.0.1,::1 prefixes=10.1.0.0/16,10.9.0.0/16";
+    expect(
+        &program,
+        "guard zone az1 --add-from ::1 --add-prefixes 10.9.0.0/16",
+        0,
+        both,
+    )
+    .map(drop)
+}
+
+#[test]
+fn harm_is_confirmed_in_a_terminal() -> Result<()> {
+    ovn_ic_db_tests::process::require("script", "bsdutils")?;
+    let program = with_withheld_route()?;
+    let answer = |word| {
+        shell(
+            &program,
+            &format!("echo {word} | script -qec 'ovn-ic-db guard off' /dev/null"),
+        )
+    };
+    let (status, said) = answer("n")?;
+    ensure!(
+        status == 1 && said.contains("[y/N]") && visible_routes(&program)? == 2,
+        "{said}"
+    );
+    ensure!(answer("y")?.0 == 0 && visible_routes(&program)? == 3);
+    Ok(())
+}
+
+#[test]
+fn applied_file_replaces_all_rules_or_none() -> Result<()> {
+    let program = with_withheld_route()?;
+    expect(
+        &program,
+        "guard export | ovn-ic-db guard apply -",
+        0,
+        "The rules are unchanged",
+    )?;
+    let file = "\u{feff}# swapped\r\nzone az1 from=127.0.0.1 prefixes=10.2.0.0/16\r\n\r\nreader from=::1\r\n";
+    std::fs::write(program.path("rules"), format!("{file}zone az2 from=x\r\n"))?;
+    expect(&program, "guard apply rules", 1, "rules: line 5:")?;
+    std::fs::write(program.path("rules"), file)?;
+    expect(&program, "guard apply rules", 0, "- guard.zone.az2")?;
+    ensure!(stored(&program, "nb")? == stored(&program, "sb")?);
+    expect(
+        &program,
+        "guard export",
+        0,
+        "mode enforce\nreader from=::1\nzone az1",
+    )
+    .map(drop)
+}
+
+#[test]
+fn renamed_rule_covers_both_names_until_the_old_one_is_gone() -> Result<()> {
+    let mut program = with_withheld_route()?;
+    expect(&program, "guard rename az1 paris", 0, "formerly=az1")?;
+    ensure!(visible_routes(&program)? == 2);
+    let rename = json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", "az1"]], "row": {"name": "paris"}});
+    let results = tcp(&program)?.transact(SOUTHBOUND, &[rename])?;
+    ensure!(results == [json!({"count": 1})], "{results:?}");
+    program.wait("the former name to go", |program| {
+        let both = json!([stored(program, "nb")?, stored(program, "sb")?]);
+        Ok((!both.to_string().contains("formerly")).then_some(()))
+    })
+}
+
+#[test]
+fn rename_repeats_what_the_guard_has_refused_the_zone() -> Result<()> {
+    let mut program = with_withheld_route()?;
+    let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "paris"}});
+    tcp(&program)?.transact(SOUTHBOUND, &[insert])?;
+    crate::guard::wait_shown(&mut program, "doctor", "$ ovn-ic-db guard rename az1 paris")?;
+    expect(&program, "guard rename az1 paris", 0, "")?;
+    let select =
+        json!({"op": "select", "table": "Availability_Zone", "where": [], "columns": ["name"]});
+    let names = json!(program.client("sb")?.transact(SOUTHBOUND, &[select])?).to_string();
+    ensure!(names.contains("paris") && !names.contains("az1"), "{names}");
+    Ok(())
+}
+
+#[test]
+fn reader_takes_backups_and_changes_nothing() -> Result<()> {
+    let mut program = with_withheld_route()?;
+    expect(
+        &program,
+        "guard zone az1 --from ::1 --prefixes 10.1.0.0/16",
+        0,
+        "",
+    )?;
+    crate::guard::wait_shown(&mut program, "status $TCP", "--from")?;
+    expect(&program, "guard reader --from 127.0.0.1", 0, "")?;
+    expect(&program, "backup saved $TCP", 0, "")?;
+    expect(&program, "guard $TCP", 0, "reader")?;
+    ensure!(visible_routes(&program)? == 3);
+    expect(&program, "guard off $TCP", 1, "(a reader) may not").map(drop)
+}
+
+#[test]
+fn refused_host_passes_the_lock_on() -> Result<()> {
+    let program = with_withheld_route()?;
+    // `ovn-ic` has one connection for the lock, and one for its own rows.
+    let (mut owner, mut next) = (tcp(&program)?, program.client("sb")?);
+    for (client, is_locked) in [(&mut owner, true), (&mut next, false)] {
+        client.request("lock", json!(["ovn_ic_sb"]))?;
+        ensure!(client.receive_or_end()?.context("no reply")?["result"]["locked"] == is_locked);
+    }
+    let delete = json!({"op": "delete", "table": "Route", "where": []});
+    tcp(&program)?.transact(SOUTHBOUND, &[delete])?;
+    for (client, method) in [(&mut owner, "stolen"), (&mut next, "locked")] {
+        ensure!(client.receive_or_end()?.context("no notification")?["method"] == method);
+    }
+    Ok(())
+}
