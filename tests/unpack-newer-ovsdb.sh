@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 place=$(realpath -m "${CARGO_TARGET_DIR:-target}")/ovsdb-3.5
 programs="sbin/ovsdb-server lib/openvswitch-switch/ovs-vswitchd bin/ovsdb-tool bin/ovs-vsctl bin/ovs-appctl
     bin/ovn-northd bin/ovn-controller bin/ovn-ic bin/ovn-appctl bin/ovn-nbctl bin/ovn-sbctl bin/ovn-ic-nbctl
-    bin/ovn-ic-sbctl"
+    bin/ovn-ic-sbctl bin/ovn-trace"
 missing=
 for program in $programs; do
     [ -x "$place/${program##*/}" ] || missing=yes

@@ -18,6 +18,7 @@ pub mod schemas;
 pub mod sessions;
 pub mod standalone_files;
 pub mod transactions;
+pub mod tunnel_packets;
 pub mod updates;
 pub mod upstream;
 
@@ -25,7 +26,7 @@ pub mod upstream;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All fuzzers.
-pub const TARGETS: [Target; 14] = [
+pub const TARGETS: [Target; 15] = [
     ("certificates", certificates::run),
     ("clustered_files", clustered_files::run),
     ("config_files", config_files::run),
@@ -38,6 +39,7 @@ pub const TARGETS: [Target; 14] = [
     ("sessions", sessions::run),
     ("standalone_files", standalone_files::run),
     ("transactions", transactions::run),
+    ("tunnel_packets", tunnel_packets::run),
     ("updates", updates::run),
     ("upstream", upstream::run),
 ];

@@ -50,6 +50,13 @@ Type in another terminal:
      {on} az2 ovn-nbctl lrp-del-gateway-chassis az2-ts gw-az2
   3. Ask where the path ends.
      {on} db1 ovn-ic-db trace 10.16.0.2 10.17.0.2
+  4. Give the gateway back, and make az2's link too small. Only packets through the tunnels show that.
+     {on} az2 ovn-nbctl lrp-set-gateway-chassis az2-ts gw-az2 10
+     {on} internet ip link set wan2 mtu 1300
+     {on} az1 ovn-ic-db ping --host 198.51.100.101
+  5. Let az2 learn no routes. Only its own databases show that.
+     {on} az2 ovn-nbctl set NB_Global . options:ic-route-learn=false
+     {on} db1 ovn-ic-db doctor --zone-nb unix:../az2/ovnnb_db.sock --zone-sb unix:../az2/ovnsb_db.sock
 
 Without a command you get a shell. In that of db1 you are the operator: try ovn-ic-db doctor or ovn-ic-db guard suggest.
 Ctrl-C here removes everything."

@@ -50,7 +50,11 @@ impl<'a> Round<'a> {
         );
         let start = Instant::now();
         let result = Script::of(&self.entries, self.manager).and_then(|script| {
-            World::start(&self.options)?.with_logs(|world| judge::play(world, &script))
+            World::start(&self.options)?.with_logs(|world| {
+                let keys = judge::play(world, &script)?;
+                crate::evidence::check(world, &script)?;
+                Ok(keys)
+            })
         });
         let seconds = start.elapsed().as_secs();
         match &result {

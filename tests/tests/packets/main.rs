@@ -2,6 +2,7 @@
 
 mod catalogue;
 mod entry;
+mod evidence;
 mod guard;
 mod guard_year;
 mod hand_over;
@@ -9,3 +10,4 @@ mod hosts;
 mod judge;
 mod stories;
 mod traffic;
+mod zones;

@@ -176,7 +176,9 @@ fn report_shows_what_would_be_withheld() {
     assert!(
         (view.events.iter()).any(|it| it.subject == "guard" && it.what.to_string() == "is off")
     );
-    assert!(crate::terminal::doctor(&view).contains("open to all. See ovn-ic-db guard suggest\n"));
+    assert!(
+        crate::terminal::doctor(&view, &[]).contains("open to all. See ovn-ic-db guard suggest\n")
+    );
 }
 
 #[test]

@@ -7,15 +7,12 @@ use super::style::{BOLD, DIM};
 use super::trace::write_checks;
 use super::wrap::{write_item, write_paragraph};
 use crate::format::counted;
-use crate::view::{Finding, Severity, View};
-use crate::{kube_ovn, unseen};
+use crate::kube_ovn;
+use crate::view::{Check, Finding, Severity, View};
 
-/// The sentence before the commands that show what the rows cannot.
-const UNSEEN: &str = "These databases do not show a zone's options and filters, a firewall, a host that is down, or the \
-    MTU. If packets are lost, check, for example:";
-
-/// Returns the screen of `doctor`: all findings with the commands that help, and what was found in order.
-pub fn doctor(view: &View) -> String {
+/// Returns the screen of `doctor`: all findings with the commands that help, and what was found in order. It ends
+/// with the checks in `further`.
+pub fn doctor(view: &View, further: &[Check]) -> String {
     let mut out = String::new();
     let accepted = match view.accepted_findings().count() {
         0 => String::new(),
@@ -49,7 +46,7 @@ pub fn doctor(view: &View) -> String {
         write_item(&mut out, "", &sentence(note, &[]));
     }
     super::guard::write_hint(&mut out, view);
-    write_checks(&mut out, UNSEEN, &unseen::checks(view));
+    write_checks(&mut out, Check::INTRODUCTION, further);
     out
 }
 

@@ -10,7 +10,7 @@ mod events;
 mod findings;
 mod guard;
 mod members;
-mod names;
+pub mod names;
 mod removal;
 mod status;
 mod status_all;

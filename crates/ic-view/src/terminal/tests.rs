@@ -388,3 +388,7 @@ proptest! {
         }
     }
 }
+
+fn doctor(view: &crate::view::View) -> String {
+    super::doctor(view, &crate::unseen::checks(view))
+}

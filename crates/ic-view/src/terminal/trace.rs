@@ -42,7 +42,13 @@ pub fn trace(trace: &Trace) -> String {
         write_rows(&mut out, &rows, &sign);
     }
     let mut notes: Vec<String> = Vec::new();
-    for note in trace.ways.iter().flat_map(|way| &way.notes).map(text) {
+    for note in trace
+        .ways
+        .iter()
+        .flat_map(|way| &way.notes)
+        .chain(&trace.notes)
+        .map(text)
+    {
         if !notes.contains(&note) {
             out.push_str(if notes.is_empty() { "\n" } else { "" });
             write_paragraph(&mut out, &note, PLAIN);

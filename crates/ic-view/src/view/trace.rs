@@ -35,6 +35,8 @@ pub struct Trace {
     pub text: Text,
     /// The way there. Unless a link of it is missing, also the way back from each zone that it leads to.
     pub ways: Vec<Way>,
+    /// What a look into the zones adds, and which of them were left out.
+    pub notes: Vec<Text>,
     /// The key of the finding about the missing link. `None` if there is none.
     pub finding: Option<String>,
     /// What to do about the missing link. Empty if nothing is known to help.
@@ -154,6 +156,8 @@ pub enum LinkKind {
     Route,
     Switch,
     Tunnel,
+    /// What happens inside a zone. Only a command with `--zone` adds it.
+    Zone,
 }
 
 impl LinkKind {
@@ -162,6 +166,7 @@ impl LinkKind {
             LinkKind::Route => "route",
             LinkKind::Switch => "switch",
             LinkKind::Tunnel => "tunnel",
+            LinkKind::Zone => "zone",
         }
     }
 }
@@ -179,6 +184,14 @@ pub struct Check {
 
 impl Check {
     /// The sentence before a list of checks.
-    pub const INTRODUCTION: &str = "Not looked at: the routes that the zones have learned, their NAT, policies and \
-        ACLs, firewalls, hosts, and the MTU. If packets are lost, check:";
+    pub const INTRODUCTION: &str = "If packets are lost, check what was not looked at:";
+    /// The word that stands for the addresses of the interconnection's servers.
+    pub const SERVER: &str = "IC_DB_HOST";
+    /// The flags that stand for the databases of two zones.
+    pub(crate) const ZONES: &str = "--zone OVN_DB_HOST_1 --zone OVN_DB_HOST_2";
+
+    /// Returns whether it looks into the zones.
+    pub fn is_about_zones(&self) -> bool {
+        self.line.ends_with(Check::ZONES)
+    }
 }

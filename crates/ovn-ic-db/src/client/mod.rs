@@ -9,6 +9,7 @@ pub mod server_status;
 mod transact;
 mod transaction_outcome;
 pub mod view_query;
+pub mod zones;
 
 pub use fetch::{Fetched, fetch, fetch_for_update};
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};

@@ -242,7 +242,7 @@ fn parse_hosts(list: &str, scheme: &str) -> Result<ServerAddresses, RemotesError
     })
 }
 
-fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address, RemotesError> {
+pub(super) fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address, RemotesError> {
     let is_bare_v6 = host
         .split('%')
         .next()
@@ -257,7 +257,7 @@ fn parse_host(host: &str, scheme: &str, port: u16) -> Result<Address, RemotesErr
 }
 
 /// Parses a comma-separated list of remotes.
-fn parse_remotes(flag: &'static str, list: &str) -> Result<Vec<Address>, RemotesError> {
+pub(super) fn parse_remotes(flag: &'static str, list: &str) -> Result<Vec<Address>, RemotesError> {
     let remotes = entries(list).map(|remote| parse_remote(flag, remote));
     let remotes: Vec<Address> = remotes.collect::<Result<_, _>>()?;
     match remotes.is_empty() {
@@ -281,7 +281,7 @@ fn parse_remote(flag: &'static str, text: &str) -> Result<Address, RemotesError>
     }
 }
 
-fn uses_tls(remote: &Address) -> bool {
+pub(super) fn uses_tls(remote: &Address) -> bool {
     matches!(
         remote,
         Address::Network {
@@ -291,7 +291,7 @@ fn uses_tls(remote: &Address) -> bool {
     )
 }
 
-fn entries(list: &str) -> impl Iterator<Item = &str> {
+pub(super) fn entries(list: &str) -> impl Iterator<Item = &str> {
     list.split(',')
         .map(str::trim)
         .filter(|entry| !entry.is_empty())

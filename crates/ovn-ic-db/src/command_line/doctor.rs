@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use ic_view::acceptance::MAX_REASON;
 
-use super::QueryFlags;
+use super::{QueryFlags, ZoneFlags};
 
 /// The flags of `doctor`.
 #[derive(Debug, Clone, Args)]
@@ -18,6 +18,9 @@ pub struct DoctorFlags {
     /// First ask each ovn-ic to write its zone's row, which tells whose session it is (OVN 24.03 and newer answer)
     #[arg(long)]
     pub roll_call: bool,
+    /// The zones' own databases.
+    #[command(flatten)]
+    pub zones: ZoneFlags,
 }
 
 /// The subcommands of `doctor`.
@@ -41,6 +44,9 @@ pub struct AcceptFlags {
     /// Why it is accepted; shown with the finding
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = parse_reason)]
     pub reason: Option<String>,
+    /// The zones' own databases.
+    #[command(flatten)]
+    pub zones: ZoneFlags,
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,

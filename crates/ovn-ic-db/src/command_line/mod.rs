@@ -11,6 +11,7 @@ mod cluster;
 mod doctor;
 mod guard;
 mod view;
+mod zones;
 
 pub use cluster::{
     AddNodeFlags, ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
@@ -21,6 +22,7 @@ pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks,
 pub use view::{
     EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
 };
+pub use zones::{PingFlags, ZoneFlags};
 
 /// An example in the help text of `run`.
 const RUN_EXAMPLE: &str = "\
@@ -67,12 +69,17 @@ pub enum Command {
     ///
     /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only. Accepted
     /// findings do not count.
-    Doctor(DoctorFlags),
+    Doctor(Box<DoctorFlags>),
     /// Show the path between two addresses, subnets or zones, and where it breaks
     ///
     /// Exit status: 0 with a path both ways, 1 with a missing link or without a reply, 2 for invalid arguments, 3 if the
     /// rows cannot show it, as with routes that were set by hand.
     Trace(TraceFlags),
+    /// On a gateway: ping the routers of other zones through the tunnels, and find the largest packet that passes
+    ///
+    /// Exit status: 0 if all answer, 1 if some do not, 2 if it could not try, 3 if all answer but the largest packet is
+    /// below 1400 bytes.
+    Ping(PingFlags),
     /// Protect zones from each other's mistakes: show and set the rules, and enforce them
     Guard(Box<GuardFlags>),
     /// Back up the databases of running servers to files

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use jiff::{Span, SpanRelativeTo};
 
-use super::{OutputFormat, ServerFlags};
+use super::{OutputFormat, ServerFlags, ZoneFlags};
 
 /// The flags that all commands with a view of the interconnection have.
 #[derive(Debug, Clone, Args)]
@@ -88,6 +88,9 @@ pub struct TraceFlags {
     /// Destination: an address, a subnet or the name of a zone
     #[arg(value_name = "TO", value_parser = parse_end)]
     pub to: String,
+    /// The zones' own databases.
+    #[command(flatten)]
+    pub zones: ZoneFlags,
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,

@@ -10,6 +10,7 @@ mod events;
 mod guard;
 mod health;
 mod man;
+mod ping;
 mod pki;
 mod preview;
 mod repair;
@@ -35,6 +36,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Events(flags)) => events::main(&flags),
         Some(Command::Doctor(flags)) => doctor::main(&flags),
         Some(Command::Trace(flags)) => trace::main(&flags),
+        Some(Command::Ping(flags)) => ping::main(&flags),
         Some(Command::Guard(flags)) => guard::main(&flags),
         Some(Command::Backup(flags)) => backup::main(&flags),
         Some(Command::Restore(flags)) => restore::main(&flags),

@@ -8,6 +8,7 @@ use ic_view::view::Answer;
 use ovsdb_daemon::program;
 
 use crate::client::view_query::ViewQuery;
+use crate::client::zones::ZoneQuery;
 use crate::command_line::{OutputFormat, TraceFlags};
 use crate::screen_output::{print_json, print_screen};
 
@@ -23,7 +24,11 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
         Ok(query) => query,
         Err(status) => return status,
     };
-    let trace = match program::block_on(query.trace(&flags.from, &flags.to)) {
+    let zones = match ZoneQuery::from_flags(&flags.zones) {
+        Ok(zones) => zones,
+        Err(status) => return status,
+    };
+    let mut trace = match program::block_on(query.trace(&flags.from, &flags.to)) {
         Ok(Ok(TraceReply::Trace(trace))) => trace,
         Ok(Ok(TraceReply::Invalid { invalid })) => {
             let why = invalid.to_string();
@@ -32,6 +37,16 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
         Ok(Err(failure)) => return failure.print(),
         Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
     };
+    if let Some(zones) = zones {
+        let mut reading = zones.read(&query);
+        ic_zones::refine_trace(&mut trace, &reading.evidence, &mut |zone, packet| {
+            reading.tracer.trace(zone, packet)
+        });
+        trace
+            .notes
+            .extend(reading.notes.into_iter().chain(reading.tracer.notes));
+    }
+    flags.query.servers.fill_in(&mut trace.checks, &[]);
     let printed = match flags.query.format {
         OutputFormat::Text => print_screen(&terminal::trace(&trace)),
         OutputFormat::Json => print_json(&trace),

@@ -2,13 +2,13 @@
 
 use super::links::{GatewayFault, HopFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
 use super::topology::{TransitGateway, TransitPort};
-use super::walk::{Fault, Site, Step};
+use super::walk::{Fault, Step};
 use super::wording::network_text;
 use crate::contents::Contents;
 use crate::contents::routes::Origin;
 use crate::text::{Text, text};
-use crate::unseen::{self, TunnelEnds};
-use crate::view::{Check, Leg, Link, LinkKind, Platform};
+use crate::unseen;
+use crate::view::{Check, Leg, Link, LinkKind};
 
 impl Contents {
     /// Returns the links of a step, up to the first one that is missing.
@@ -38,19 +38,8 @@ impl Contents {
                     text!("{} to port {:name}", text, to.name),
                 );
             }
-            if let Some(tunnel) = self.tunnel(step).filter(|_| broken.is_none()) {
-                let text = text!(
-                    "{:name}, {:name} {:address} to {:name}",
-                    tunnel.kind,
-                    tunnel.from.0,
-                    tunnel.from.1,
-                    tunnel.to.0
-                );
-                add(
-                    LinkKind::Tunnel,
-                    false,
-                    text!("{} {:address}", text, tunnel.to.1),
-                );
+            if let Some(text) = self.tunnel_text(step).filter(|_| broken.is_none()) {
+                add(LinkKind::Tunnel, false, text);
             }
         }
         if let Some(fault) = step.fault {
@@ -68,33 +57,27 @@ impl Contents {
         }
     }
 
-    fn tunnel<'a>(&'a self, step: &Step) -> Option<TunnelEnds<'a>> {
-        let (from, to) = (
-            self.topology.gateway(step.from).ok()?,
-            self.topology.gateway(step.to?).ok()?,
-        );
+    fn tunnel_text(&self, step: &Step) -> Option<Text> {
+        let from = self.topology.gateway(step.from).ok()?;
+        let to = self.topology.gateway(step.to?).ok()?;
         let (kind, source, destination) = common_tunnel(from, to)?;
-        Some(TunnelEnds {
+        Some(text!(
+            "{:name}, {:name} {:address} to {:name} {:address}",
             kind,
-            from: (&from.host, source),
-            to: (&to.host, destination),
-        })
+            from.host,
+            source,
+            to.host,
+            destination
+        ))
     }
 
-    /// Returns the commands that show what the rows do not show of a step.
-    pub(super) fn checks(&self, step: &Step) -> Vec<Check> {
-        let mut checks = self.route_checks(Site::of(step.from));
-        checks.extend(self.tunnel(step).iter().flat_map(unseen::tunnel_checks));
-        checks
-    }
-
-    /// Returns the commands that show the routes that a router has.
-    pub(super) fn route_checks(&self, Site { zone, router }: Site) -> Vec<Check> {
-        let platform = self
-            .zones
-            .get(&zone)
-            .map_or(Platform::Unknown, |rows| self.platform(rows));
-        unseen::route_checks(&self.zone_name(zone), platform, router.unwrap_or_default())
+    /// Returns the command that sends packets through the tunnel of a step.
+    pub(super) fn tunnel_check(&self, step: &Step) -> Option<Check> {
+        let gateway = self.topology.gateway(step.from).ok()?;
+        Some(unseen::ping(
+            &gateway.host,
+            Some(&self.zone_name(step.zone)),
+        ))
     }
 
     /// Returns a missing link as the end of the headline, and as a line of its own.

@@ -110,6 +110,7 @@ impl Contents {
             back.iter()
                 .map(|it| self.way(it, from, self.zone_name(source))),
         );
+        let look = crate::unseen::look(&["trace", &trace.from, &trace.to]);
         let directions = std::iter::once((there, to)).chain(back.iter().map(|it| (it, from)));
         let open = directions.filter(|(it, _)| it.outcome != Outcome::Arrived);
         // A missing link decides, even if the other direction is unknown.
@@ -119,10 +120,10 @@ impl Contents {
                 there
                     .walk
                     .steps
-                    .iter()
-                    .take(1)
-                    .flat_map(|it| self.checks(it)),
+                    .first()
+                    .and_then(|it| self.tunnel_check(it)),
             );
+            trace.checks.push(look);
             return trace;
         };
         let (reason, issue) = (
@@ -138,9 +139,7 @@ impl Contents {
         if is_unknown {
             trace.conclude_unknown(&reason);
             trace.remedy = "See whether the routers have routes to each other.".into();
-            let routers = std::iter::once(there).chain(back).map(|it| it.start);
-            let checks = routers.flat_map(|router| self.route_checks(router));
-            trace.commands = checks.map(|it| Command::new(it.at, it.line)).collect();
+            trace.commands = vec![Command::new(look.at, look.line)];
             return trace;
         }
         let text = match (there.outcome, is_partial(direction)) {

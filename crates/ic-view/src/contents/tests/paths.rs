@@ -25,7 +25,7 @@ fn output(contents: &mut Contents, line: &str) -> String {
                 match line.contains("10.16.0.2 10.17.0.2") {
                     true => screen,
                     false => screen
-                        .split("\nNot looked at")
+                        .split("\nIf packets are lost")
                         .next()
                         .unwrap_or_default()
                         .to_owned(),

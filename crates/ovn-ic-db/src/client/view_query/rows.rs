@@ -9,9 +9,11 @@ use ic_view::input::{Commit, Row, RowChange};
 use ic_view::listing::{DatabaseRows, RowsResult};
 use ic_view::observer::Observer;
 use ic_view::view::{Timestamp, View};
+use ic_zones::interconnection::Interconnection;
 use ovsdb_net::address::Address;
 use tokio::time::timeout;
 
+use super::ViewQuery;
 use super::reports::Reports;
 use crate::client::server_status::reply::ServerReply;
 use crate::client::server_status::summary::by_usefulness;
@@ -21,6 +23,18 @@ use crate::client::{ServerAddresses, ServerConnection, fetch};
 /// Findings of rows count after some time, as `ovn-ic` needs a moment for related rows. The rows are taken to be this
 /// old, in milliseconds, so that all findings count.
 const ROW_AGE: Timestamp = 3_600_000;
+
+impl ViewQuery {
+    /// Reads the ports, gateways and routes from the best server of the southbound database.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn interconnection(&self) -> Result<Interconnection, String> {
+        let [_, replies] = query::query_all(&self.servers, self.limit).await;
+        let southbound = read_database(&self.servers, IcDatabase::Southbound, &replies, self.limit);
+        Ok(Interconnection::new(&southbound.await?.rows))
+    }
+}
 
 /// Queries the servers, reads their rows, and makes the view as [`make_view`] does.
 pub(super) async fn read_view(

@@ -11,7 +11,7 @@ use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
-use super::{keys, store};
+use super::{keys, store, zones};
 use crate::client::view_query::{ViewQuery, user_name};
 use crate::command_line::{AcceptFlags, OutputFormat, RevokeFlags};
 use crate::screen_output::{print_json, print_screen};
@@ -19,7 +19,7 @@ use crate::screen_output::{print_json, print_screen};
 /// Accepts a finding. Returns the exit status.
 pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
-    let view = query.run(None)?.view;
+    let view = zones::view(&query, &flags.zones)?;
     let finding = find_finding(&view, &flags.key).map_err(|error| fail(&error))?;
     let key = finding.key.as_str();
     let former = view.accepted.iter().find(|it| it.key == key);

@@ -4,6 +4,7 @@ mod acceptance;
 mod keys;
 mod roll_call;
 mod store;
+mod zones;
 
 use std::process::ExitCode;
 
@@ -13,7 +14,7 @@ use serde_json::json;
 
 use self::roll_call::RollCall;
 use crate::client::view_query::ViewQuery;
-use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat, QueryFlags};
+use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat};
 use crate::screen_output::{print_json, print_screen};
 
 /// Exit status if there are warnings, but no critical findings. 2 stands for invalid flags.
@@ -23,9 +24,9 @@ const WARNINGS_ONLY: u8 = 3;
 pub fn main(flags: &DoctorFlags) -> ExitCode {
     let outcome = match &flags.command {
         None if flags.roll_call => {
-            roll_call::run(&flags.query).map(|roll_call| show(&flags.query, Some(&roll_call)))
+            roll_call::run(&flags.query).map(|roll_call| show(flags, Some(&roll_call)))
         }
-        None => Ok(show(&flags.query, None)),
+        None => Ok(show(flags, None)),
         Some(DoctorCommand::Accept(flags)) => acceptance::accept(flags),
         Some(DoctorCommand::Revoke(flags)) => acceptance::revoke(flags),
     };
@@ -33,15 +34,21 @@ pub fn main(flags: &DoctorFlags) -> ExitCode {
 }
 
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
-fn show(flags: &QueryFlags, roll_call: Option<&RollCall>) -> ExitCode {
-    let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
-        Ok(reply) => reply.view,
+fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
+    let view = match ViewQuery::from_flags(&flags.query)
+        .and_then(|query| zones::view(&query, &flags.zones))
+    {
+        Ok(view) => view,
         Err(status) => return status,
     };
-    match flags.format {
+    match flags.query.format {
         OutputFormat::Text => {
             let answers = roll_call.map(RollCall::text).unwrap_or_default();
-            print_screen(&(answers + &terminal::doctor(&view)))
+            let mut further = ic_view::unseen::checks(&view);
+            let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
+            further.retain(|it| !(has_zones && it.is_about_zones()));
+            flags.query.servers.fill_in(&mut further, &view.members);
+            print_screen(&(answers + &terminal::doctor(&view, &further)))
         }
         OutputFormat::Json => print_json(&json!({
             "findings": view.findings, "pending": view.pending, "accepted": view.accepted,

@@ -1,0 +1,134 @@
+//! Names and addresses of other zones that a zone has inside too, and ports that its `ovn-ic` has not copied.
+//!
+//! `ovn-ic` copies the ports and gateways of all other zones in one transaction for each database. If one of them
+//! violates an index there, none of its changes to that database take effect any more.
+
+use std::collections::{HashMap, HashSet};
+
+use ic_view::text::{Text, text};
+
+use crate::Evidence;
+use crate::fault::{Fault, Kind};
+use crate::zone::Zone;
+
+impl Evidence {
+    pub(crate) fn collisions(&self, zone: &Zone) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        let mut add = |other: &str, what: Text, change: &str| {
+            let remedy = text!(
+                "Give one of the two another {}. Until then, {:name} cannot follow the changes of other zones.",
+                change,
+                zone.name
+            );
+            let mut fault = Fault::new(Kind::Collision, &zone.name, what, remedy);
+            fault.zones.push(other.to_owned());
+            faults.push(fault);
+        };
+        let router_ports: HashSet<&String> = zone.router_ports().map(|(_, it)| &it.name).collect();
+        for port in self
+            .interconnection
+            .ports
+            .iter()
+            .filter(|it| it.zone != zone.name)
+        {
+            let inner = zone.ports.get(&port.name);
+            let switch = inner.and_then(|it| zone.switches.get(it.switch));
+            let place = match switch.filter(|it| **it != port.switch) {
+                Some(switch) => text!("switch {:name}", switch),
+                None if router_ports.contains(&port.name) => "a router".into(),
+                None => continue,
+            };
+            let what = text!(
+                "{} has a port {:name}, which is also the name of the port of {:name} on {:name}",
+                place,
+                port.name,
+                port.zone,
+                port.switch
+            );
+            add(&port.zone, what, "name");
+        }
+        let nodes = zone.chassis.iter().filter(|it| !it.is_remote);
+        let by_name: HashSet<&String> = nodes.clone().map(|it| &it.name).collect();
+        let tunnels = nodes.flat_map(|node| node.tunnels.iter().map(move |it| (it, node)));
+        let by_tunnel: HashMap<_, _> = tunnels.collect();
+        for gateway in self
+            .interconnection
+            .gateways
+            .iter()
+            .filter(|it| it.zone != zone.name)
+        {
+            let same = gateway
+                .tunnels
+                .iter()
+                .find_map(|it| by_tunnel.get_key_value(it));
+            if let Some(((_, address), node)) = same {
+                let host = if node.host.is_empty() {
+                    &node.name
+                } else {
+                    &node.host
+                };
+                let what = text!(
+                    "node {:name} has the tunnel address {:address}, as has gateway {:name} of {:name}",
+                    host,
+                    address,
+                    gateway.host,
+                    gateway.zone
+                );
+                add(&gateway.zone, what, "tunnel address");
+            } else if by_name.contains(&gateway.chassis) {
+                let what = text!(
+                    "a node has the chassis name {:name}, as has a gateway of {:name}",
+                    gateway.chassis,
+                    gateway.zone
+                );
+                add(&gateway.zone, what, "`system-id`");
+            }
+        }
+        faults
+    }
+
+    /// Returns the ports of transit switches that differ between the zone and the interconnection.
+    pub(crate) fn stale_ports(&self, zone: &Zone) -> Vec<Fault> {
+        let mut stale = Vec::new();
+        for (port, _, own) in self.attachments(zone) {
+            let is_current = port.mac == own.mac
+                && port
+                    .networks
+                    .iter()
+                    .all(|it| own.networks.iter().any(|own| own.addr() == it.addr()));
+            if port.mac.is_some() && !is_current {
+                stale.push(text!(
+                    "port {:name} has other addresses than other zones are told",
+                    own.name
+                ));
+            }
+        }
+        let switches: HashSet<_> = self
+            .attachments(zone)
+            .map(|(port, ..)| &port.switch)
+            .collect();
+        for port in self
+            .interconnection
+            .ports
+            .iter()
+            .filter(|it| switches.contains(&it.switch))
+        {
+            let what = match zone.ports.get(&port.name) {
+                _ if port.zone == zone.name => continue,
+                None => "is missing",
+                Some(copy) if port.mac.is_some() && copy.mac != port.mac => "has a former address",
+                Some(_) => continue,
+            };
+            stale.push(text!(
+                "port {:name} of {:name} {}",
+                port.name,
+                port.zone,
+                what
+            ));
+        }
+        stale
+            .into_iter()
+            .map(|what| Fault::out_of_sync(&zone.name, what))
+            .collect()
+    }
+}

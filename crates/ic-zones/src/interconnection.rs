@@ -1,0 +1,242 @@
+//! The ports, gateways and routes of the interconnection's southbound database, by name.
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+
+use ic_view::input::{Row, RowChange};
+use ipnet::IpNet;
+
+/// An Ethernet address.
+pub type Mac = [u8; 6];
+
+/// A gateway chassis.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Gateway {
+    pub zone: String,
+    pub chassis: String,
+    /// The host name, or the chassis name if it has none.
+    pub host: String,
+    /// The type and the address of each tunnel.
+    pub tunnels: Vec<(String, IpAddr)>,
+}
+
+/// A zone's port on a transit switch.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TransitPort {
+    pub zone: String,
+    pub name: String,
+    pub switch: String,
+    pub key: i64,
+    /// `None` if the row has none.
+    pub mac: Option<Mac>,
+    pub networks: Vec<IpNet>,
+    /// The chassis name of its gateway. `None` if it is not bound.
+    pub gateway: Option<String>,
+}
+
+/// A route that a zone advertises.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Offer {
+    pub zone: String,
+    pub switch: String,
+    /// Empty for the main route table.
+    pub table: String,
+    pub prefix: IpNet,
+    pub next_hop: IpAddr,
+    /// Whether it is a subnet of the zone's router, rather than a static route or a load balancer.
+    pub is_connected: bool,
+    /// Whether the guard hides it from other zones.
+    pub is_withheld: bool,
+}
+
+/// The rows that can be read. The view has findings about the others.
+#[derive(Debug, Default)]
+pub struct Interconnection {
+    pub zones: Vec<String>,
+    pub gateways: Vec<Gateway>,
+    /// Sorted by zone and switch.
+    pub ports: Vec<TransitPort>,
+    pub offers: Vec<Offer>,
+    /// The tunnel key of each transit switch.
+    pub switch_keys: HashMap<String, i64>,
+    /// The keys of accepted findings, each with its stored value.
+    pub acceptances: Vec<(String, String)>,
+}
+
+/// Reads an address with or without a prefix length.
+pub fn parse_network(text: &str) -> Option<IpNet> {
+    let address = || text.parse::<IpAddr>().ok().map(IpNet::from);
+    text.parse().ok().or_else(address)
+}
+
+/// Reads an Ethernet address.
+pub fn parse_mac(text: &str) -> Option<Mac> {
+    let bytes = text.split(':').map(|it| u8::from_str_radix(it, 16).ok());
+    bytes.take(7).collect::<Option<Vec<u8>>>()?.try_into().ok()
+}
+
+/// Returns whether an address is valid on one link only. OVN neither advertises nor learns such prefixes.
+pub fn is_link_local(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.segments()[..4] == [0xfe80, 0, 0, 0],
+    }
+}
+
+impl Interconnection {
+    /// Reads the rows of the southbound database.
+    pub fn new(changes: &[RowChange]) -> Interconnection {
+        let rows = (changes.iter()).filter_map(|(id, row)| Some((*id, row.as_ref()?)));
+        let rows: HashMap<_, _> = rows.collect();
+        let zone_of = |row: &Row| match rows.get(&row.zone()?)? {
+            Row::Zone { name } => Some(name.clone()),
+            _ => None,
+        };
+        let tunnel = |id| match rows.get(id)? {
+            Row::Tunnel { kind, address } => Some((kind.clone(), address.parse().ok()?)),
+            _ => None,
+        };
+        let mut all = Interconnection::default();
+        for row in rows.values() {
+            let (row, is_withheld) = match row {
+                Row::Withheld(route) => (&**route, true),
+                row => (*row, false),
+            };
+            match (row, zone_of(row)) {
+                (Row::Zone { name }, _) => all.zones.push(name.clone()),
+                (Row::Acceptances(pairs), _) => all.acceptances.clone_from(pairs),
+                (
+                    Row::Datapath {
+                        switch,
+                        key,
+                        is_router: false,
+                        ..
+                    },
+                    _,
+                ) => {
+                    all.switch_keys.insert(switch.clone(), *key);
+                }
+                (
+                    Row::Gateway {
+                        chassis,
+                        host,
+                        tunnels,
+                        ..
+                    },
+                    Some(zone),
+                ) => all.gateways.push(Gateway {
+                    zone,
+                    chassis: chassis.clone(),
+                    host: if host.is_empty() { chassis } else { host }.clone(),
+                    tunnels: tunnels.iter().filter_map(tunnel).collect(),
+                }),
+                (
+                    Row::Port {
+                        name,
+                        switch,
+                        gateway,
+                        address,
+                        key,
+                        ..
+                    },
+                    Some(zone),
+                ) => all.ports.push(TransitPort {
+                    zone,
+                    name: name.clone(),
+                    switch: switch.clone(),
+                    key: *key,
+                    mac: address.split_whitespace().next().and_then(parse_mac),
+                    networks: address
+                        .split_whitespace()
+                        .filter_map(parse_network)
+                        .collect(),
+                    gateway: gateway.clone().filter(|it| !it.is_empty()),
+                }),
+                (
+                    Row::Route {
+                        switch,
+                        table,
+                        prefix,
+                        next_hop,
+                        origin,
+                        ..
+                    },
+                    Some(zone),
+                ) => {
+                    if let (Some(prefix), Ok(next_hop)) = (parse_network(prefix), next_hop.parse())
+                    {
+                        all.offers.push(Offer {
+                            zone,
+                            switch: switch.clone(),
+                            table: table.clone(),
+                            prefix: prefix.trunc(),
+                            next_hop,
+                            is_connected: origin == "connected",
+                            is_withheld,
+                        });
+                    }
+                }
+                _ => {}
+            }
+        }
+        // The ports of transit routers have no tunnels of their own.
+        all.ports
+            .retain(|it| all.switch_keys.contains_key(&it.switch));
+        all.zones.sort();
+        all.gateways.sort_by(|a, b| a.chassis.cmp(&b.chassis));
+        all.ports
+            .sort_by(|a, b| (&a.zone, &a.switch, &a.name).cmp(&(&b.zone, &b.switch, &b.name)));
+        all.offers
+            .sort_by(|a, b| (&a.zone, a.prefix, a.next_hop).cmp(&(&b.zone, b.prefix, b.next_hop)));
+        all
+    }
+
+    /// Returns the ports of a zone.
+    pub fn ports_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a TransitPort> {
+        let first = self.ports.partition_point(|it| it.zone.as_str() < zone);
+        self.ports[first..]
+            .iter()
+            .take_while(move |it| it.zone == zone)
+    }
+
+    /// Returns the gateway that a port is bound to.
+    pub fn gateway(&self, port: &TransitPort) -> Option<&Gateway> {
+        let chassis = port.gateway.as_ref()?;
+        let place = self.gateways.binary_search_by(|it| it.chassis.cmp(chassis));
+        self.gateways.get(place.ok()?)
+    }
+
+    /// Returns the port of a switch that has an address.
+    pub fn port_at(&self, switch: &str, address: IpAddr) -> Option<&TransitPort> {
+        let has_it = |port: &&TransitPort| port.networks.iter().any(|it| it.addr() == address);
+        self.ports
+            .iter()
+            .filter(|it| it.switch == switch)
+            .find(has_it)
+    }
+
+    /// Returns whether each port of a switch has addresses in its row, so that no port has any other one.
+    pub(crate) fn knows_all_addresses(&self, switch: &str) -> bool {
+        let mut ports = self.ports.iter().filter(|it| it.switch == switch);
+        ports.all(|it| !it.networks.is_empty())
+    }
+
+    /// Returns the longest route of other zones to an address, on the switches of a zone.
+    pub fn best_offer(&self, zone: &str, address: IpAddr) -> Option<&Offer> {
+        let offers = self.offers.iter().filter(|it| {
+            it.prefix.contains(&address)
+                && it.zone != zone
+                && !it.is_withheld
+                && self.ports_of(zone).any(|port| port.switch == it.switch)
+        });
+        offers.max_by_key(|it| (it.prefix.prefix_len(), it.is_connected))
+    }
+
+    /// Returns the subnets that a zone advertises as its own.
+    pub(crate) fn subnets_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = IpNet> {
+        let offers = self.offers.iter();
+        offers
+            .filter(move |it| it.zone == zone && it.is_connected)
+            .map(|it| it.prefix)
+    }
+}

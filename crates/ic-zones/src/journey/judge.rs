@@ -1,0 +1,100 @@
+//! Turns the course that `ovn-trace` shows in one zone into the next step of a journey, or into a fault.
+
+use ic_view::text::text;
+use ic_view::view::LinkKind;
+
+use super::{Crossing, Outcome, Walk};
+use crate::fault::{Fault, Kind};
+use crate::ovn_trace::{Course, End};
+use crate::routing::Decision;
+use crate::zone::Zone;
+
+impl<'a> Walk<'a, '_> {
+    /// Returns what `ovn-trace` has shown. `None` if the routes have to tell.
+    pub(super) fn judge(
+        &mut self,
+        zone: &Zone,
+        course: &Course,
+        decision: &Decision,
+    ) -> Option<Result<Crossing<'a>, Outcome>> {
+        let kind = if self.is_reply {
+            "the reply"
+        } else {
+            "an echo"
+        };
+        let packet = text!(
+            "{} from {:address} to {:address}",
+            kind,
+            self.source,
+            self.to.address
+        );
+        let lost =
+            |what, remedy: &str| Fault::new(Kind::PacketLost, &zone.name, what, remedy.into());
+        // A reply belongs to a connection that SNAT has not translated.
+        if let Some((address, flow)) = course.snat.filter(|_| !self.is_reply) {
+            let what = text!(
+                "{} gives {} the source {:address}, to which {:name} has no route",
+                flow.nat_rule(),
+                packet,
+                address,
+                self.to.zone
+            );
+            self.snat = Some(lost(
+                what,
+                "Exempt the subnets of other zones from this rule, or let them have a route to its address.",
+            ));
+            self.source = address;
+            self.link(
+                LinkKind::Zone,
+                false,
+                text!(
+                    "in {:name}, NAT gives it the source {:address}",
+                    zone.name,
+                    address
+                ),
+            );
+        }
+        let ports = &self.evidence.interconnection.ports;
+        let transit = |name: &str| ports.iter().find(|it| it.name == name);
+        if let End::Output(port) = course.end {
+            let crossing = transit(course.last_entry).zip(transit(port));
+            if crossing.is_some()
+                || (zone.name == self.to.zone && self.to.port.is_some_and(|it| it.0 == port))
+            {
+                self.link(
+                    LinkKind::Zone,
+                    false,
+                    text!(
+                        "in {:name}, it is sent to port {:name} (ovn-trace)",
+                        zone.name,
+                        port
+                    ),
+                );
+                return Some(crossing.ok_or(Outcome::Arrived));
+            }
+        }
+        let is_routed = matches!(decision, Decision::Transit { .. } | Decision::Connected);
+        let fault = match (course.end, course.reroute) {
+            _ if course.is_redirected || !is_routed => return None,
+            (End::Dropped(flow), _) => course.drop_fault(&zone.name, flow, &packet),
+            (End::Output(_) | End::Unresolved, Some(policy))
+                if transit(course.last_entry).is_none() || course.end != End::Unresolved =>
+            {
+                lost(
+                    text!("{} sends {} to another next hop", policy.policy(), packet),
+                    "Allow the packets by a policy of higher priority. Kube-OVN adds one for each learned route, but not for a route by hand.",
+                )
+            }
+            (End::Output(port), None) => lost(
+                text!(
+                    "{} is sent to port {:name}, against the routes of the northbound database",
+                    packet,
+                    port
+                ),
+                "See whether ovn-northd runs and reaches both databases, and whether two ports have this address.",
+            ),
+            _ => return None,
+        };
+        Some(Err(Outcome::Lost(fault)))
+    }
+}

@@ -1,0 +1,248 @@
+//! The arguments of `ovn-trace` for an echo, and what its detailed output says about the packet.
+
+use std::net::IpAddr;
+
+use ic_view::text::{Text, text};
+
+use crate::fault::{Fault, Kind};
+use crate::interconnection::Mac;
+
+/// Number of connection states that are given. `ovn-trace` takes one for each lookup, and then assumes `est`.
+const LOOKUPS: usize = 8;
+/// What `ovn-northd` adds to the priority of an ACL.
+const ACL_OFFSET: u32 = 1000;
+/// The highest priority of an ACL.
+const MAX_ACL_PRIORITY: u32 = 32_767;
+
+/// Runs `ovn-trace` on the southbound database of the named zone. Returns its output, or `None` if there is none.
+pub type Tracer<'a> = dyn FnMut(&str, &Packet) -> Option<String> + 'a;
+
+/// An ICMP echo or its reply, as it enters a switch.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Packet {
+    pub(crate) port: String,
+    pub(crate) macs: (Mac, Mac),
+    pub(crate) source: IpAddr,
+    pub(crate) target: IpAddr,
+    pub(crate) is_reply: bool,
+}
+
+impl Packet {
+    /// Returns the arguments of `ovn-trace`, without those that name the database.
+    pub fn arguments(&self) -> Vec<String> {
+        let mac = |mac: Mac| mac.map(|byte| format!("{byte:02x}")).join(":");
+        let (family, kind) = match (self.target.is_ipv4(), self.is_reply) {
+            (true, false) => (4, 8),
+            (true, true) => (4, 0),
+            (false, false) => (6, 128),
+            (false, true) => (6, 129),
+        };
+        // Strings in OVN's expressions are those of JSON.
+        let expression = format!(
+            "inport == {} && eth.src == {} && eth.dst == {} && ip{family}.src == {} && ip{family}.dst == {} \
+             && ip.ttl == 64 && icmp{family}.type == {kind}",
+            serde_json::Value::from(self.port.as_str()),
+            mac(self.macs.0),
+            mac(self.macs.1),
+            self.source,
+            self.target,
+        );
+        let state = if self.is_reply {
+            "--ct=est,rpl"
+        } else {
+            "--ct=new"
+        };
+        let flags = ["--detailed", "--no-friendly-names"]
+            .into_iter()
+            .chain([state; LOOKUPS]);
+        flags.map(str::to_owned).chain([expression]).collect()
+    }
+}
+
+/// A logical flow that has matched.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Flow<'a> {
+    stage: &'a str,
+    condition: &'a str,
+    /// 0 if no flow has matched.
+    priority: u32,
+}
+
+/// How a trace ends.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum End<'a> {
+    /// The packet leaves by this port.
+    Output(&'a str),
+    /// A router has to ask for the Ethernet address of the next hop, or a switch floods the packet.
+    Unresolved,
+    Dropped(Flow<'a>),
+    /// The output has no flows.
+    #[default]
+    Unreadable,
+}
+
+/// What happens to a packet in one zone.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Course<'a> {
+    pub end: End<'a>,
+    /// The port by which it has entered the last switch or router.
+    pub last_entry: &'a str,
+    /// Its source after SNAT, and the flow of the rule.
+    pub snat: Option<(IpAddr, Flow<'a>)>,
+    /// Whether DNAT or a load balancer has changed its destination.
+    pub is_redirected: bool,
+    /// The policy that has given it another next hop.
+    pub reroute: Option<Flow<'a>>,
+    /// The last ACL that has matched in the last switch.
+    acl: Option<Flow<'a>>,
+}
+
+/// Reads a line such as `8. ls_in_acl (northd.c:1): ip4, priority 1100, uuid 1a2b3c4d`.
+fn parse_flow(line: &str) -> Option<Flow<'_>> {
+    let (table, rest) = line.split_once(". ")?;
+    table.parse::<u8>().ok()?;
+    let (head, rest) = rest.split_once(": ").unwrap_or(("", rest));
+    let (condition, tail) = rest.rsplit_once(", priority ").unwrap_or((rest, ""));
+    Some(Flow {
+        stage: head.split(' ').next()?,
+        condition,
+        priority: tail.split(',').next()?.parse().unwrap_or(0),
+    })
+}
+
+impl<'a> Course<'a> {
+    pub fn parse(output: &'a str) -> Course<'a> {
+        let (mut course, mut last) = (Course::default(), None);
+        for line in output.lines().map(str::trim) {
+            let starts = |words: &[&str]| words.iter().any(|it| line.starts_with(it));
+            if let Some(flow) = parse_flow(line) {
+                let is_acl = flow.stage.contains("_acl")
+                    && (ACL_OFFSET..=ACL_OFFSET + MAX_ACL_PRIORITY).contains(&flow.priority);
+                if is_acl && !flow.stage.ends_with("_action") && !flow.stage.ends_with("_sample") {
+                    course.acl = Some(flow);
+                }
+                last = Some(flow);
+                course.end = End::Dropped(flow);
+            } else if let Some(rest) = line.strip_prefix("ingress(dp=\"") {
+                let port = rest
+                    .split_once("\", inport=\"")
+                    .and_then(|(_, it)| it.strip_suffix("\")"));
+                (course.last_entry, course.acl) = (port.unwrap_or_default(), None);
+            } else if let Some(rest) = line.strip_prefix("/* output to \"") {
+                // The flows of a router's port follow, and replace this end.
+                if let Some((port, _)) = rest.rsplit_once("\", type \"") {
+                    course.end = End::Output(port);
+                }
+            } else if starts(&["arp {", "nd_ns {", "multicast("]) {
+                course.end = End::Unresolved;
+                break;
+            } else if starts(&[
+                "reject {",
+                "icmp4 {",
+                "icmp6 {",
+                "icmp4_error {",
+                "icmp6_error {",
+            ]) {
+                // What follows is the way of the error message.
+                break;
+            } else if starts(&["ct_snat"]) {
+                let address = line
+                    .split_once(".src=")
+                    .and_then(|(_, it)| it.split(')').next()?.parse().ok());
+                course.snat = address.zip(last).or(course.snat);
+            } else if starts(&["ct_dnat", "ct_lb"])
+                && (line.contains(".dst=") || line.contains("backends="))
+            {
+                course.is_redirected = true;
+            } else if starts(&["reg0 = ", "xxreg0 = ", "reg8[16..31] = select"]) {
+                course.reroute = last
+                    .filter(|it| it.stage == "lr_in_policy")
+                    .or(course.reroute);
+            }
+        }
+        course
+    }
+
+    /// Returns the fault of a packet that a flow has dropped. `packet` names it.
+    pub fn drop_fault(&self, zone: &str, flow: Flow<'_>, packet: &Text) -> Fault {
+        let (cause, remedy) = match (flow.stage, self.acl) {
+            ("lr_in_policy", _) => (
+                flow.policy(),
+                "Change this policy, or allow the packets by one of higher priority.",
+            ),
+            (stage, Some(acl)) if stage.contains("_acl") => (
+                text!(
+                    "the ACL of priority {} that matches {:code}",
+                    acl.priority - ACL_OFFSET,
+                    acl.acl_condition()
+                ),
+                "Change this ACL, or allow the packets by one of higher priority. Kube-OVN makes ACLs of network policies and private subnets.",
+            ),
+            (stage, None) if stage.contains("_acl") => (
+                "the default action of ACLs".into(),
+                "Allow the packets by an ACL.",
+            ),
+            ("lr_in_ip_routing", _) => (
+                "a router whose route is missing in the southbound database".into(),
+                "See whether ovn-northd runs and reaches both databases.",
+            ),
+            (stage, _) => (
+                text!("stage {:code} ({:code})", stage, flow.condition),
+                "See whether the ports on the way are enabled and permit these addresses, and whether ovn-northd runs.",
+            ),
+        };
+        Fault::new(
+            Kind::PacketLost,
+            zone,
+            text!("{} drops {}", cause, packet),
+            remedy.into(),
+        )
+    }
+}
+
+impl<'a> Flow<'a> {
+    pub fn policy(&self) -> Text {
+        text!(
+            "the router policy of priority {} that matches {:code}",
+            self.priority,
+            self.condition
+        )
+    }
+
+    pub fn nat_rule(&self) -> Text {
+        text!("the NAT rule that matches {:code}", self.condition)
+    }
+
+    /// Returns the match of an ACL without the registers that `ovn-northd` puts before it.
+    fn acl_condition(&self) -> &'a str {
+        let inner = self
+            .condition
+            .split_once('(')
+            .filter(|(before, _)| before.is_empty() || before.starts_with("reg"));
+        inner
+            .and_then(|(_, it)| it.strip_suffix(')'))
+            .unwrap_or(self.condition)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_a_port_stays_a_string() {
+        let address = IpAddr::from([10, 0, 0, 1]);
+        let packet = Packet {
+            port: r#"a" || 1 || "\"#.to_owned(),
+            macs: ([2; 6], [4; 6]),
+            source: address,
+            target: address,
+            is_reply: false,
+        };
+        let expression = packet.arguments().pop().expect("an expression");
+        assert!(
+            expression.starts_with(r#"inport == "a\" || 1 || \"\\" && eth.src"#),
+            "{expression}"
+        );
+    }
+}

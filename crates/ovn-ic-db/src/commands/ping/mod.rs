@@ -1,0 +1,93 @@
+//! `ovn-ic-db ping`: sends echoes through the tunnels to the routers of other zones.
+
+mod host;
+mod rounds;
+mod sockets;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ic_ping::plan::plan;
+use ic_ping::report::Report;
+use ic_view::terminal::names::sentence;
+use ovsdb_daemon::program;
+
+use crate::client::view_query::ViewQuery;
+use crate::command_line::{OutputFormat, PingFlags};
+use crate::screen_output::{print_json, print_screen};
+use crate::stop_signals::StopSignals;
+
+/// Exit status if nothing could be tried. Invalid flags have it too.
+const UNTRIED: u8 = 2;
+/// Pause between two runs of `--watch`.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &PingFlags) -> ExitCode {
+    let query = match ViewQuery::from_flags(&flags.query) {
+        Ok(query) => query,
+        Err(status) => return status,
+    };
+    let run = async {
+        if flags.watch {
+            let mut signals = StopSignals::catch().map_err(|error| error.to_string())?;
+            return tokio::select! {
+                () = signals.received() => Ok(ExitCode::SUCCESS),
+                status = watch(&query, flags) => status,
+            };
+        }
+        let report = ping(&query, flags).await?;
+        match flags.query.format {
+            OutputFormat::Text => print_screen(&report.screen()),
+            OutputFormat::Json => print_json(&report),
+        };
+        Ok(ExitCode::from(report.exit_status()))
+    };
+    let outcome = program::block_on(run).map_err(|error| error.to_string());
+    outcome
+        .flatten()
+        .unwrap_or_else(|why| program::fail(&why, ExitCode::from(UNTRIED)))
+}
+
+/// Prints one report after the other, as JSON one a line. Only a failure of the first run ends it.
+async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String> {
+    let mut report = Ok(ping(query, flags).await?);
+    loop {
+        let text = match (flags.query.format, report) {
+            (OutputFormat::Text, Ok(report)) => report.screen(),
+            (OutputFormat::Text, Err(why)) => why,
+            (OutputFormat::Json, report) => {
+                ovsdb_util::text::json(serde_json::json!(report.ok()).to_string())
+            }
+        };
+        let status = print_screen(&(text + "\n"));
+        if status != ExitCode::SUCCESS {
+            return Ok(status);
+        }
+        tokio::time::sleep(INTERVAL).await;
+        report = ping(query, flags).await;
+    }
+}
+
+async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
+    let all = query.interconnection().await?;
+    let plan = plan(&all, host::has_address, flags.target.as_deref())
+        .map_err(|why| sentence(&why, &[]))?;
+    let observations = rounds::run(&plan.targets, flags.size).await;
+    let observations = observations.map_err(|error| match error.kind() {
+        std::io::ErrorKind::PermissionDenied => {
+            "reading the answers needs the capability CAP_NET_RAW: run the command as root"
+                .to_owned()
+        }
+        _ => format!(
+            "cannot use a packet socket: {}",
+            ovsdb_util::text::os_error_text(&error)
+        ),
+    })?;
+    Ok(Report::new(
+        &plan,
+        &observations,
+        flags.size,
+        host::bypass(),
+    ))
+}

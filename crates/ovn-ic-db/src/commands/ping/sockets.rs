@@ -1,0 +1,102 @@
+//! The sockets of `ping`. Open vSwitch owns the tunnels' UDP ports, so answers are read from a packet socket.
+
+use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use ic_ping::packet::token_offsets;
+use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
+use socket2::{Domain, Protocol, SockFilter, Socket, Type};
+use tokio::net::UdpSocket;
+
+/// Number of bytes that are read of a packet: enough for all headers and the mark.
+pub const SNAP_LENGTH: usize = 256;
+/// `ETH_P_ALL`. A socket for IP alone gets no packets of a device that belongs to a bridge.
+const ALL_PROTOCOLS: u16 = 3;
+/// Requested size of the receive buffer in bytes. The kernel may grant less.
+const RECEIVE_BUFFER: usize = 4 << 20;
+/// Instructions of classic BPF: load a word at an offset, jump if equal, return.
+const LOAD: u16 = 0x20;
+const JUMP_IF_EQUAL: u16 = 0x15;
+const RETURN: u16 = 0x06;
+
+/// Receives the packets of all devices that have a token.
+pub struct Listener(UdpSocket);
+
+impl Listener {
+    pub fn open([a, b, c, d, ..]: [u8; 8]) -> io::Result<Listener> {
+        let protocol = Protocol::from(i32::from(ALL_PROTOCOLS.to_be()));
+        let socket = Socket::new(Domain::PACKET, Type::DGRAM.nonblocking(), Some(protocol))?;
+        // Without a filter, the traffic of a busy gateway would push the answers out of the buffer.
+        let tests = token_offsets().into_iter().flat_map(|offset| {
+            [
+                SockFilter::new(LOAD, 0, 0, offset),
+                SockFilter::new(JUMP_IF_EQUAL, 0, 1, u32::from_be_bytes([a, b, c, d])),
+                SockFilter::new(RETURN, 0, 0, SNAP_LENGTH as u32),
+            ]
+        });
+        socket.attach_filter(&Vec::from_iter(
+            tests.chain([SockFilter::new(RETURN, 0, 0, 0)]),
+        ))?;
+        socket.set_recv_buffer_size(RECEIVE_BUFFER)?;
+        // tokio has no type for a packet socket, and `recv` is the same for all datagram sockets.
+        UdpSocket::from_std(socket.into()).map(Listener)
+    }
+
+    /// Waits for an IP packet, and returns its length in `buffer`.
+    pub async fn receive(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.recv(buffer).await
+    }
+}
+
+/// The sockets that send, by source address and by whether they are for UDP or for ICMP.
+#[derive(Default)]
+pub struct Senders(HashMap<(IpAddr, bool), Socket>);
+
+impl Senders {
+    /// Sends a UDP payload to a port, or an ICMP message if there is no port.
+    pub fn send(
+        &mut self,
+        (from, to): (IpAddr, IpAddr),
+        port: Option<u16>,
+        packet: &[u8],
+    ) -> io::Result<()> {
+        let socket = match self.0.entry((from, port.is_some())) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(open(from, port.is_some())?),
+        };
+        let result = socket.send_to(packet, &SocketAddr::new(to, port.unwrap_or(0)).into());
+        // Packets for hosts that do not answer ARP wait in the socket's buffer, and must not hold up those for others.
+        if result.as_ref().is_err_and(|error| {
+            error.kind() == io::ErrorKind::WouldBlock
+                || error.raw_os_error() == Some(rustix::io::Errno::NOBUFS.raw_os_error())
+        }) {
+            *socket = open(from, port.is_some())?;
+            socket.send_to(packet, &SocketAddr::new(to, port.unwrap_or(0)).into())?;
+            return Ok(());
+        }
+        result.map(drop)
+    }
+}
+
+fn open(source: IpAddr, is_udp: bool) -> io::Result<Socket> {
+    let address = SocketAddr::new(source, 0);
+    let (kind, protocol) = match (is_udp, source.is_ipv4()) {
+        (true, _) => (Type::DGRAM, Protocol::UDP),
+        (false, true) => (Type::RAW, Protocol::ICMPV4),
+        (false, false) => (Type::RAW, Protocol::ICMPV6),
+    };
+    let socket = Socket::new(
+        Domain::for_address(address),
+        kind.nonblocking(),
+        Some(protocol),
+    )?;
+    socket.bind(&address.into())?;
+    // No packet is fragmented, and an MTU that the kernel remembers from earlier does not count.
+    match source {
+        IpAddr::V4(_) => sockopt::set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::PROBE)?,
+        IpAddr::V6(_) => sockopt::set_ipv6_mtu_discover(&socket, Ipv6PathMtuDiscovery::PROBE)?,
+    }
+    Ok(socket)
+}
