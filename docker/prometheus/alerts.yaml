@@ -59,7 +59,7 @@ groups:
           description: "All zones must process each change. `ovn-ic-db doctor` names the zone and the row."
 
       - alert: OvnIcDbSubnetOverlap
-        expr: max by (job, kind) (ovn_ic_db_findings{kind="subnet_overlap", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"subnet_overlap|subnet_withdrawn", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical
@@ -95,7 +95,7 @@ groups:
           description: "No zone reaches it. Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config. `ovn-ic-db doctor` names the zone."
 
       - alert: OvnIcDbNoPort
-        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_port|switch_deleted", severity="critical"}) > 0
+        expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_port|switch_deleted|no_switch|registration_loop", severity="critical"}) > 0
         for: 1m
         labels:
           severity: critical

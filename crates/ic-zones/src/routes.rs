@@ -89,7 +89,9 @@ impl Evidence {
                 .any(|it| it.prefix.contains(&own) || own.contains(&it.prefix))
         };
         let may_harm = self.attachments(zone).any(|(_, router, _)| {
-            router.has_nat
+            // The controller of Kube-OVN would undo the command within a second.
+            router.name == "ovn-cluster"
+                || router.has_nat
                 || router.routes.iter().any(|it| !it.is_learned)
                 || self
                     .inner_networks(zone, router)

@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::local_members::LocalMembers;
+use ovsdb_server::report::milliseconds;
 use ovsdb_server::report::{
     ContextProvider, FileReport, ProblemReport, ProcessContext, ProcessReport,
 };
@@ -73,10 +74,6 @@ fn file_report(handle: &DatabaseHandle) -> Option<FileReport> {
             .map(|error| error.to_string()),
         compaction_failure,
     })
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Returns the size of the resident set in bytes (proc(5), `statm`), or `None` if the file cannot be read.

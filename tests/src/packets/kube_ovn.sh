@@ -20,7 +20,7 @@ configure() {
     local pair
     touch configmap
     for pair; do
-        { grep -v "^${pair%%=*}=" configmap; echo "$pair"; } | sort >configmap~
+        { sed "/^${pair%%=*}=/d" configmap; echo "$pair"; } | sort >configmap~
         mv configmap~ configmap
     done
 }

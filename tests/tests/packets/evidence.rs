@@ -14,7 +14,7 @@ pub const PING: &str = "ovn-ic-db ping --host 198.51.100.101";
 /// Checks that each loss is seen, and that nothing is raised if there is none.
 pub fn check(world: &World, script: &Script) -> Result<()> {
     // The remedies have changed the world since the probes were judged.
-    if !script.blamed.is_empty() {
+    if script.has_finding() {
         return Ok(());
     }
     let is_healthy = script.probes.iter().all(|it| it.passes);

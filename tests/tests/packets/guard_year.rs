@@ -103,6 +103,8 @@ fn zone_is_renamed(world: &World) -> Result<()> {
 
 fn zone_is_removed(world: &World) -> Result<()> {
     world.run("az4", "stop ovn-ic")?;
+    let preview = world.run("db1", "ovn-ic-db zone remove paris --dry-run")?;
+    ensure!(preview.contains("cuts the path from az1"), "{preview}");
     retried(world, "db1", "ovn-ic-db zone remove paris")?;
     world.run("db1", "ovn-ic-db guard remove paris")?;
     world.wait_cut_off("pod1", "10.19.0.2")

@@ -24,6 +24,11 @@ fn ping_finds_losses(world: &World) -> Result<()> {
     expect(world, PING, 0, "1442")?;
     expect(world, &format!("{PING} 10.17.0.2 --size 1400"), 0, "az2")?;
     expect(world, &format!("on db1 {PING}"), 2, "az1-gw of az1")?;
+    // Docker grants this capability by default.
+    let with = |capabilities| format!("setpriv --bounding-set=-all{capabilities} {PING}");
+    expect(world, &with(",+net_raw"), 0, "1442")?;
+    expect(world, &with(""), 2, "NET_RAW")?;
+    expect(world, &format!("timeout 4 {PING} --watch"), 124, "1442")?;
     world.run("internet", "ip link set wan2 mtu 1300")?;
     expect(world, PING, 3, "az2 need an MTU of at most 124")?;
     world.run("internet", "ip link set wan2 mtu 1500 down")?;
@@ -84,6 +89,28 @@ fn zones_show_losses(world: &World) -> Result<()> {
     )
 }
 
+/// A zone is read at its usual ports, plain and with TLS, and a finding from it can be accepted.
+fn zone_is_read_over_the_network(world: &World) -> Result<()> {
+    let listen = "ovs-pki --dir=ca --log=pki.log init; ovs-pki --dir=ca --log=pki.log --batch req+sign az2 switch
+        relay() { daemon $1 ovsdb-server --remote=ptcp:$3 --remote=pssl:1$3 -p az2-privkey.pem -c az2-cert.pem \\
+            -C ca/switchca/cacert.pem relay:$2:unix:$HOME/ovn$1_db.sock; }
+        relay nb OVN_Northbound 6641; relay sb OVN_Southbound 6642
+        ovn-nbctl set NB_Global . options:ic-route-learn=false";
+    world.run("az2", listen)?;
+    let plain = "--zone 198.51.100.2";
+    let tls = "--zone-nb ssl:198.51.100.2:16641 --zone-sb ssl:198.51.100.2:16642 --zone-private-key ../az2/az2-privkey.pem \
+        --zone-certificate ../az2/az2-cert.pem --zone-ca-cert ../az2/ca/switchca/cacert.pem";
+    let doctor = |words: &str| format!("on db1 ovn-ic-db doctor {words}");
+    for flags in [plain, tls] {
+        expect(world, &doctor(flags), 1, "ic-route-learn is off")?;
+    }
+    let accept = doctor(&format!("accept route-not-learned-az2 {plain}"));
+    world.run("az1", &accept)?;
+    expect(world, &doctor(plain), 0, "1 accepted")?;
+    let undo = "ovn-nbctl set NB_Global . options:ic-route-learn=true";
+    world.run("az2", undo).map(drop)
+}
+
 fn ping_uses_ipv6(world: &World) -> Result<()> {
     for number in 1..=2 {
         let line = format!(
@@ -118,6 +145,7 @@ fn play(ovn: Ovn) -> Result<()> {
     world.with_logs(|world| {
         ping_finds_losses(world)?;
         zones_show_losses(world)?;
+        zone_is_read_over_the_network(world)?;
         ping_uses_ipv6(world)
     })
 }

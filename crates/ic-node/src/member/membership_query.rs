@@ -22,14 +22,26 @@ pub async fn query_membership(
     mut client: Client,
     database: &str,
 ) -> Result<Option<Membership>, CallError> {
+    let row = server_row(&mut client, database, &["cid", "connected"]).await?;
+    Ok(read(&row))
+}
+
+/// Returns columns of a database's row in `_Server`, or null if the server does not serve the database.
+///
+/// # Errors
+/// If the connection fails, or the server replies with an error.
+pub async fn server_row(
+    client: &mut Client,
+    database: &str,
+    columns: &[&str],
+) -> Result<Value, CallError> {
     let select = json!(["_Server", {
-        "op": "select", "table": "Database", "where": [["name", "==", database]],
-        "columns": ["cid", "connected"]
+        "op": "select", "table": "Database", "where": [["name", "==", database]], "columns": columns
     }]);
     let reply = client.call("transact", &select.to_string()).await?;
     let reply: Value =
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
-    Ok(read(&reply[0]["rows"][0]))
+    Ok(reply[0]["rows"][0].clone())
 }
 
 fn read(row: &Value) -> Option<Membership> {

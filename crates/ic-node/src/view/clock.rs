@@ -2,11 +2,12 @@
 
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use ic_view::clock_step::ClockStep;
 use ic_view::view::Timestamp;
 use ovsdb_daemon::control::Commands;
+pub use ovsdb_server::report::milliseconds;
 
 /// The control command that sets this clock ahead by some milliseconds. It is not listed: tests use it, so that they
 /// need not wait for the delays of findings.
@@ -52,10 +53,6 @@ fn step_between(known: ClockStep, readings: [Timestamp; 3]) -> ClockStep {
         true => known,
         false => ClockStep(most),
     }
-}
-
-pub fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Registers the control command that sets this clock ahead.

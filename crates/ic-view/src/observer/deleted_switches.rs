@@ -303,7 +303,14 @@ impl DeletedSwitch {
         };
         let mac = column_argument("mac", &port.mac);
         let network = shell_word(format!("networks{{>=}}\"{}\"", port.network));
-        zone.platform.nbctl(&zone.name, |nbctl| {
+        // Without its ports, a zone of Kube-OVN may not look like one.
+        let may_be_kube_ovn = self.platform == Platform::KubeOvn && zone.platform == Platform::Ovn;
+        let platform = if may_be_kube_ovn {
+            Platform::Unknown
+        } else {
+            zone.platform
+        };
+        platform.nbctl(&zone.name, |nbctl| {
             let find =
                 format!("{nbctl} --bare --columns=name find Logical_Router_Port {mac} {network}");
             format!(

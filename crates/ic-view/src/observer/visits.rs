@@ -56,7 +56,7 @@ enum Cause {
 
 /// Returns the time in which a client has tried each member once, with some margin.
 fn round(database: &Database) -> Duration {
-    BACKOFF * u32::from(database.voters) + BACKOFF * 3 / 4
+    BACKOFF * database.voters + BACKOFF * 3 / 4
 }
 
 impl Visits {

@@ -12,7 +12,7 @@ use super::zone_issues::{self, listed};
 use super::zone_list::ZoneList;
 use crate::clients::{Rival, Withdrawal};
 use crate::contents::Contents;
-use crate::finding::Issue;
+use crate::finding::{Issue, shell_argument};
 use crate::input::{RowChange, RowId};
 use crate::kube_ovn;
 use crate::text::text;
@@ -129,11 +129,11 @@ impl Withdrawals {
         let names = Vec::from_iter(self.all.iter().map(|it| it.zone.clone()));
         zones
             .named(&names)
-            .map(|zone| self.issue(contents, zone))
+            .map(|zone| self.issue(contents, zones, zone))
             .collect()
     }
 
-    fn issue(&self, contents: &Contents, zone: &Zone) -> Issue {
+    fn issue(&self, contents: &Contents, list: &ZoneList, zone: &Zone) -> Issue {
         let own = Vec::from_iter(self.all.iter().filter(|it| it.zone == zone.name));
         let rivals = own.iter().flat_map(|it| &it.rivals);
         let names = |rivals: &mut dyn Iterator<Item = &Rival>| {
@@ -156,6 +156,9 @@ impl Withdrawals {
                 .clone()
                 .filter(|it| is_advertised(it) || is_claimed(it)),
         );
+        // A zone that has left without cleaning up still has its routes.
+        let gone = list.named(&blocking).filter(|it| !it.may_be_running());
+        let is_curable = gone.count() == blocking.len();
         let subnets = Vec::from_iter(own.iter().map(|it| it.subnet.to_string()));
         let zones = |names: &[String]| listed(names, |it| text!("{:name}", it), "and");
         let what = text!(
@@ -164,12 +167,22 @@ impl Withdrawals {
             listed(&subnets, |it| text!("{:address}", it), "and"),
             zones(&names(&mut rivals.clone()))
         );
+        let cure = zone.platform.remedy(
+            text!("Its controller keeps the subnet in `ic-route-blacklist`. Take it out while the controller is stopped."),
+            text!("See whether its deny list has the subnet."),
+        );
         let remedy = match &blocking[..] {
-            [] => zone.platform.remedy(
-                text!("Its controller keeps the subnet in `ic-route-blacklist`. Take it out while the controller is stopped."),
-                text!("See whether its deny list has the subnet."),
+            [] => cure,
+            others if is_curable => text!(
+                "Only if {} has left for good: remove it first. {}",
+                zones(others),
+                cure
             ),
-            others => text!("The overlap would return. First give {:name} or {} another subnet.", zone.name, zones(others)),
+            others => text!(
+                "The overlap would return. First give {:name} or {} another subnet.",
+                zone.name,
+                zones(others)
+            ),
         };
         let mut issue = zone_issues::issue(
             FindingKind::SubnetWithdrawn,
@@ -187,13 +200,21 @@ impl Withdrawals {
             REACTION_TIME.as_secs()
         );
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");
-        issue.commands = match blocking.is_empty() {
+        issue.commands = match is_curable {
             true => {
                 let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
                 let entries = entries.chain(own.iter().map(|it| it.subnet)).collect();
                 let kube_ovn = kube_ovn::while_stopped(&zone.name, [allow(&zone.name, entries)]);
-                zone.platform
-                    .commands(kube_ovn, [Command::new(&zone.name, show("ovn-nbctl"))])
+                let remove = |name: &String| {
+                    Command::new(
+                        "",
+                        format!("ovn-ic-db zone remove {}", shell_argument(name)),
+                    )
+                };
+                let own = zone
+                    .platform
+                    .commands(kube_ovn, [Command::new(&zone.name, show("ovn-nbctl"))]);
+                blocking.iter().map(remove).chain(own).collect()
             }
             false => zone.platform.nbctl(&zone.name, show),
         };

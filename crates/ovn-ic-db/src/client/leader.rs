@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_node::member::membership_query;
 use ovsdb::{Schema, Uuid};
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client};
@@ -273,14 +274,8 @@ async fn query(remote: &Address, database: &str) -> Result<Candidate, CallError>
 
 /// Returns a database's row in `_Server`.
 pub(super) async fn server_row(client: &mut Client, database: &str) -> Result<Value, CallError> {
-    let select = json!(["_Server", {
-        "op": "select", "table": "Database", "where": [["name", "==", database]],
-        "columns": ["model", "connected", "leader", "schema", "index"]
-    }]);
-    let reply = client.call("transact", &select.to_string()).await?;
-    let mut reply: Value =
-        serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
-    match reply[0]["rows"][0].take() {
+    let columns = ["model", "connected", "leader", "schema", "index"];
+    match membership_query::server_row(client, database, &columns).await? {
         Value::Null => Err(CallError::Rejected(format!("does not serve {database}"))),
         row => Ok(row),
     }

@@ -60,6 +60,23 @@ fn edit_keeps_the_rest_of_a_rule_and_dry_run_changes_nothing() -> Result<()> {
 }
 
 #[test]
+fn restore_is_previewed() -> Result<()> {
+    let program = with_withheld_route()?;
+    expect(&program, "guard off", 0, "")?;
+    expect(&program, "backup open", 0, "")?;
+    expect(&program, "guard enforce --force", 0, "")?;
+    let published = "publishes 1 route of az2: 10.1.0.0/24";
+    expect(
+        &program,
+        "restore open --with-rules --dry-run",
+        0,
+        published,
+    )?;
+    ensure!(visible_routes(&program)? == 2);
+    Ok(())
+}
+
+#[test]
 fn harm_is_confirmed_in_a_terminal() -> Result<()> {
     ovn_ic_db_tests::process::require("script", "bsdutils")?;
     let program = with_withheld_route()?;

@@ -103,6 +103,9 @@ impl std::fmt::Debug for Node {
 }
 
 /// The Raft member behind a [`Node`], shared with its tasks. It outlives each [`RaftInstance`].
+///
+/// Locks are taken in this order: `changing`, `transferring`, `proposing`, and then one of the others. Only the first three
+/// may be held over an `await`.
 struct RunningMember {
     config: NodeConfig,
     fs: Arc<dyn FileSystem>,

@@ -13,6 +13,8 @@ use std::collections::BTreeMap;
 use ovsdb_raft::status::MemberStatus;
 use serde::{Deserialize, Serialize};
 
+pub use gather::milliseconds;
+
 pub(crate) use rate::Rate;
 pub(crate) use registry::{SessionRegistration, SessionRegistry};
 

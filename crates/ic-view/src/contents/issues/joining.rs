@@ -22,7 +22,6 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
     let zones = find(contents, |_, zone| {
         !zone.gateways.is_empty() && zone.ports.is_empty()
     });
-    let switch = main_switch(contents);
     together_if_many(&zones, |zones| {
         let (has, it) = if zones.len() == 1 {
             ("has", "it")
@@ -48,7 +47,7 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
         );
         issue.effect = text!("No zone reaches {}.", it);
         issue.evidence = text!("No row of Port_Binding belongs to {}.", it);
-        issue.commands = commands(contents, &zones[0], switch, free);
+        issue.commands = commands(contents, &zones[0], free);
         issue
     })
 }
@@ -82,7 +81,10 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             [host] => text!("{}{:name}", what, host.name),
             _ => text!("{}other zones", what),
         };
-        let connect = text!("Connect its router to {:name}.", switch);
+        let connect = match switch_for(contents, zone) {
+            Some(switch) => text!("Connect its router to {:name}.", switch),
+            None => text!("Connect its router to the switch of the zones that it is to reach."),
+        };
         let remedy = match zone.platform {
             Platform::Incus => {
                 text!(
@@ -113,7 +115,7 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             Platform::Incus => vec![zone.command("incus network integration list")],
             platform => platform.commands(
                 kube_ovn::rejoin(&zone.name),
-                connect_commands(contents, zone, switch, free),
+                connect_commands(contents, zone, free),
             ),
         };
         issue
@@ -133,37 +135,58 @@ fn main_switch(contents: &Contents) -> Option<&str> {
     switches.min_by_key(|switch| Reverse(contents.topology.zones_on(switch).count()))
 }
 
-fn commands(
-    contents: &Contents,
-    zone: &NamedZone,
-    switch: Option<&str>,
-    free: &mut FreeAddresses,
-) -> Vec<Command> {
-    let other = match (zone.platform, switch) {
-        (Platform::Incus, _) => {
+fn commands(contents: &Contents, zone: &NamedZone, free: &mut FreeAddresses) -> Vec<Command> {
+    let other = match zone.platform {
+        Platform::Incus => {
             vec![zone.command("incus network peer create NETWORK PEER INTEGRATION --type=remote")]
         }
-        (_, Some(switch)) => connect_commands(contents, zone, switch, free),
-        (_, None) => vec![mend::create_switch("ts", "", false)],
+        _ if contents.has_no_switch() => vec![mend::create_switch("ts", "", false)],
+        _ => connect_commands(contents, zone, free),
     };
     zone.platform.commands([kube_ovn::log(&zone.name)], other)
 }
 
-/// Returns the commands that connect the router of a zone to a switch. Empty if the rows lack a value.
-fn connect_commands(
-    contents: &Contents,
-    zone: &NamedZone,
-    switch: &str,
-    free: &mut FreeAddresses,
-) -> Vec<Command> {
+/// Returns the networks that the ports of a switch use, or else those that it declares.
+fn networks_of(contents: &Contents, switch: &str) -> Vec<IpNet> {
     let used = contents
         .survey
         .networks
         .get(switch)
         .filter(|it| !it.is_empty());
-    let networks = used
-        .cloned()
-        .unwrap_or_else(|| contents.switches.networks(switch));
+    used.cloned()
+        .unwrap_or_else(|| contents.switches.networks(switch))
+}
+
+/// Returns the switch that a zone belongs on: the only one that it has left routes on, whose network it has, that other
+/// zones use, or that exists. `None` if the rows do not tell, as a guess could connect it to another tenant.
+fn switch_for<'a>(contents: &'a Contents, zone: &NamedZone) -> Option<&'a str> {
+    let topology = &contents.topology;
+    let has_routes = |switch: &str| contents.entrances(zone.id).any(|it| it.switch == switch);
+    let has_network = |switch: &str| {
+        let mut own = topology
+            .routed(zone.id)
+            .flat_map(|it| &it.addresses.networks);
+        own.any(|it| networks_of(contents, switch).contains(&it.trunc()))
+    };
+    let is_used = |switch: &str| topology.zone_count(switch) > 0;
+    let signs: [&dyn Fn(&str) -> bool; 4] = [&has_routes, &has_network, &is_used, &|_| true];
+    signs.into_iter().find_map(|sign| {
+        let others = contents.switches.wanted();
+        let mut found = others.filter(|it| topology.routed_on(zone.id, it).is_empty() && sign(it));
+        found.next().filter(|_| found.next().is_none())
+    })
+}
+
+/// Returns the commands that connect the router of a zone to its switch. Empty if the rows lack a value.
+fn connect_commands(
+    contents: &Contents,
+    zone: &NamedZone,
+    free: &mut FreeAddresses,
+) -> Vec<Command> {
+    let Some(switch) = switch_for(contents, zone) else {
+        return vec![Command::new("", "ovn-ic-db status --all")];
+    };
+    let networks = networks_of(contents, switch);
     // With one network at two ports, the router would send to the other zones through either of them.
     let is_in_the_way = |port: &&Arc<TransitPort>| {
         let mut own = port.addresses.networks.iter();

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use ic_node::member::membership_query::server_row;
 use ovsdb::{Schema, Uuid};
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::{CallError, Client, quoted};
@@ -99,29 +100,27 @@ async fn query_database(
 
 /// Returns the UUID of a database's row in `_Server`. Each server creates its own row at every start.
 async fn query_row_uuid(client: &mut Client, database: &str) -> Result<Option<Uuid>, CallError> {
-    let select = json!(["_Server", {
-        "op": "select", "table": "Database", "where": [["name", "==", database]],
-        "columns": ["_uuid"]
-    }]);
-    let results = transact(client, &select).await?;
-    let id = results
-        .first()
-        .and_then(|result| result["rows"][0]["_uuid"][1].as_str());
+    let row = server_row(client, database, &["_uuid"]).await?;
+    let id = row["_uuid"][1].as_str();
     Ok(id.and_then(|id| id.parse().ok()))
 }
 
 /// Queries a server of another program, such as `ovsdb-server`.
 async fn query_server_row(client: &mut Client, database: &str) -> Result<ReplyContent, CallError> {
-    let select = json!(["_Server", {
-        "op": "select", "table": "Database", "where": [["name", "==", database]],
-        "columns": ["model", "connected", "leader", "schema", "cid", "sid", "index"]
-    }]);
-    let results = transact(client, &select).await?;
-    let Some(row) = results.first().and_then(|result| result["rows"].get(0)) else {
-        let why = format!("does not serve {database}");
-        return Ok(ReplyContent::Error(why));
-    };
-    let (mut server, schema) = ServerRow::read(row);
+    let columns = [
+        "model",
+        "connected",
+        "leader",
+        "schema",
+        "cid",
+        "sid",
+        "index",
+    ];
+    let row = server_row(client, database, &columns).await?;
+    if row.is_null() {
+        return Ok(ReplyContent::Error(format!("does not serve {database}")));
+    }
+    let (mut server, schema) = ServerRow::read(&row);
     if let Some(schema) = schema {
         count_rows(client, database, &schema, &mut server).await?;
     }
