@@ -38,6 +38,7 @@ pub mod learning;
 pub mod listing;
 pub mod observer;
 pub mod page;
+mod renaming;
 pub mod terminal;
 pub mod text;
 mod time;

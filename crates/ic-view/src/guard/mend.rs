@@ -8,8 +8,9 @@ use ovsdb_util::text::shell_word;
 
 use super::known_writers;
 use super::refusals::inserted_switch;
-use crate::finding::{column_argument, shell_argument};
+use crate::finding::shell_argument;
 use crate::guard_report::address_of;
+use crate::renaming::rename_commands;
 use crate::view::{Command, Connection, GuardedZone, Refusal, RefusalKind, WithheldReason, Zone};
 
 pub fn command(line: impl Into<String>) -> Command {
@@ -134,14 +135,10 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
         }
         // The zone is connected from elsewhere, so this host has copied its name.
         (_, Some(owner), [own]) if zones.iter().any(|it| it.name == *owner && is_connected(it)) => {
-            let mut platforms = zones
-                .iter()
-                .filter(|it| it.name == *owner)
-                .map(|it| it.platform);
-            let edit = format!("kubectl -n kube-system edit cm ovn-ic-config  # az-name: {own:?}");
-            let set = format!("ovn-nbctl set NB_Global . {}", column_argument("name", own));
-            let [edit, set] = [edit, set].map(|line| [Command::new(&refusal.host, line)]);
-            platforms.next().unwrap_or_default().commands(edit, set)
+            let original = zones.iter().filter(|it| it.name == *owner);
+            original
+                .flat_map(|it| rename_commands(it, &refusal.host, Some(own)))
+                .collect()
         }
         (_, Some(owner), _) => vec![add_host(owner)],
         (_, None, [own]) => {
