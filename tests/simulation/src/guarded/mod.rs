@@ -90,6 +90,7 @@ pub fn first_version() -> Version {
     for (table, columns) in [
         ("IC_SB_Global", json!({"external_ids": keys})),
         ("Availability_Zone", json!({"name": text})),
+        ("Port_Binding", json!({"external_ids": keys})),
         (
             "Route",
             json!({"availability_zone": zone, "ip_prefix": text, "external_ids": keys}),
