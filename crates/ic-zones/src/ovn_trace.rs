@@ -163,6 +163,11 @@ impl<'a> Course<'a> {
         course
     }
 
+    /// Returns whether the ingress pipeline of the last switch has dropped the packet.
+    pub fn is_dropped_at_ingress(&self) -> bool {
+        matches!(self.end, End::Dropped(flow) if flow.stage.starts_with("ls_in_"))
+    }
+
     /// Returns the fault of a packet that a flow has dropped. `packet` names it.
     pub fn drop_fault(&self, zone: &str, flow: Flow<'_>, packet: &Text) -> Fault {
         let (cause, remedy) = match (flow.stage, self.acl) {

@@ -74,8 +74,12 @@ impl<'a> Walk<'a, '_> {
             }
         }
         let is_routed = matches!(decision, Decision::Transit { .. } | Decision::Connected);
+        // A packet from a tunnel has passed the transit switch's ingress pipeline in the zone that it comes from. Only
+        // `ovn-trace` runs it here again.
+        let is_from_tunnel = transit(course.last_entry).is_some_and(|it| it.zone != zone.name);
         let fault = match (course.end, course.reroute) {
             _ if course.is_redirected || !is_routed => return None,
+            _ if is_from_tunnel && course.is_dropped_at_ingress() => return None,
             (End::Dropped(flow), _) => course.drop_fault(&zone.name, flow, &packet),
             (End::Output(_) | End::Unresolved, Some(policy))
                 if transit(course.last_entry).is_none() || course.end != End::Unresolved =>
