@@ -37,7 +37,9 @@ impl Contents {
     fn meet(&self, outer: &Route, inner: &Route) -> bool {
         let mut switches = self.topology.joined.with(&outer.entrance.switch);
         let prefixes = outer.offered_prefix().zip(inner.offered_prefix());
+        // One next hop under two names is one router, whose zone is being renamed.
         outer.zone != inner.zone
+            && outer.entrance != inner.entrance
             && outer.origin == Origin::Connected
             && outer.entrance.table == inner.entrance.table
             && prefixes
