@@ -1,8 +1,9 @@
 #!/bin/sh
 # Builds a release into dist/: programs, Debian package, images, Helm chart, list of components, checksums.
 #
-#   PROGRAM  a built ovn-ic-db to use instead of a new release build
-#   IMAGE    name of the images, without a tag [ovn-ic-db]
+#   PROGRAM      a built ovn-ic-db to use instead of a new release build
+#   IMAGE        name of the images, without a tag [ovn-ic-db]
+#   RELEASE_TAG  the git tag that is being released, to compare with the version [none]
 set -eu
 cd "$(dirname "$0")/.."
 umask 022
@@ -13,6 +14,9 @@ fail() {
     exit 1
 }
 
+[ -z "${PROGRAM:-}" ] || [ -x "$PROGRAM" ] || fail "PROGRAM=$PROGRAM is not an executable file"
+version=$(packaging/check-version.sh) || fail "the versions disagree: correct the places above; nothing was built"
+
 # All that is missing is named before the build, which takes minutes.
 missing=
 for need in cc:build-essential objcopy:binutils dpkg-deb:dpkg docker:docker.io jq:jq; do
@@ -21,7 +25,6 @@ done
 [ -z "$missing" ] || fail "programs are missing: apt-get install$missing"
 command -v rustc >/dev/null || fail "Rust is missing: install it with rustup"
 docker version >/dev/null 2>&1 || fail "cannot reach the Docker daemon: start it, or join the group docker"
-[ -z "${PROGRAM:-}" ] || [ -x "$PROGRAM" ] || fail "PROGRAM=$PROGRAM is not an executable file"
 BASE=$(docker/find-base.sh)
 export BASE
 
@@ -34,7 +37,6 @@ if [ -z "${PROGRAM:-}" ]; then
     $cargo build --release --locked -p ovn-ic-db
     PROGRAM=$build/release/ovn-ic-db
 fi
-version=$("$PROGRAM" --version | cut -d ' ' -f 2)
 name=dist/ovn-ic-db-$version
 objcopy --strip-debug "$PROGRAM" "$name-${machine%%-*}"
 
@@ -64,5 +66,6 @@ tar --create --gzip --file "$name.tgz" --sort=name --owner=0 --group=0 --numeric
 packaging/make-sbom.sh >"$name.cdx.json"
 packaging/make-notices.sh >"$name-NOTICES.txt"
 
+packaging/check-version.sh dist >/dev/null || fail "the files above have another version: do not publish dist/"
 (cd dist && sha256sum -- * >SHA256SUMS)
 ls -sh dist
