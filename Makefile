@@ -5,6 +5,7 @@
 # make world  two zones with real daemons
 # make bench  ours beside Debian's server    make soak   random requests and faults for hours
 # make image  the container images           make dist   all files of a release, in dist/
+# make advisories  known vulnerabilities and yanked versions among the dependencies; needs the network
 # make fuzz   each fuzzer for FUZZ_MINUTES (10), those of FUZZERS or all
 # make faults what faults cost a cluster's clients, ours beside Debian's
 # make instructions  a report of the instructions that each step of a commit takes
@@ -21,7 +22,7 @@ ifeq ($(shell uname -m),aarch64)
 export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
-.PHONY: run check packages lint instructions build test upgrade-test package-test image dist demo catalogue world bench faults simulate soak fuzz clean
+.PHONY: run check packages lint advisories instructions build test upgrade-test package-test image dist demo catalogue world bench faults simulate soak fuzz clean
 
 # Where the usual directories belong to another user, as with Debian's OVN packages, the program gets some of its own.
 run:
@@ -54,12 +55,29 @@ MACHETE_ROOT = $(or $(CARGO_TARGET_DIR),target)/cargo-machete-$(MACHETE_VERSION)
 $(MACHETE_ROOT)/bin/cargo-machete:
 	$(CARGO) install cargo-machete --version $(MACHETE_VERSION) --locked --debug --root $(MACHETE_ROOT)
 
+# Checks dependencies by deny.toml. Its checks change between versions, so one in PATH is used only if it has this one.
+DENY_VERSION = 0.22.3
+DENY_ROOT = $(or $(CARGO_TARGET_DIR),target)/cargo-deny-$(DENY_VERSION)
+ifeq ($(shell cargo-deny --version 2>/dev/null),cargo-deny $(DENY_VERSION))
+DENY := $(shell command -v cargo-deny)
+else
+DENY := $(DENY_ROOT)/bin/cargo-deny
+endif
+
+$(DENY_ROOT)/bin/cargo-deny:
+	CARGO_PROFILE_DEV_DEBUG=0 $(CARGO) install cargo-deny --version $(DENY_VERSION) --locked --debug --root $(DENY_ROOT)
+
 # Naming the examples gives the documentation the features of clippy's line, so that no dependency is compiled twice.
-lint: $(MACHETE_ROOT)/bin/cargo-machete
+lint: $(MACHETE_ROOT)/bin/cargo-machete $(DENY)
 	$(CARGO) fmt --all --check
 	$(MACHETE_ROOT)/bin/cargo-machete crates tests benches
+	$(DENY) --workspace check --deny warnings licenses bans sources
 	$(CARGO) clippy --workspace --all-targets -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
+
+# Not among the lints: it fetches RustSec's database, and its result changes without a commit.
+advisories: $(DENY)
+	$(DENY) --workspace check advisories
 
 # Compares the instructions of each step of a commit with the recorded ones. Needs valgrind. REWRITE=1 records them.
 instructions:
