@@ -16,6 +16,7 @@
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
 CARGO ?= cargo
+NEXTEST := $(shell command -v cargo-nextest)
 
 # The allocator is built for pages of one size or smaller ones. Kernels for ARM have 4, 16 or 64 KiB.
 ifeq ($(shell uname -m),aarch64)
@@ -33,15 +34,16 @@ run:
 	echo "$(CARGO) run --profile quick"; \
 	exec $(CARGO) run --profile quick
 
-# The tests that need no root, no containers and none of Debian's packages.
+# The tests that need no root, no containers and none of Debian's packages, in flags that both runners take. With
+# `--workspace`, dependencies have the features of `make test`, and are not compiled again. The skipped tests run
+# `ovsdb-tool`.
+QUICK_INTEGRATION_TESTS = commit_permit corpora database faults judge member placement power_cut print_parse properties \
+	protocol release_version scheduler scripts wire_log wire_messages
+QUICK_TESTS = --workspace --exclude ovn-ic-db-tests --lib --bin ovn-ic-db --bin simulate \
+	$(QUICK_INTEGRATION_TESTS:%=--test %) -- --skip member::file::tests::
+
 check: lint
-	@if command -v cargo-nextest >/dev/null; then \
-		echo "$(CARGO) nextest run --workspace --profile check"; \
-		$(CARGO) nextest run --workspace --profile check; \
-	else \
-		echo "$(CARGO) test --workspace --lib -- --skip member::file::tests::"; \
-		$(CARGO) test --workspace --lib -- --skip member::file::tests::; \
-	fi
+	$(CARGO) $(if $(NEXTEST),nextest run,test) $(QUICK_TESTS)
 
 packages:
 	tests/install-packages.sh
@@ -88,16 +90,14 @@ build:
 	$(CARGO) build -p ovn-ic-db
 
 # The program is built with the tests of its own package. Two more tests than CPUs: those with containers mostly wait.
-# Installing packages mostly waits, too.
+# Installing packages mostly waits, too. `cargo test` does not know which tests must run alone, so it runs one at a time.
 test:
 	@$(MAKE) packages & installing=$$!; $(MAKE) lint; status=$$?; wait $$installing && exit $$status
-	@if command -v cargo-nextest >/dev/null; then \
-		echo "$(CARGO) nextest run --workspace"; \
-		$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2)); \
-	else \
-		echo "$(CARGO) test --workspace"; \
-		$(CARGO) test --workspace --lib --bins --tests --no-fail-fast; \
-	fi
+ifneq ($(NEXTEST),)
+	$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2))
+else
+	$(CARGO) test --workspace --tests --no-fail-fast -- --test-threads 1
+endif
 
 IMAGE ?= ovn-ic-db:latest
 
