@@ -16,6 +16,8 @@
 # make simulate  whole clusters on simulated time: SEEDS of each mixture or of MIX, or one SEED with its trace
 
 CARGO ?= cargo
+# With LOCKED=--locked, the lints and tests fail on an outdated Cargo.lock instead of updating it.
+LOCKED ?=
 NEXTEST := $(shell command -v cargo-nextest)
 
 # The allocator is built for pages of one size or smaller ones. Kernels for ARM have 4, 16 or 64 KiB.
@@ -43,7 +45,7 @@ QUICK_TESTS = --workspace --exclude ovn-ic-db-tests --lib --bin ovn-ic-db --bin 
 	$(QUICK_INTEGRATION_TESTS:%=--test %) -- --skip member::file::tests::
 
 check: lint
-	$(CARGO) $(if $(NEXTEST),nextest run,test) $(QUICK_TESTS)
+	$(CARGO) $(if $(NEXTEST),nextest run,test) $(LOCKED) $(QUICK_TESTS)
 
 packages:
 	tests/install-packages.sh
@@ -73,13 +75,13 @@ $(DENY_ROOT)/bin/cargo-deny:
 lint: $(MACHETE_ROOT)/bin/cargo-machete $(DENY)
 	$(CARGO) fmt --all --check
 	$(MACHETE_ROOT)/bin/cargo-machete crates tests benches
-	$(DENY) --workspace check --deny warnings licenses bans sources
-	$(CARGO) clippy --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --lib --bins --examples
+	$(DENY) $(LOCKED) --workspace check --deny warnings licenses bans sources
+	$(CARGO) clippy $(LOCKED) --workspace --all-targets -- -D warnings
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc $(LOCKED) --workspace --no-deps --lib --bins --examples
 
 # Not among the lints: it fetches RustSec's database, and its result changes without a commit.
 advisories: $(DENY)
-	$(DENY) --workspace check advisories
+	$(DENY) $(LOCKED) --workspace check advisories
 
 # Compares the instructions of each step of a commit with the recorded ones. Needs valgrind. REWRITE=1 records them.
 instructions:
@@ -94,9 +96,9 @@ build:
 test:
 	@$(MAKE) packages & installing=$$!; $(MAKE) lint; status=$$?; wait $$installing && exit $$status
 ifneq ($(NEXTEST),)
-	$(CARGO) nextest run --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2))
+	$(CARGO) nextest run $(LOCKED) --workspace --no-fail-fast --test-threads $$(($$(nproc) + 2))
 else
-	$(CARGO) test --workspace --tests --no-fail-fast -- --test-threads 1
+	$(CARGO) test $(LOCKED) --workspace --tests --no-fail-fast -- --test-threads 1
 endif
 
 IMAGE ?= ovn-ic-db:latest
