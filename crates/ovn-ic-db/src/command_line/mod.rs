@@ -10,6 +10,7 @@ use ic_schemas::IcDatabase;
 mod cluster;
 mod doctor;
 mod guard;
+mod pki;
 mod view;
 mod zones;
 
@@ -19,6 +20,7 @@ pub use cluster::{
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
 pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
+pub use pki::PkiFlags;
 pub use view::{
     EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
 };
@@ -97,7 +99,8 @@ pub enum Command {
     /// Show and change the members of the cluster, or recover a cluster that has lost its quorum
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Create keys and certificates for testing TLS
+    /// Create a CA with keys and certificates for TLS, add a zone to it, or renew them
+    #[command(after_help = pki::EXAMPLES)]
     Pki(PkiFlags),
     /// Report in one line whether this machine's server serves both databases and knows their leaders
     Health(HealthFlags),
@@ -119,20 +122,6 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<OsString>,
     },
-}
-
-/// The flags of `pki`.
-#[derive(Debug, Clone, Args)]
-pub struct PkiFlags {
-    /// Directory for the files; created if missing, existing files are not replaced
-    #[arg(value_name = "DIR")]
-    pub directory: std::path::PathBuf,
-    /// Validity of the certificates
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36500))]
-    pub days: u32,
-    /// Also create NAME.key and NAME.cert; can be repeated
-    #[arg(long, value_name = "NAME")]
-    pub name: Vec<String>,
 }
 
 /// The flags of `health`.

@@ -27,6 +27,7 @@ mod logging;
 mod no_room;
 mod operator;
 mod orphans;
+mod pki;
 mod pod_labels;
 mod program;
 mod recovery;

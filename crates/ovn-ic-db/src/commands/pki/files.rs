@@ -1,8 +1,8 @@
-//! Creates a set of files: either all or none. Existing files are never replaced.
+//! Creates a set of new files, either all or none, and replaces certificates. Keys are never replaced.
 
-use std::fs::{DirBuilder, OpenOptions};
+use std::fs::{self, DirBuilder, OpenOptions};
 use std::io::{ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -45,7 +45,7 @@ impl NewFiles {
         for (path, _) in &self.files {
             if path.symlink_metadata().is_ok() {
                 bail!(
-                    "{}: exists already and is not replaced; use another directory",
+                    "{}: exists already and is not replaced; --name with a new name adds a zone, and --renew renews certificates",
                     path.display()
                 );
             }
@@ -67,7 +67,7 @@ impl NewFiles {
             }
             if let Err(error) = result {
                 for path in created {
-                    let _ = std::fs::remove_file(path);
+                    let _ = fs::remove_file(path);
                 }
                 return Err(error)
                     .with_context(|| format!("{}: cannot create the file", path.display()));
@@ -88,5 +88,23 @@ fn write(path: &Path, content: &Content) -> std::io::Result<()> {
         .create_new(true)
         .mode(mode)
         .open(path)?;
-    file.write_all(text.as_bytes())
+    file.write_all(text.as_bytes())?;
+    file.sync_all()
+}
+
+/// Replaces a certificate in one step, so that a server reads either the old or the new one. The file keeps its owner
+/// and its mode, and a link keeps its target.
+pub fn replace_certificate(path: &Path, text: &str) -> std::io::Result<()> {
+    let path = fs::canonicalize(path)?;
+    let old = fs::metadata(&path)?;
+    let new_path = path.with_file_name(format!(".{}.new", uuid::Uuid::new_v4()));
+    let mut file = fs::File::create_new(&new_path)?;
+    let mut finish = || {
+        file.write_all(text.as_bytes())?;
+        fchown(&file, Some(old.uid()), Some(old.gid()))?;
+        file.set_permissions(old.permissions())?;
+        file.sync_all()?;
+        fs::rename(&new_path, &path)
+    };
+    finish().inspect_err(|_| drop(fs::remove_file(&new_path)))
 }

@@ -1,53 +1,134 @@
-//! `ovn-ic-db pki`: creates a CA with keys and certificates, for testing TLS.
+//! `ovn-ic-db pki`: creates a CA with keys and certificates, adds further ones, and renews them.
 
 mod authority;
 mod files;
+mod renewal;
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::process::ExitCode;
 
-use anyhow::Context;
+use anyhow::{Context, anyhow, ensure};
+use ovsdb_daemon::program;
+use ovsdb_util::text::shell_word;
+use time::{Duration, OffsetDateTime};
 
 use crate::command_line::PkiFlags;
-use authority::{Authority, KeyPairPem};
+use authority::Authority;
 use files::{Content, NewFiles};
-use ovsdb_daemon::program;
+
+/// The common name in the servers' certificate, which is the file `cert`.
+const SERVER_NAME: &str = "ovn-ic-db";
+/// Remaining validity of the CA below which the command warns, even if the certificates expire before.
+const CA_WARNING_TIME: Duration = Duration::days(90);
 
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &PkiFlags) -> ExitCode {
-    match create(flags) {
-        Ok(text) => program::print(&text),
+    match run(flags) {
+        Ok(()) => ExitCode::SUCCESS,
         Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
     }
 }
 
-/// Creates the files. Returns a text that describes them and how to use them.
-fn create(flags: &PkiFlags) -> anyhow::Result<String> {
+fn run(flags: &PkiFlags) -> anyhow::Result<()> {
     let directory = &flags.directory;
     for name in &flags.name {
         check_name(name)?;
     }
-    let authority = Authority::new(flags.days).context("cannot create the CA")?;
-    let issue = |name: &str| -> anyhow::Result<KeyPairPem> {
-        let pair = authority.issue(name, flags.days);
+    let now = OffsetDateTime::now_utc();
+    let expiry = now + Duration::days(flags.days.into());
+    let renews = flags.renew || flags.renew_ca;
+    // Without a name, there is nothing to add, and the error names the file that exists.
+    let is_new = !renews && (flags.name.is_empty() || !directory.join("cacert").exists());
+    let authority = match is_new {
+        true => Authority::new(expiry).context("cannot create the CA")?,
+        false if flags.renew_ca => read_authority(directory)?.renewed(expiry)?,
+        false => read_authority(directory)?,
+    };
+    let (end, quoted) = (authority.expiry.date(), shell_word(directory));
+    let extend = format!("extend the CA with \"ovn-ic-db pki {quoted} --renew-ca\"");
+    ensure!(
+        authority.expiry > now,
+        "the CA expired on {end}; nothing was changed; {extend}"
+    );
+    let text = match renews {
+        true => renewal::renew(flags, &authority, expiry)?,
+        false => create(flags, &authority, expiry, is_new)?,
+    };
+    program::print(&format!(
+        "{text}\nThe certificates are valid until {}, the CA until {end}.\n\
+         {}/cakey is the CA's private key. Keep it off the nodes and zones.\n\
+         It is only needed to add a zone and to renew.\n",
+        expiry.min(authority.expiry).date(),
+        directory.display()
+    ));
+    if authority.expiry < expiry.max(now + CA_WARNING_TIME) {
+        let warning = format!(
+            "warning: the CA expires on {end}, and no certificate is valid beyond that; {extend}, \
+             and give the new files to all nodes and zones before that day"
+        );
+        program::fail(&warning, ExitCode::SUCCESS);
+    }
+    Ok(())
+}
+
+/// Reads the CA of a directory.
+fn read_authority(directory: &Path) -> anyhow::Result<Authority> {
+    let read = |name: &str, advice: &str| {
+        let path = directory.join(name);
+        std::fs::read(&path).map_err(|error| match error.kind() {
+            ErrorKind::NotFound => anyhow!("{}: does not exist; {advice}", path.display()),
+            _ => anyhow!("{}: cannot be read: {error}", path.display()),
+        })
+    };
+    let certificates = read("cacert", "name a directory that this command has created")?;
+    let key = read(
+        "cakey",
+        "copy the CA's private key back for this command; if it is lost, create a new CA in another directory",
+    )?;
+    Authority::parse(&key, &certificates).with_context(|| directory.display().to_string())
+}
+
+/// Creates the pairs of `--name`, and the other files too if the CA is new. Returns a text that describes them.
+fn create(
+    flags: &PkiFlags,
+    authority: &Authority,
+    expiry: OffsetDateTime,
+    is_new: bool,
+) -> anyhow::Result<String> {
+    let issue = |name: &str| {
+        let pair = authority.issue(name, expiry);
         pair.with_context(|| format!("cannot create the certificate {name}"))
     };
-    let own = issue("ovn-ic-db")?;
-    let mut files = NewFiles::in_directory(directory);
-    files.add("cakey", Content::Key(authority.key_pem()));
-    files.add("cacert", Content::Certificate(authority.certificate_pem()));
-    files.add("key", Content::ServerKey(own.key));
-    files.add("cert", Content::Certificate(own.certificate));
+    let directory = flags.directory.display();
+    let mut files = NewFiles::in_directory(&flags.directory);
+    let mut text = String::new();
+    if is_new {
+        let own = issue(SERVER_NAME)?;
+        files.add("cacert", Content::Certificate(authority.certificates_pem()));
+        files.add("cakey", Content::Key(authority.key_pem()));
+        files.add("key", Content::ServerKey(own.key));
+        files.add("cert", Content::Certificate(own.certificate));
+        text += &format!("{directory}/key and {directory}/cert: for the nodes\n");
+    }
     for name in &flags.name {
         let pair = issue(name)?;
-        files.add(&format!("{name}.key"), Content::Key(pair.key));
-        files.add(
-            &format!("{name}.cert"),
-            Content::Certificate(pair.certificate),
-        );
+        let [key, certificate] = ["key", "cert"].map(|kind| format!("{name}.{kind}"));
+        files.add(&key, Content::Key(pair.key));
+        files.add(&certificate, Content::Certificate(pair.certificate));
+        text += &format!("{directory}/{key} and {directory}/{certificate}: for {name}\n");
     }
     files.write()?;
-    Ok(usage(directory, &flags.name))
+    text += &format!("{directory}/cacert: CA certificate for all nodes and zones\n");
+    if is_new {
+        let at = shell_word(&flags.directory);
+        let keys = format!("-p {at}/key -c {at}/cert -C {at}/cacert");
+        text += &format!(
+            "\nENABLE_SSL=true ovn-ic-db run {keys}\n\
+             ovn-ic-nbctl --db=ssl:127.0.0.1:6645 {keys} ts-list\n"
+        );
+    }
+    Ok(text)
 }
 
 /// Checks that a name can be used in file names.
@@ -57,29 +138,9 @@ fn check_name(name: &str) -> anyhow::Result<()> {
         && name.len() <= 64
         && !name.starts_with('.')
         && name.chars().all(is_allowed);
-    anyhow::ensure!(
+    ensure!(
         is_valid,
         "--name={name}: must consist of letters, digits, \"-\", \"_\" and \".\""
     );
     Ok(())
-}
-
-/// Describes the created files, and how to use them.
-fn usage(directory: &Path, names: &[String]) -> String {
-    let directory = directory.display();
-    let mut text = format!(
-        "{directory}/key and {directory}/cert: key and certificate for servers and clients\n\
-         {directory}/cacert: CA certificate for servers and clients\n\
-         {directory}/cakey: private key of the CA, to be kept secret\n"
-    );
-    for name in names {
-        text.push_str(&format!(
-            "{directory}/{name}.key and {directory}/{name}.cert\n"
-        ));
-    }
-    text.push_str(&format!(
-        "\nENABLE_SSL=true ovn-ic-db run -p {directory}/key -c {directory}/cert -C {directory}/cacert\n\
-         ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p {directory}/key -c {directory}/cert -C {directory}/cacert ts-list\n"
-    ));
-    text
 }
