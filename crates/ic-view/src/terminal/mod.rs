@@ -1,7 +1,7 @@
 //! Shows the view in a terminal: each function returns what a command prints.
 //!
 //! The texts have colours; where there is no terminal, the program removes them. No line is wider than [`width()`], except
-//! for commands to be copied and the tables of `status --all`. Nothing is said by colour alone, and "! " at the start of
+//! for commands to be copied. Nothing is said by colour alone, and "! " at the start of
 //! a line begins a finding and nothing else.
 
 mod acceptances;
@@ -34,6 +34,6 @@ pub use status::status;
 pub use status_all::status_all;
 pub use trace::trace;
 pub use width::{WIDTH, set_width, width};
-pub use wrap::paragraph;
+pub use wrap::{paragraph, wrap, write_styled_item};
 pub use zone::zone_show;
 pub use zones::zone_list;

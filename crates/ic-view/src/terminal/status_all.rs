@@ -1,13 +1,16 @@
 //! The part of the screen of `status --all` that shows the interconnection: all rows, then the view's findings and zones.
 
 use std::collections::HashMap;
-use std::fmt::Write;
+
+use unicode_width::UnicodeWidthStr;
 
 use super::acceptances::write_acceptances;
 use super::findings::write_findings;
 use super::status::write_verdict;
-use super::style::{BOLD, YELLOW, paint};
+use super::style::{BOLD, PLAIN, YELLOW};
 use super::table::{Cell, Table};
+use super::width;
+use super::wrap::{write_item, write_paragraph, write_styled_item};
 use super::zones::zone_list;
 use crate::format::counted;
 use crate::listing::{ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedZone, Listing};
@@ -56,7 +59,7 @@ fn overlap_marks(view: &View) -> HashMap<&str, Vec<String>> {
             if let Subject::Subnet { zone, network } = subject {
                 let (network, number) = (ovsdb_util::text::line(network), finding.number);
                 let mark =
-                    format!("! {network} overlaps a subnet of another zone (finding {number})");
+                    format!("{network} overlaps a subnet of another zone (finding {number})");
                 marks.entry(zone.as_str()).or_default().push(mark);
             }
         }
@@ -65,26 +68,39 @@ fn overlap_marks(view: &View) -> HashMap<&str, Vec<String>> {
 }
 
 fn write_rows(out: &mut String, listing: &Listing, marks: &HashMap<&str, Vec<String>>) {
-    out.push_str(&paint("Interconnection", BOLD));
     if listing.southbound.error.is_none() {
         let zones = counted(listing.zones.len(), "zone");
-        let _ = write!(out, "  {zones}, {}", counts(&listing.zones));
+        let counts = format!("{zones}, {}", counts(&listing.zones));
+        write_styled_item(out, ("Interconnection  ", BOLD), (&counts, PLAIN));
+    } else {
+        write_paragraph(out, "Interconnection", BOLD);
     }
-    out.push('\n');
     Table::of(&SWITCHES, listing.switches.iter().map(switch)).write_uncut(out, SWITCH_INDENT);
     for zone in &listing.zones {
-        let name = paint(&ovsdb_util::text::line(&zone.name), BOLD);
-        let _ = writeln!(out, "  {name}  {}", counts(std::slice::from_ref(zone)));
+        write_zone_heading(out, zone);
         Table::of(&GATEWAYS, zone.gateways.iter().map(gateway)).write_uncut(out, ZONE_INDENT);
         Table::of(&PORTS, zone.ports.iter().map(port)).write_uncut(out, ZONE_INDENT);
         Table::of(&ROUTES, zone.routes.iter().map(route)).write_uncut(out, ZONE_INDENT);
         for mark in marks.get(zone.name.as_str()).into_iter().flatten() {
-            let _ = writeln!(out, "{:ZONE_INDENT$}{}", "", paint(mark, YELLOW));
+            write_styled_item(out, ("    ! ", YELLOW), (mark, YELLOW));
         }
     }
     for error in listing.read_errors() {
-        let line = format!("! {}", ovsdb_util::text::line(&error));
-        let _ = writeln!(out, "  {}", paint(&line, YELLOW));
+        let error = ovsdb_util::text::line(&error);
+        write_styled_item(out, ("  ! ", YELLOW), (&error, YELLOW));
+    }
+}
+
+/// Appends a zone's name with its counts, which follow below a long name.
+fn write_zone_heading(out: &mut String, zone: &ListedZone) {
+    let name = ovsdb_util::text::line(&zone.name);
+    let counts = counts(std::slice::from_ref(zone));
+    let label = format!("  {name}  ");
+    if label.width() + counts.len() <= width() {
+        write_styled_item(out, (&label, BOLD), (&counts, PLAIN));
+    } else {
+        write_styled_item(out, ("  ", PLAIN), (&name, BOLD));
+        write_item(out, "    ", &counts);
     }
 }
 

@@ -26,15 +26,20 @@ pub fn write_paragraph(out: &mut String, text: &str, style: Style) {
 
 /// Appends a text after `label`, which begins the first line. The others are indented by as much.
 pub fn write_item(out: &mut String, label: &str, text: &str) {
+    write_styled_item(out, (label, PLAIN), (text, PLAIN));
+}
+
+/// Appends a text after a label like [`write_item`], each in its style.
+pub fn write_styled_item(
+    out: &mut String,
+    (label, label_style): (&str, Style),
+    (text, style): (&str, Style),
+) {
     let indent = label.width();
-    for (index, line) in wrap(text, width().saturating_sub(indent))
-        .iter()
-        .enumerate()
-    {
-        let _ = match index {
-            0 => writeln!(out, "{label}{line}"),
-            _ => writeln!(out, "{:indent$}{line}", ""),
-        };
+    let mut start = paint(label, label_style);
+    for line in wrap(text, width().saturating_sub(indent)) {
+        let _ = writeln!(out, "{start}{}", paint(&line, style));
+        start = " ".repeat(indent);
     }
 }
 

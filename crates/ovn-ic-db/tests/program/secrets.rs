@@ -7,15 +7,16 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::program::{Program, tool};
+use crate::status::unwrapped;
 use crate::tls::{create_pki, with_tls};
 
 /// Returns the Base64 text between the first and the last line of a PEM file.
-fn body(pem: &str) -> String {
+pub fn body(pem: &str) -> String {
     pem.lines().filter(|line| !line.contains("-----")).collect()
 }
 
 /// Checks that an output contains no part of a key, neither as text nor as a list of bytes.
-fn holds_nothing_of(said: &str, body: &str) -> Result<()> {
+pub fn holds_nothing_of(said: &str, body: &str) -> Result<()> {
     let parts = (0..body.len() - 12).map(|start| &body[start..start + 12]);
     for part in parts {
         let bytes: Vec<String> = part.bytes().map(|byte| byte.to_string()).collect();
@@ -185,7 +186,10 @@ fn unusable_renewed_key_is_not_logged() -> Result<()> {
     let log = |db: &str| fs::read_to_string(program.path(&format!("log/ovsdb-server-ic-{db}.log")));
     let run = program.path("run").display().to_string();
     let status = tool_of_ours(&["status", "--all", "--run-dir", &run])?;
-    ensure!(status.contains("stands on one line"), "{status}");
+    ensure!(
+        unwrapped(&status).contains("stands on one line"),
+        "{status}"
+    );
     let said = [program.said(), log("nb")?, log("sb")?, status].join("\n");
     holds_nothing_of(&said, &body(&pem))?;
     program.stop()

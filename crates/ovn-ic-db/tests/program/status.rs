@@ -31,6 +31,18 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
+/// Returns a text as one line with single spaces.
+pub fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+/// Checks that no line is wider than 80 columns.
+pub fn check_width(text: &str) -> Result<()> {
+    let wide = text.lines().find(|line| line.chars().count() > 80);
+    ensure!(wide.is_none(), "{wide:?} is too wide in:\n{text}");
+    Ok(())
+}
+
 /// Returns the exit status and the parsed JSON output.
 fn parsed(output: &Output) -> Result<(Option<i32>, Value)> {
     let value = serde_json::from_slice(&output.stdout).with_context(|| text(output))?;
@@ -129,9 +141,9 @@ fn last_warning_is_reported() -> Result<()> {
     let other = report(&program, "sb", "OVN_IC_Southbound")?;
     assert_eq!(other["problem"], Value::Null);
     let shown = text(&status(&["--all"], Some(&program.path("run")))?);
-    let line = format!("  last warning: {message} (unix:");
-    assert_eq!(shown.matches(&line).count(), 1, "{shown}");
-    Ok(())
+    let line = format!("last warning: {message} (unix:");
+    assert_eq!(unwrapped(&shown).matches(&line).count(), 1, "{shown}");
+    check_width(&shown)
 }
 
 #[test]
@@ -167,7 +179,8 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
     assert!(!lines.contains("COMPACTED"), "{lines}");
     program.control("nb", &["ovsdb-server/compact"])?;
     let compacted = text(&status(&["--all"], Some(&run))?);
-    assert!(compacted.contains("  COMPACTED  "), "{compacted}");
+    assert!(compacted.contains("  COMPACTED"), "{compacted}");
+    check_width(&compacted)?;
     let [nb, sb] = ["nb", "sb"].map(|db| program.port(db));
     let [nb, sb] = [
         format!("tcp:localhost:{}", nb?),
@@ -187,7 +200,7 @@ fn status_of_an_ovn_ic_db_server() -> Result<()> {
     assert_eq!(twice[0]["answers"].as_array().map(Vec::len), Some(3));
     let shown = text(&status(&["--all", "--nb", &names, "--sb", &sb], None)?);
     assert!(
-        shown.contains(&format!("  {nb}, {by_ip}, {by_v6}  ")),
+        shown.contains(&format!("  {nb}, {by_ip}, {by_v6}")),
         "{shown}"
     );
     assert_eq!(
@@ -318,6 +331,7 @@ fn interconnection_is_shown_for_all_servers() -> Result<()> {
         let servers = ["--nb", nb, "--sb", sb];
         let shown = text(&status(&[&servers[..], &["--all"]].concat(), None)?);
         assert!(shown.contains(FURNISHED), "{shown}");
+        check_width(&shown)?;
         assert!(shown.contains("\n    10.7.249.0/24  ts "), "the last route");
         let (code, value) = parsed(&status(&[&servers[..], &["--format=json"]].concat(), None)?)?;
         assert_eq!(code, Some(0));
@@ -336,8 +350,8 @@ fn interconnection_is_shown_for_all_servers() -> Result<()> {
             "{shown}"
         );
         let line =
-            "  ! configured transit switches unknown: no server responds for OVN_IC_Northbound\n";
-        assert!(shown.contains(line), "{shown}");
+            "! configured transit switches unknown: no server responds for OVN_IC_Northbound";
+        assert!(unwrapped(&shown).contains(line), "{shown}");
         let shown = text(&status(
             &["--all", "--nb", nb, "--sb", "unix:/nowhere/x"],
             None,

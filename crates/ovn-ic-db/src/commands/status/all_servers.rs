@@ -3,8 +3,9 @@
 use std::fmt::Write;
 
 use ic_view::format::{duration, quantity, size};
-use ic_view::terminal::style::{BOLD, GREEN, RED, YELLOW};
+use ic_view::terminal::style::{BOLD, GREEN, PLAIN, RED, YELLOW};
 use ic_view::terminal::table::{Cell, Table};
+use ic_view::terminal::write_styled_item;
 use ic_view::view::Role;
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
@@ -50,18 +51,15 @@ fn write_summary(out: &mut String, summary: &Summary) {
         facts.push(format!("leader {}", ovsdb_util::text::line(leader)));
     }
     let name = &summary.database;
-    let _ = write!(out, "{BOLD}{name}{BOLD:#}");
-    if !facts.is_empty() {
-        let _ = write!(out, "  {}", facts.join(", "));
-    }
-    out.push('\n');
+    let label = format!("{name}{}", if facts.is_empty() { "" } else { "  " });
+    write_styled_item(out, (&label, BOLD), (&facts.join(", "), PLAIN));
     Table::of(&SERVERS, summary.servers.iter().map(server)).write_uncut(out, INDENT);
     let rows = summary.rows.iter().filter(|(_, count)| **count > 0);
     let rows: Vec<String> = rows
         .map(|(table, count)| format!("{} {count}", ovsdb_util::text::line(table)))
         .collect();
     if !rows.is_empty() {
-        let _ = writeln!(out, "  {BOLD}rows:{BOLD:#} {}", rows.join(", "));
+        write_fact(out, "rows", &rows.join(", "));
     }
     if let Some(load) = &summary.load {
         write_load(out, load);
@@ -74,8 +72,12 @@ fn write_summary(out: &mut String, summary: &Summary) {
     write_clients(out, summary);
     for issue in &summary.issues {
         let issue = ovsdb_util::text::line(issue);
-        let _ = writeln!(out, "  {YELLOW}! {issue}{YELLOW:#}");
+        write_styled_item(out, ("  ! ", YELLOW), (&issue, YELLOW));
     }
+}
+
+fn write_fact(out: &mut String, name: &str, text: &str) {
+    write_styled_item(out, (&format!("  {name}: "), BOLD), (text, PLAIN));
 }
 
 fn write_load(out: &mut String, load: &Load) {
@@ -85,11 +87,11 @@ fn write_load(out: &mut String, load: &Load) {
     };
     let [transactions, changes] = rates(|rates| rates.ten_seconds);
     let [transactions_before, changes_before] = rates(|rates| rates.minute);
-    let _ = writeln!(
-        out,
-        "  {BOLD}load:{BOLD:#} {transactions} transactions/s and {changes} changes/s in the \
+    let text = format!(
+        "{transactions} transactions/s and {changes} changes/s in the \
          last 10 s, {transactions_before} and {changes_before} in the last minute"
     );
+    write_fact(out, "load", &text);
 }
 
 fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
@@ -101,10 +103,8 @@ fn write_problem(out: &mut String, at: &str, problem: &ProblemReport) {
     let [at, level, message] =
         [at, level.as_str(), message.as_str()].map(|text| ovsdb_util::text::line(text));
     let age = duration(*age);
-    let _ = writeln!(
-        out,
-        "  {BOLD}last {level}:{BOLD:#} {message} ({at}, {age} ago)"
-    );
+    let text = format!("{message} ({at}, {age} ago)");
+    write_fact(out, &format!("last {level}"), &text);
 }
 
 fn server(line: &ServerLine) -> Vec<Cell> {
@@ -257,20 +257,22 @@ mod tests {
         let lines: Vec<&str> = plain.lines().collect();
         let beginning = [
             "D  schema 1.0.0, cluster 00ab, leader tcp:a:1",
-            "  SERVER   ROLE    STATE                 TERM  LOG   LAG  LAST MSG  CLIENTS  FILE  COMPACTED  MEMORY  PROGRAM",
-            "  tcp:a:1  leader  cluster member        7     2..9  0    -         24       70 B  1 min      9 B     p 1",
-            "  tcp:b:1  -       no answer within 5 s  -     -     -    4.2 s     -        -     -          -       -",
+            "  SERVER   ROLE    STATE                 TERM  LOG   LAG  LAST MSG  CLIENTS",
+            "  tcp:a:1  leader  cluster member        7     2..9  0    -         24",
+            "    FILE 70 B  COMPACTED 1 min  MEMORY 9 B  PROGRAM p 1",
+            "  tcp:b:1  -       no answer within 5 s  -     -     -    4.2 s     -",
             "  rows: T 3",
-            "  load: 12 transactions/s and 3 changes/s in the last 10 s, 8.1 and <0.1 in the last minute",
+            "  load: 12 transactions/s and 3 changes/s in the last 10 s, 8.1 and <0.1 in the",
+            "        last minute",
             "  last error: no\\tspace (tcp:a:1, 3 min ago)",
             "  CLIENT    SINCE  MONITORS   BACKLOG  AT",
             "  tcp:c:21  21 s   21 tables  4.9 KiB  tcp:a:1",
             "  tcp:c:0   0.0 s  -          0        tcp:a:1",
             "  tcp:c:1   1.0 s  T          0        tcp:a:1",
         ];
-        assert_eq!(lines[..11], beginning, "{plain}");
+        assert_eq!(lines[..13], beginning, "{plain}");
         assert_eq!(
-            lines[30..],
+            lines[32..],
             ["  and 2 more clients", "  ! tcp:a:1: \\u{7}waits"],
             "{plain}"
         );

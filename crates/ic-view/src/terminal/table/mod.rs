@@ -1,5 +1,7 @@
 //! Tables with columns that are as wide as their content.
 
+mod uncut;
+
 use std::fmt::Write;
 use std::ops::Range;
 
@@ -197,20 +199,6 @@ impl Table {
         widths
     }
 
-    /// Appends the table with one line a row, however wide that is, so that `grep` finds whole rows. Blank cells become
-    /// dashes. A table without rows is left out.
-    pub fn write_uncut(mut self, out: &mut String, indent: usize) {
-        if self.rows.is_empty() {
-            return;
-        }
-        let widths = self.full_widths();
-        let cells = self.rows.iter_mut().flatten();
-        for cell in cells.filter(|cell| cell.is_blank()) {
-            *cell = Cell::new("-");
-        }
-        out.extend(self.row_texts(&widths, indent));
-    }
-
     fn has_headings(&self) -> bool {
         self.headings.iter().any(|heading| !heading.is_empty())
     }
@@ -302,6 +290,11 @@ impl Line<'_> {
             self.out.push('\n');
             self.used = 0;
         }
+        self.append(start, text, style);
+    }
+
+    /// Appends a text at a column that is not in use.
+    fn append(&mut self, start: usize, text: &str, style: Style) {
         // A width in a format string panics beyond 65,535, and a client can choose a longer name.
         let gap = " ".repeat(start - self.used);
         let _ = write!(self.out, "{gap}{}", paint(text, style));
@@ -317,15 +310,6 @@ mod tests {
         let mut out = String::new();
         table.write(&mut out);
         anstream::adapter::strip_str(&out).to_string()
-    }
-
-    #[test]
-    fn column_can_be_wider_than_a_format_width() {
-        let rows = ["x".repeat(70_000), "y".to_owned()];
-        let rows = rows.map(|name| vec![Cell::new(name), Cell::new("end")]);
-        let mut out = String::new();
-        Table::of(&["A", "B"], rows.into_iter()).write_uncut(&mut out, 0);
-        assert_eq!(out.matches("end").count(), 2);
     }
 
     #[test]
@@ -348,18 +332,6 @@ mod tests {
         assert_eq!(texts, expected);
         assert_eq!(list(&["a"], 7).text(usize::MAX), "a +7");
         assert_eq!(list(&[], 0).text(usize::MAX), "-");
-    }
-
-    #[test]
-    fn uncut_table_has_one_line_a_row() {
-        let long = "word ".repeat(30) + "end";
-        let rows = [["a\u{1b}", "", "", &long], ["b", "", "x", ""]];
-        let rows = rows.iter().map(|row| row.map(Cell::escaped).to_vec());
-        let mut out = String::new();
-        Table::of(&["NAME", "EMPTY", "SOME", "LONG"], rows).write_uncut(&mut out, 2);
-        let expected =
-            format!("  NAME     SOME  LONG\n  a\\u{{1b}}  -     {long}\n  b        x     -\n");
-        assert_eq!(anstream::adapter::strip_str(&out).to_string(), expected);
     }
 
     #[test]
