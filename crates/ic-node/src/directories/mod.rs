@@ -156,6 +156,16 @@ impl Directories {
         look_for(Purpose::Databases, named, environment)
     }
 
+    /// Returns the directory of the log files, for commands that read them. Does not create it.
+    pub fn look_for_logs(named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
+        look_for(Purpose::Logs, named, environment)
+    }
+
+    /// Returns the name of the log file: `ovsdb-server-ic-nb.log` or `ovsdb-server-ic-sb.log`.
+    pub fn log_name(database: IcDatabase) -> String {
+        format!("ovsdb-server-ic-{}.log", database.short())
+    }
+
     /// Returns the file name of the Unix socket for clients.
     pub fn socket_name(database: IcDatabase) -> String {
         file_name(database, "sock")
@@ -196,10 +206,9 @@ impl Directories {
         self.run.join(file_name(database, "pid"))
     }
 
-    /// Returns the path of the log file: `ovsdb-server-ic-nb.log` or `ovsdb-server-ic-sb.log`.
+    /// Returns the path of the log file.
     pub fn log(&self, database: IcDatabase) -> PathBuf {
-        self.logs
-            .join(format!("ovsdb-server-ic-{}.log", database.short()))
+        self.logs.join(Directories::log_name(database))
     }
 }
 

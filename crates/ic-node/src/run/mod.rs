@@ -33,6 +33,7 @@ use crate::member::pending_decisions::Decisions;
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
+use crate::settings::startup::StartupSettings;
 use crate::settings::{self, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
 use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
@@ -47,6 +48,7 @@ const VERSION: &str = concat!("ovn-ic-db ", env!("CARGO_PKG_VERSION"));
 /// If a database cannot be served.
 pub async fn run(
     mut settings: Settings,
+    startup: StartupSettings,
     directories: Directories,
     logging: Logging,
     tls: Option<Arc<Tls>>,
@@ -73,7 +75,10 @@ pub async fn run(
         };
         (settings.listen, settings.listen_name) = (addresses, None);
     }
-    let mut running = RunningServers::default();
+    let mut running = RunningServers {
+        startup,
+        ..RunningServers::default()
+    };
     let outcome = tokio::select! {
         outcome = serve(&settings, &directories, &logging, &stop, &tls, overflow_runtime, &mut running) => outcome,
         // Loading can be interrupted, as no transaction has been acknowledged yet.
@@ -94,6 +99,8 @@ struct RunningServers {
     servers: Vec<DatabaseServer>,
     labels: Option<PodLabels>,
     interconnection: Option<Interconnection>,
+    /// What they have started with.
+    startup: StartupSettings,
 }
 
 impl RunningServers {
@@ -132,6 +139,7 @@ async fn serve(
         servers,
         labels,
         interconnection,
+        startup,
     } = running;
     let default_options = DefaultOptions {
         probe_interval: settings.probe_interval,
@@ -189,6 +197,7 @@ async fn serve(
     let started = Interconnection::start(InterconnectionConfig {
         schemas: Arc::clone(&schemas),
         program: VERSION,
+        startup: startup.clone(),
         databases: databases.clone(),
         directory: directories.databases.clone(),
         tls: tls.clone(),

@@ -76,6 +76,40 @@ pub struct RunFlags {
     pub quiet: bool,
 }
 
+impl RunFlags {
+    /// Returns the value of a flag such as `--http`, or `None` if it is not given.
+    pub(super) fn value(&self, flag: &str) -> Option<OsString> {
+        let text = |value: &Option<String>| value.as_ref().map(OsString::from);
+        match flag {
+            "--nb-port" => text(&self.nb_port),
+            "--sb-port" => text(&self.sb_port),
+            "--nb-raft-port" => text(&self.nb_raft_port),
+            "--sb-raft-port" => text(&self.sb_raft_port),
+            "--election-timer" => text(&self.election_timer),
+            "--hand-over" => text(&self.hand_over),
+            "--listen" => text(&self.listen),
+            "--durable" => text(&self.durable),
+            "--plaintext" => text(&self.plaintext),
+            "--raft-tls" => text(&self.raft_tls),
+            "--schema" => text(&self.schema),
+            "--schema-upgrade" => text(&self.schema_upgrade),
+            "--probe-interval" => text(&self.probe_interval),
+            "--client-memory" => text(&self.client_memory),
+            "--http" => text(&self.http),
+            "--log-level" => text(&self.log_level),
+            "--log-format" => text(&self.log_format),
+            "--db-dir" => self.db_dir.clone(),
+            "--run-dir" => self.run_dir.clone(),
+            "--log-dir" => self.log_dir.clone(),
+            "--private-key" => self.keys.private_key.clone(),
+            "--certificate" => self.keys.certificate.clone(),
+            "--ca-cert" => self.keys.ca_cert.clone(),
+            "--quiet" => self.quiet.then(|| "true".into()),
+            _ => None,
+        }
+    }
+}
+
 /// The flags that name the TLS files.
 #[derive(Debug, Clone, Default, Args)]
 pub struct KeyFlags {

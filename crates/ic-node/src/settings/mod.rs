@@ -5,7 +5,7 @@
 //! switch.
 
 use std::ffi::OsString;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -29,7 +29,9 @@ mod console;
 mod flags;
 #[cfg(test)]
 mod manifest_tests;
+pub mod misspelled;
 mod pod;
+pub mod startup;
 mod switches;
 mod tls;
 pub mod variables;
@@ -125,6 +127,9 @@ impl Settings {
         }
         let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
         let (listen_source, listen, listen_name) = match (listen, only_address.flatten()) {
+            (Some(given), _) if given.word() == "localhost" => {
+                (given.source, vec![Ipv4Addr::LOCALHOST.into()], None)
+            }
             (Some(given), _) => (given.source, addresses(&given)?, None),
             (None, Some((source, host))) => match host.ip() {
                 Some(ip) => (source, vec![ip], None),

@@ -169,6 +169,15 @@ fn booleans_have_many_spellings() {
 }
 
 #[test]
+fn localhost_is_the_loopback_address() {
+    let http = |value| resolve(&[("OVN_IC_DB_HTTP", value)]).map(|it| it.http);
+    assert_eq!(http("LocalHost:6649"), Ok("127.0.0.1:6649".parse().ok()));
+    assert_eq!(http("off"), Ok(None));
+    let listen = |value| resolve(&[("OVN_IC_DB_LISTEN", value)]).expect(value).listen;
+    assert_eq!(listen("localhost"), listen("127.0.0.1"));
+}
+
+#[test]
 fn errors_name_variable_and_value() {
     for (name, value) in [
         ("OVN_IC_DB_NB_PORT", "65536"),
@@ -179,7 +188,7 @@ fn errors_name_variable_and_value() {
         ("OVN_IC_DB_LOG_LEVEL", "loud"),
         ("OVN_IC_DB_HTTP", "6649"),
         ("OVN_IC_DB_HTTP", "fd00::1"),
-        ("OVN_IC_DB_HTTP", "localhost:6649"),
+        ("OVN_IC_DB_HTTP", "db1:6649"),
         ("OVN_IC_DB_HTTP", "127.0.0.1:65536"),
         ("OVN_IC_DB_LOG_FORMAT", "xml"),
         ("OVN_IC_DB_PROBE_INTERVAL", "5s"),

@@ -1,9 +1,5 @@
 //! The list of environment variables that `run` reads.
 
-use std::ffi::OsString;
-
-use ovsdb_daemon::settings::{SERVICE_VARIABLE, is_service_address};
-
 /// An environment variable that `run` reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Variable {
@@ -96,81 +92,9 @@ pub const VARIABLES: &[Variable] = &[
     variable("LEADER_IP", None, "unset"),
 ];
 
-/// Variables of the project's tests, which cause no warning.
-const NOT_SETTINGS: &[&str] = &["OVN_IC_DB_BIN"];
-
-/// Returns a warning for each unknown variable that starts with `OVN_IC_DB_`. Those that Kubernetes sets for a Service
-/// of such a name share one warning.
-pub fn warnings_for_unknown(set: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
-    let known = |name: &str| {
-        VARIABLES.iter().any(|variable| variable.name == name) || NOT_SETTINGS.contains(&name)
-    };
-    let text = |text: OsString| text.to_string_lossy().into_owned();
-    let set = set
-        .into_iter()
-        .map(|(name, value)| (text(name), text(value)));
-    let mut unknown: Vec<(String, String)> = set
-        .filter(|(name, _)| name.starts_with("OVN_IC_DB_") && !known(name))
-        .collect();
-    unknown.sort();
-    let (of_services, unknown): (Vec<_>, Vec<_>) = unknown
-        .into_iter()
-        .partition(|(name, value)| is_of_service(name, value));
-    let mut warnings: Vec<String> = unknown
-        .into_iter()
-        .map(|(name, _)| format!("unknown environment variable {name} has no effect"))
-        .collect();
-    if let Some((first, _)) = of_services.first() {
-        let others = match of_services.len() - 1 {
-            0 => String::new(),
-            others => format!(" and {others} more"),
-        };
-        warnings.push(format!("{first}{others}: {SERVICE_VARIABLE}"));
-    }
-    warnings
-}
-
-/// Returns whether Kubernetes sets such a variable for a Service, or Docker for a link.
-fn is_of_service(name: &str, value: &str) -> bool {
-    let protocols = ["_TCP", "_UDP", "_SCTP"];
-    let protocol = |part: &str| protocols.iter().any(|name| part.contains(name));
-    name.ends_with("_PORT") && is_service_address(value)
-        || ["_SERVICE_HOST", "_SERVICE_PORT"]
-            .iter()
-            .any(|end| name.ends_with(end))
-        || name.contains("_SERVICE_PORT_")
-        || name
-            .split_once("_PORT_")
-            .is_some_and(|(_, part)| protocol(part))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn unknown_variables_with_prefix_cause_warnings() {
-        let warnings_for = |names: &[&str]| {
-            let names = names.iter().copied();
-            let variables = names.map(|name| (name.into(), "tcp://10.96.0.9:1".into()));
-            warnings_for_unknown(variables.collect::<Vec<_>>())
-        };
-        let warnings = warnings_for(&["PATH", "OVN_IC_DB_NB_PROT", "OVN_IC_DB_NB_PORT"]);
-        assert_eq!(warnings.len(), 1);
-        assert!(warnings[0].contains("OVN_IC_DB_NB_PROT"));
-        // The Service `ovn-ic-db`.
-        let warnings = warnings_for(&[
-            "OVN_IC_DB_SERVICE_HOST",
-            "OVN_IC_DB_SERVICE_PORT_NB",
-            "OVN_IC_DB_PORT",
-            "OVN_IC_DB_PORT_6645_TCP_ADDR",
-        ]);
-        assert_eq!(warnings.len(), 1);
-        assert!(
-            warnings[0].starts_with("OVN_IC_DB_PORT and 3 more: no effect"),
-            "{warnings:?}"
-        );
-    }
 
     #[test]
     fn documentation_lists_every_variable_with_default() {

@@ -31,6 +31,7 @@ pub const NAMES: &[&str] = &[
     RECORD,
     crate::guard::ACCESS,
     super::GUARD,
+    crate::settings::startup::SETTINGS,
 ];
 
 /// Maximum length of a recorded text, in characters. A longer one is rejected.

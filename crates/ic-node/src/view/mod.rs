@@ -53,6 +53,7 @@ use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::sessions::SessionReader;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
+use crate::settings::startup::StartupSettings;
 
 pub use self::clock::register_skip_time;
 pub use self::counters::ROLL_CALL_KEY;
@@ -73,6 +74,8 @@ const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 pub struct InterconnectionConfig {
     /// Name and version of the program.
     pub program: &'static str,
+    /// The settings, for clients that ask for them.
+    pub startup: StartupSettings,
     /// The databases with their servers.
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
     /// The schema settings, and what became of conversions.
@@ -98,9 +101,10 @@ impl Interconnection {
     /// Starts to follow the databases, and serves the methods for clients.
     pub fn start(config: InterconnectionConfig) -> Interconnection {
         let servers = config.databases.clone();
+        let startup = config.startup.clone();
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
-        let handler = methods::handler(handle.clone());
+        let handler = startup.answer_before(methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
         for (_, server) in &servers {
             let service = &server.service;

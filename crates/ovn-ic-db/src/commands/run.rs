@@ -4,7 +4,8 @@ use std::process::ExitCode;
 
 use ic_node::directories::Directories;
 use ic_node::member::file::is_clustered;
-use ic_node::settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, variables};
+use ic_node::settings::startup::{Setting, StartupSettings};
+use ic_node::settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, misspelled};
 use ic_node::{hints, run, zombie_reaper};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::logging::Logging;
@@ -14,9 +15,14 @@ use ovsdb_net::tls::Tls;
 
 pub fn main(flags: &RunFlags) -> ExitCode {
     let environment = Environment::of_process();
+    let unknown = misspelled::warnings(std::env::vars_os());
     let settings = match Settings::resolve(flags, &environment) {
         Ok(settings) => settings,
         Err(error) => {
+            // A misspelled variable may be why another one is rejected.
+            for warning in &unknown {
+                program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
+            }
             let status = ExitCode::from(SettingError::EXIT_STATUS);
             return program::fail(&error.to_string(), status);
         }
@@ -57,11 +63,13 @@ pub fn main(flags: &RunFlags) -> ExitCode {
     for note in &directories.notes {
         tracing::info!("{note}");
     }
-    let unknown = variables::warnings_for_unknown(std::env::vars_os());
-    let normalized = environment.warnings();
-    for warning in normalized.iter().chain(&settings.warnings).chain(&unknown) {
-        tracing::warn!("{warning}");
-    }
+    let startup = StartupSettings {
+        program: concat!("ovn-ic-db ", env!("PROGRAM_VERSION")).to_owned(),
+        warnings: [environment.warnings(), settings.warnings.clone(), unknown].concat(),
+        settings: Setting::all(flags, &environment),
+        log_directory: directories.logs.display().to_string(),
+    };
+    startup.log();
     let has_member = || {
         let mut files = IcDatabase::BOTH
             .map(|database| directories.database(database))
@@ -79,6 +87,7 @@ pub fn main(flags: &RunFlags) -> ExitCode {
     let overflow_runtime = threads.overflow_runtime();
     let server = run::run(
         settings,
+        startup,
         directories,
         logging.clone(),
         tls,

@@ -52,10 +52,7 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
             said.contains("OVN_IC_DB_NB_RAFT_PORT=tcp://10.96.3.4:6645: no effect"),
             "{said}"
         );
-        ensure!(
-            said.contains("OVN_IC_DB_NB_SERVICE_HOST: no effect"),
-            "{said}"
-        );
+        ensure!(!said.contains("OVN_IC_DB_NB_SERVICE_HOST"), "{said}");
         // Other subcommands clean the variables in the same way.
         for command in ["health", "status", "compact"] {
             let mut visit = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
@@ -74,6 +71,25 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
         there.sort();
         ensure!(there == ["db", "log", "output", "run"], "{there:?}");
     }
+    Ok(())
+}
+
+#[test]
+fn misspelled_variables_are_named_without_their_values() -> Result<()> {
+    let mut program = Program::new()?
+        .set("ENABLE_TLS", "true")
+        .set("node_ips", "192.0.2.77");
+    program.start()?;
+    program.stop()?;
+    let log = fs::read_to_string(program.path("log/ovsdb-server-ic-nb.log"))?;
+    let nodes = "node_ips has no effect; the setting is named NODE_IPS";
+    for said in [program.said(), log] {
+        let tls = "ENABLE_TLS has no effect; the setting is named ENABLE_SSL";
+        ensure!(said.contains(tls) && said.contains(nodes), "{said}");
+        ensure!(!said.contains("192.0.2.77"), "{said}");
+    }
+    let (status, said) = program.set("TS_NUM", "many").run_to_end()?;
+    ensure!(status == 2 && said.contains(nodes), "{said}");
     Ok(())
 }
 

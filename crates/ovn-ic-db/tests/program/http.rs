@@ -260,7 +260,7 @@ fn http_server_is_off_unless_configured() -> Result<()> {
 
 #[test]
 fn invalid_http_address_fails_start() -> Result<()> {
-    for value in ["6649", "localhost:6649", "::1", "127.0.0.1:70000"] {
+    for value in ["6649", "db1:6649", "::1", "127.0.0.1:70000"] {
         let mut program = Program::new()?.set("OVN_IC_DB_HTTP", value);
         let (status, said) = program.run_to_end()?;
         assert_eq!(status, 2, "{said}");

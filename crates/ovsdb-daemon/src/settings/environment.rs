@@ -18,7 +18,7 @@ const WHITE_SPACE: [&str; 12] = [
 const QUOTES: [(&str, &str); 4] = [("\"", "\""), ("'", "'"), ("“", "”"), ("‘", "’")];
 
 /// The warning about a variable that Kubernetes has set for a Service.
-pub const SERVICE_VARIABLE: &str = "no effect, as Kubernetes has set it for a Service of that name (`enableServiceLinks: false` in the pod's specification prevents that)";
+const SERVICE_VARIABLE: &str = "no effect, as Kubernetes has set it for a Service of that name (`enableServiceLinks: false` in the pod's specification prevents that)";
 
 /// Returns whether a value is the address of a Service, such as `tcp://10.96.3.4:6645`.
 pub fn is_service_address(value: &str) -> bool {

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::fmt;
-use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
 use ovsdb_file::SyncPolicy;
@@ -76,20 +76,24 @@ impl Given {
         u16::try_from(number).map_err(|_| self.reject("is not a port"))
     }
 
-    /// Reads an address and a port. Returns `None` for an empty value. An IPv6 address may lack its brackets, as in the
-    /// result of `$(POD_IP):PORT` in Kubernetes.
+    /// Reads an address and a port. Returns `None` for an empty value and for `off`. An IPv6 address may lack its
+    /// brackets, as in the result of `$(POD_IP):PORT` in Kubernetes.
     pub fn socket_address(&self) -> Result<Option<SocketAddr>, SettingError> {
-        if self.value.is_empty() {
+        if self.value.is_empty() || self.word() == "off" {
             return Ok(None);
         }
         let text = &self.value;
         let bare = text.rsplit_once(':').and_then(|(address, port)| {
-            let address: IpAddr = address.parse().ok()?;
+            // This is the only name that means the same on all machines, and needs no resolver.
+            let address: IpAddr = match address.eq_ignore_ascii_case("localhost") {
+                true => Ipv4Addr::LOCALHOST.into(),
+                false => address.parse().ok()?,
+            };
             Some(SocketAddr::new(address, port.parse().ok()?))
         });
         let address = text.parse().ok().or(bare);
         address.map(Some).ok_or_else(|| {
-            self.reject("must be ADDRESS:PORT, such as 127.0.0.1:6649 or [::1]:6649, or empty")
+            self.reject("must be ADDRESS:PORT with an IP address or localhost, such as 127.0.0.1:6649, [::1]:6649, or 0.0.0.0:6649 for all hosts; or empty")
         })
     }
 
