@@ -16,11 +16,8 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::Parser;
 use ic_node::settings::SettingError;
 use ovsdb_daemon::program;
-
-use command_line::CommandLine;
 
 /// Name of the command, and of a link to this program, that takes the options of `ovsdb-server`.
 const SERVER_COMMAND: &str = "ovsdb-server";
@@ -41,16 +38,21 @@ fn command() -> ExitCode {
     if arguments.get(1).is_some_and(|word| word == SERVER_COMMAND) {
         return ovsdb_compat::main(arguments.split_off(2));
     }
-    let line = match CommandLine::try_parse_from(arguments) {
+    let line = match command_line::parse(&arguments) {
         Ok(line) => line,
-        Err(error) => return report_usage_error(&error),
+        Err(error) => return report_usage_error(&error, &arguments),
     };
     commands::dispatch(line)
 }
 
 /// Prints the error, or the text of `--help` or `--version`. Arguments in an error are escaped, as they may contain
 /// control characters or secrets.
-fn report_usage_error(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
+    let words = arguments.iter().skip(1);
+    let words = Vec::from_iter(words.map(|word| word.to_string_lossy().into_owned()));
+    if let Some(message) = command_line::hints::message(error, &words) {
+        return program::fail(&message, ExitCode::from(SettingError::EXIT_STATUS));
+    }
     let message = error.to_string();
     if !error.use_stderr() || ovsdb_util::text::lines(&message) == message {
         error.exit();

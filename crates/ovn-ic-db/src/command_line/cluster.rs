@@ -13,6 +13,7 @@ use super::{DatabaseFilter, OutputFormat, QueryFlags};
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Show the members of both databases' clusters
+    #[command(aliases = ["status", "list", "show"])]
     Members(QueryFlags),
     /// Let a new node join the clusters of both databases, and print its settings
     ///

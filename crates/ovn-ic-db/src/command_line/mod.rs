@@ -3,14 +3,18 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Args, Parser, Subcommand, ValueEnum};
+use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use ic_node::settings::{KeyFlags, RunFlags};
 use ic_schemas::IcDatabase;
 
 mod cluster;
 mod doctor;
+mod files;
 mod guard;
+mod help;
+pub mod hints;
 mod pki;
+mod since;
 mod view;
 mod zones;
 
@@ -19,10 +23,13 @@ pub use cluster::{
     TransferLeaderFlags,
 };
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
+pub use files::{BackupFlags, CheckFlags, CompactFlags, RepairFlags, RestoreFlags};
 pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
 pub use pki::PkiFlags;
+pub use since::Since;
 pub use view::{
-    EventsFlags, QueryFlags, RemoveZoneFlags, ShowZoneFlags, StatusFlags, TraceFlags, ZoneCommand,
+    EventsFlags, QueryFlags, RemoveZoneFlags, ReportFlags, ShowZoneFlags, StatusFlags, TraceFlags,
+    ZoneCommand,
 };
 pub use zones::{PingFlags, ZoneFlags};
 
@@ -31,9 +38,10 @@ const RUN_EXAMPLE: &str = "\
 Example of a cluster: start the program on each of its three nodes, with the node's own address as LOCAL_IP. The first \
 node of NODE_IPS that starts creates the cluster, and the others join it.
 
-  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.3 ovn-ic-db run
-  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.4 ovn-ic-db run
-  NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5 LOCAL_IP=192.168.65.5 ovn-ic-db run
+  export NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5   # on each node
+  LOCAL_IP=192.168.65.3 ovn-ic-db run
+  LOCAL_IP=192.168.65.4 ovn-ic-db run
+  LOCAL_IP=192.168.65.5 ovn-ic-db run
 
 Without NODE_IPS and LOCAL_IP, the server is standalone.";
 
@@ -52,6 +60,35 @@ pub struct CommandLine {
     /// The flags of `run`, which are also accepted without a subcommand.
     #[command(flatten)]
     pub run: RunFlags,
+}
+
+/// Returns the definition of the command line.
+pub fn definition() -> clap::Command {
+    help::lay_out(with_json_flag(CommandLine::command()))
+}
+
+/// Parses a command line, which begins with the program's name.
+pub fn parse(
+    words: impl IntoIterator<Item = impl Into<OsString> + Clone>,
+) -> Result<CommandLine, clap::Error> {
+    CommandLine::from_arg_matches(&definition().try_get_matches_from(words)?)
+}
+
+/// Adds `--json` to each command that has `--format`.
+fn with_json_flag(command: clap::Command) -> clap::Command {
+    let command = command.mut_subcommands(with_json_flag);
+    let format = command.get_arguments().find(|it| it.get_id() == "format");
+    let Some(order) = format.map(Arg::get_display_order) else {
+        return command;
+    };
+    let json = Arg::new("json")
+        .long("json")
+        .action(ArgAction::SetTrue)
+        .conflicts_with("format")
+        .display_order(order)
+        .help("Short for --format json");
+    let command = command.arg(json);
+    command.mut_arg("format", |it| it.default_value_if("json", "true", "json"))
 }
 
 /// The subcommands.
@@ -82,6 +119,11 @@ pub enum Command {
     /// Exit status: 0 if all answer, 1 if some do not, 2 if it could not try, 3 if all answer but the largest packet is
     /// below 1400 bytes.
     Ping(PingFlags),
+    /// Write one text for a bug report: versions, settings, findings, members, events and the end of the logs
+    ///
+    /// It contains addresses and names, but no key. The exit status is 0 even if no server answers: each missing part
+    /// says why.
+    Report(ReportFlags),
     /// Protect zones from each other's mistakes: show and set the rules, and enforce them
     Guard(Box<GuardFlags>),
     /// Back up the databases of running servers to files
@@ -104,6 +146,8 @@ pub enum Command {
     Pki(PkiFlags),
     /// Report in one line whether this machine's server serves both databases and knows their leaders
     Health(HealthFlags),
+    /// Print the version
+    Version,
     /// Print the completions of a shell: source <(ovn-ic-db completions bash)
     Completions {
         /// The shell
@@ -171,88 +215,6 @@ pub struct ServerFlags {
     pub keys: KeyFlags,
 }
 
-/// The flags of `backup`.
-#[derive(Debug, Clone, Args)]
-pub struct BackupFlags {
-    /// The servers to back up.
-    #[command(flatten)]
-    pub servers: ServerFlags,
-    /// Only one of the databases
-    #[arg(long, value_name = "nb|sb")]
-    pub only: Option<DatabaseFilter>,
-    /// Replace existing backups in the directory
-    #[arg(long)]
-    pub overwrite: bool,
-    /// If a cluster has lost its quorum, back up the server with the newest data
-    #[arg(long)]
-    pub without_leader: bool,
-    /// Seconds to wait for a leader, and then for its reply
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub timeout: u64,
-    /// Directory for the backups; created if missing
-    #[arg(value_name = "DIR")]
-    pub directory: PathBuf,
-}
-
-/// The flags of `restore`.
-#[derive(Debug, Clone, Args)]
-pub struct RestoreFlags {
-    /// The servers whose data is replaced.
-    #[command(flatten)]
-    pub servers: ServerFlags,
-    /// Only one of the databases
-    #[arg(long, value_name = "nb|sb")]
-    pub only: Option<DatabaseFilter>,
-    /// Show the changes without making them
-    #[arg(long)]
-    pub dry_run: bool,
-    /// Do not ask before a change that does harm
-    #[arg(long, short = 'y')]
-    pub yes: bool,
-    /// Also restore the guard's rules and mode, instead of keeping the live ones
-    #[arg(long)]
-    pub with_rules: bool,
-    /// Create new database files in this directory instead, for servers that are not running
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
-    pub to: Option<PathBuf>,
-    /// Seconds to wait for a leader, and then for each of its replies
-    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub timeout: u64,
-    /// Directory of the backups
-    #[arg(value_name = "DIR")]
-    pub directory: PathBuf,
-}
-
-/// The flags of `compact`.
-#[derive(Debug, Clone, Args)]
-pub struct CompactFlags {
-    /// Only one of the databases
-    #[arg(long, value_name = "nb|sb")]
-    pub only: Option<DatabaseFilter>,
-    /// Directory of the control sockets [default: /var/run/ovn]
-    #[arg(long, value_name = "DIR")]
-    pub run_dir: Option<OsString>,
-    /// Seconds to wait for each compaction
-    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86400))]
-    pub timeout: u64,
-}
-
-/// The flags of `check`.
-#[derive(Debug, Clone, Args)]
-pub struct CheckFlags {
-    /// The files, which may be in use by a running server
-    #[arg(value_name = "FILE", required = true)]
-    pub files: Vec<PathBuf>,
-}
-
-/// The flags of `repair`.
-#[derive(Debug, Clone, Args)]
-pub struct RepairFlags {
-    /// The damaged files
-    #[arg(value_name = "FILE", required = true)]
-    pub files: Vec<PathBuf>,
-}
-
 /// The value of `--only`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum DatabaseFilter {
@@ -312,6 +274,31 @@ mod tests {
             .as_deref(),
             Some(r#"["--no-chdir", "-vconsole:off", "a.db"]"#)
         );
+    }
+
+    #[test]
+    fn definition_is_consistent() {
+        definition().debug_assert();
+    }
+
+    #[test]
+    fn json_flag_selects_the_format() {
+        for line in [
+            "status",
+            "zone show a",
+            "guard",
+            "guard zone a --from 10.0.0.1",
+            "doctor accept key",
+            "cluster status",
+            "cluster remove a",
+        ] {
+            let parsed = |flags: &str| {
+                let words = format!("ovn-ic-db {line}{flags}");
+                format!("{:?}", parse(words.split(' ')).expect(line))
+            };
+            assert_eq!(parsed(" --json"), parsed(" --format json"));
+            assert_ne!(parsed(" --json"), parsed(""));
+        }
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! The flags of the commands that show the interconnection.
 
-use std::time::Duration;
+use std::ffi::OsString;
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use jiff::{Span, SpanRelativeTo};
 
-use super::{OutputFormat, ServerFlags, ZoneFlags};
+use super::{OutputFormat, ServerFlags, Since, ZoneFlags};
 
 /// The flags that all commands with a view of the interconnection have.
 #[derive(Debug, Clone, Args)]
@@ -107,56 +107,33 @@ fn parse_end(text: &str) -> Result<String, String> {
 /// The flags of `events`.
 #[derive(Debug, Clone, Args)]
 pub struct EventsFlags {
+    /// Only events that name this zone, or this member or switch
+    #[arg(value_name = "ZONE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub name: Option<String>,
     /// Show new events until Ctrl-C is pressed
     #[arg(long, short)]
     pub follow: bool,
-    /// Only events of this last time, such as 30m, 2h or 1d
-    #[arg(long, value_name = "TIME", value_parser = parse_age)]
-    pub since: Option<Duration>,
+    /// Only events of this last time, such as 30m, 2h or 1d; or from a date on, such as 2026-12-25 or '2026-12-25 13:30' (UTC)
+    #[arg(long, value_name = "TIME", value_parser = Since::parse)]
+    pub since: Option<Since>,
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
 }
 
-/// Parses a time span such as `30m`, `1h30m` or `1d`.
-fn parse_age(text: &str) -> Result<Duration, String> {
-    let span: Span = text.parse().map_err(|_| age_error())?;
-    let duration = span.to_duration(SpanRelativeTo::days_are_24_hours());
-    let duration = duration.map_err(|_| age_error())?;
-    Duration::try_from(duration).map_err(|_| age_error())
-}
-
-fn age_error() -> String {
-    "must be a time span, such as 30m, 2h or 1d".to_owned()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_spans_have_units() {
-        for (text, seconds) in [
-            ("30m", 1800),
-            ("90 s", 90),
-            ("1h30m", 5400),
-            ("2 days", 172_800),
-            ("1w", 604_800),
-            ("0s", 0),
-        ] {
-            assert_eq!(parse_age(text), Ok(Duration::from_secs(seconds)), "{text}");
-        }
-        for text in [
-            "",
-            "30",
-            "m",
-            "-5m",
-            "5m ago",
-            "1 month",
-            "99999999999999999h",
-            "13:30",
-        ] {
-            assert_eq!(parse_age(text), Err(age_error()), "{text}");
-        }
-    }
+/// The flags of `report`.
+#[derive(Debug, Clone, Args)]
+pub struct ReportFlags {
+    /// New file for the report, which only its owner can read [default: the standard output]
+    #[arg(value_name = "FILE")]
+    pub file: Option<PathBuf>,
+    /// The servers to query.
+    #[command(flatten)]
+    pub servers: ServerFlags,
+    /// Directory of the log files [default: that of this machine's server, or /var/log/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub log_dir: Option<OsString>,
+    /// Seconds to wait for each reply
+    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
+    pub timeout: u64,
 }

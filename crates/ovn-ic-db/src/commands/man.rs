@@ -3,15 +3,14 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::CommandFactory;
 use ovsdb_daemon::program;
 
-use crate::command_line::CommandLine;
+use crate::command_line::definition;
 
 /// Writes a manual page for the program and for each subcommand. Replaces existing ones.
 pub fn main(directory: &Path) -> ExitCode {
     let written = std::fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(CommandLine::command(), directory));
+        .and_then(|()| clap_mangen::generate_to(definition(), directory));
     match written {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

@@ -14,10 +14,12 @@ mod ping;
 mod pki;
 mod preview;
 mod repair;
+mod report;
 mod restore;
 mod run;
 mod status;
 mod trace;
+mod version;
 mod zone;
 
 use std::process::ExitCode;
@@ -37,6 +39,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Doctor(flags)) => doctor::main(&flags),
         Some(Command::Trace(flags)) => trace::main(&flags),
         Some(Command::Ping(flags)) => ping::main(&flags),
+        Some(Command::Report(flags)) => report::main(&flags),
         Some(Command::Guard(flags)) => guard::main(&flags),
         Some(Command::Backup(flags)) => backup::main(&flags),
         Some(Command::Restore(flags)) => restore::main(&flags),
@@ -46,6 +49,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Cluster(command)) => cluster::main(&command),
         Some(Command::Pki(flags)) => pki::main(&flags),
         Some(Command::Health(flags)) => health::main(&flags),
+        Some(Command::Version) => version::main(),
         Some(Command::Completions { shell }) => completions::main(shell),
         Some(Command::Man { directory }) => man::main(&directory),
         Some(Command::OvsdbServer { arguments }) => ovsdb_compat::main(arguments),

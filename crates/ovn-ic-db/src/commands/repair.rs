@@ -35,7 +35,11 @@ pub fn main(flags: &RepairFlags) -> ExitCode {
 const NOT_DAMAGED: &str = "needs no repair; nothing was changed";
 
 fn repair(path: &Path) -> anyhow::Result<String> {
-    std::fs::metadata(path).context("cannot be accessed")?;
+    let found = std::fs::metadata(path).context("cannot be accessed")?;
+    if found.is_dir() {
+        let directory = ovsdb_util::text::shell_word(path);
+        bail!("is a directory; name the files that \"ovn-ic-db check {directory}\" finds damaged");
+    }
     match is_clustered(path) {
         true => request_repair(path),
         false => repair_standalone(path),

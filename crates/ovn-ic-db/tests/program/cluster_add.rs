@@ -161,6 +161,20 @@ fn all_hosts_but_one_change_without_its_restart() -> Result<()> {
 }
 
 #[test]
+fn cluster_is_shown_in_80_columns_and_reported_without_a_quorum() -> Result<()> {
+    let mut nodes = Nodes::start(&[1, 2, 3])?;
+    nodes.expect(2, "cluster status", 0, "Quorum: ")?;
+    let all = nodes.expect(1, "status --all", 0, "@3:")?;
+    crate::status::check_width(&all)?;
+    // A dead node's report has the findings of the others.
+    nodes.program(3)?.stop()?;
+    nodes.expect(3, "report", 0, "Quorum: ")?;
+    nodes.program(2)?.stop()?;
+    nodes.wait(1, "report", "No quorum: 1 of 3 members")?;
+    crate::status::check_width(&nodes.expect(1, "status --all", 1, "@3:")?)
+}
+
+#[test]
 fn permission_is_taken_back_by_remove_and_not_by_restore() -> Result<()> {
     let mut nodes = Nodes::start(&[1])?;
     for wrong in ["@300", "@2:6647", "@0/24", "@2,@3", "10.1", "a..b"] {

@@ -14,7 +14,7 @@ const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 const ESCAPE: &str = "\u{1b}[";
 
 /// Runs a command on a terminal. Returns its output.
-fn on_terminal(line: &str) -> Result<String> {
+pub fn on_terminal(line: &str) -> Result<String> {
     let script = require("script", "bsdutils")?;
     let output = Command::new(script)
         .args(["-qec", line, "/dev/null"])

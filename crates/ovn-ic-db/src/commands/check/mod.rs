@@ -2,7 +2,7 @@
 
 mod report;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use ic_node::inspection::{Problem, inspect, recover};
@@ -21,8 +21,33 @@ const UNREADABLE: u8 = 2;
 /// Runs the command. Returns exit status 0 if all files are valid, 1 if a file is damaged, and 2 if a file cannot be
 /// read.
 pub fn main(flags: &CheckFlags) -> ExitCode {
-    let worst = flags.files.iter().map(|file| check(file)).max();
-    ExitCode::from(worst.unwrap_or(0))
+    let statuses = flags.files.iter().map(|path| match path.is_dir() {
+        true => check_directory(path),
+        false => check(path),
+    });
+    ExitCode::from(statuses.max().unwrap_or(0))
+}
+
+/// Checks the files `*.db` of a directory. Returns the worst exit status.
+fn check_directory(directory: &Path) -> u8 {
+    let why = match database_files(directory) {
+        Ok(files) => match files.iter().map(|file| check(file)).max() {
+            Some(worst) => return worst,
+            None => "contains no file *.db; name the files to check".to_owned(),
+        },
+        Err(error) => format!("cannot be read: {error}"),
+    };
+    let error = format!("{}: {why}", directory.display());
+    program::fail(&error, ExitCode::FAILURE);
+    UNREADABLE
+}
+
+fn database_files(directory: &Path) -> std::io::Result<Vec<PathBuf>> {
+    let paths = std::fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+    let mut paths = paths.collect::<std::io::Result<Vec<_>>>()?;
+    paths.retain(|path| path.extension().is_some_and(|it| it == "db") && !path.is_dir());
+    paths.sort();
+    Ok(paths)
 }
 
 /// Checks a file and prints the result. Returns the exit status.

@@ -3,18 +3,21 @@
 use std::time::Duration;
 
 use ic_node::view::EVENTS;
-use ic_view::view::{Event, Timestamp};
+use ic_view::view::Event;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::json;
 use tokio::time::timeout;
 
 use crate::client::view_query::{NoReply, ViewQuery};
+use crate::command_line::Since;
 
 /// The events of the best server.
 pub struct EventFeed {
     query: ViewQuery,
-    /// The age of the oldest events to return at first. `None` for all.
-    since: Option<Duration>,
+    /// The oldest events to return at first. `None` for all.
+    since: Option<Since>,
+    /// The name that events must have. `None` for all.
+    name: Option<String>,
     client: Option<Client>,
     /// The number of the last event that was returned. It is the time at which the server noticed the event, so that
     /// another server can go on from it.
@@ -22,11 +25,12 @@ pub struct EventFeed {
 }
 
 impl EventFeed {
-    /// Creates the feed. `since` is the age of the oldest events to return.
-    pub fn new(query: ViewQuery, since: Option<Duration>) -> EventFeed {
+    /// Creates the feed of the events since a time that have a name.
+    pub fn new(query: ViewQuery, since: Option<Since>, name: Option<String>) -> EventFeed {
         EventFeed {
             query,
             since,
+            name,
             client: None,
             last_number: 0,
         }
@@ -59,8 +63,7 @@ impl EventFeed {
         self.client = Some(client);
         // The limit applies to what happened before the command.
         if let Some(since) = self.since.take() {
-            let since = Timestamp::try_from(since.as_millis()).unwrap_or(Timestamp::MAX);
-            let oldest = reply.view.time.saturating_sub(since);
+            let oldest = since.start(reply.view.time);
             events.retain(|event| event.time >= oldest);
         }
         Ok(events)
@@ -76,10 +79,37 @@ impl EventFeed {
         events.sort_by_key(|event| event.time);
         let last = events.iter().map(|event| event.number).max();
         self.last_number = self.last_number.max(last.unwrap_or(0));
+        if let Some(name) = &self.name {
+            events.retain(|it| it.subject == *name || mentions(&it.what.to_string(), name));
+        }
         Ok(events)
     }
 }
 
+/// Returns whether a text has a name as a whole, and not only within a longer one.
+fn mentions(text: &str, name: &str) -> bool {
+    let is_in_name = |c: char| c.is_alphanumeric() || "-_.".contains(c);
+    text.match_indices(name).any(|(start, _)| {
+        let after = text[start + name.len()..].trim_start_matches('.');
+        !text[..start].ends_with(is_in_name) && !after.starts_with(is_in_name)
+    })
+}
+
 fn late(limit: Duration) -> CallError {
     CallError::Rejected(format!("no answer within {} s", limit.as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_names_are_mentions() {
+        for text in ["removed zone az1", "az1, az2", "of az10 and az1. Then"] {
+            assert!(mentions(text, "az1"), "{text}");
+        }
+        for text in ["az10", "port ts-az1", "az1-west", "az1.example", "AZ1"] {
+            assert!(!mentions(text, "az1"), "{text}");
+        }
+    }
 }

@@ -11,11 +11,12 @@ use ic_view::view::Event;
 use ovsdb_daemon::program;
 use tokio::time::sleep;
 
-use crate::client::view_query::ViewQuery;
+use crate::client::view_query::{ViewQuery, ViewReply};
 use crate::command_line::{EventsFlags, OutputFormat};
+use crate::commands::zone::find_zone;
 use crate::screen_output::{has_colours, plain, print_json, print_screen};
 use crate::stop_signals::StopSignals;
-use feed::EventFeed;
+pub use feed::EventFeed;
 
 /// Pause between two queries for new events.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -35,8 +36,11 @@ pub fn main(flags: &EventsFlags) -> ExitCode {
 
 async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
     let fail = |error: std::io::Error| program::fail(&error.to_string(), ExitCode::FAILURE);
-    let mut feed = EventFeed::new(query, flags.since);
+    let mut feed = EventFeed::new(query.clone(), flags.since, flags.name.clone());
     let events = feed.next().await.map_err(|failure| failure.print())?;
+    if let (Some(name), []) = (&flags.name, events.as_slice()) {
+        warn_if_unknown(&query, name).await;
+    }
     if !flags.follow {
         match flags.query.format {
             OutputFormat::Text => print_screen(&terminal::events(&events)),
@@ -69,6 +73,17 @@ async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
                 }
             }
         }
+    }
+}
+
+/// Warns of a name that may be misspelled. It is not an error, as a zone of that name may connect later.
+async fn warn_if_unknown(query: &ViewQuery, name: &str) {
+    if let Ok(ViewReply { view, .. }) = query.view(None).await
+        && !view.members.iter().any(|it| it.host == name)
+        && !view.switches.iter().any(|it| it.name == name)
+        && let Err(error) = find_zone(&view, name)
+    {
+        program::fail(&format!("warning: {error}"), ExitCode::SUCCESS);
     }
 }
 

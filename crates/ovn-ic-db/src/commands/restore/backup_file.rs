@@ -21,15 +21,16 @@ pub struct BackupFile {
     pub version: Version,
 }
 
-/// Reads the backups in a directory. Blocks.
+/// Reads the backups of some databases in a directory, or a file with the backup of one of them. Blocks.
 ///
 /// # Errors
 /// If a backup is missing, damaged, truncated, or of another database.
-pub fn read_all(directory: &Path, databases: &[IcDatabase]) -> anyhow::Result<Vec<BackupFile>> {
-    databases
-        .iter()
-        .map(|database| read_one(directory, *database))
-        .collect()
+pub fn read_all(source: &Path, databases: &[IcDatabase]) -> anyhow::Result<Vec<BackupFile>> {
+    if !source.is_dir() {
+        return Ok(vec![read_one(source.to_owned(), databases, "")?]);
+    }
+    let read = |it: &IcDatabase| read_one(backup_path(source, *it), &[*it], &hint(source, *it));
+    databases.iter().map(read).collect()
 }
 
 /// Returns a hint for the error message if the directory contains a backup of the other database only, or else an empty
@@ -43,15 +44,12 @@ fn hint(directory: &Path, missing: IcDatabase) -> String {
     }
 }
 
-fn read_one(directory: &Path, database: IcDatabase) -> anyhow::Result<BackupFile> {
-    let path = backup_path(directory, database);
+/// Reads the backup of one of `databases`. `hint` ends the error if the file is missing.
+fn read_one(path: PathBuf, databases: &[IcDatabase], hint: &str) -> anyhow::Result<BackupFile> {
     let name = path.display();
     let size = match std::fs::metadata(&path) {
         Ok(file) => file.len(),
-        Err(error) => {
-            let hint = hint(directory, database);
-            bail!("{name}: cannot be accessed: {error}; nothing was changed{hint}")
-        }
+        Err(error) => bail!("{name}: cannot be accessed: {error}; nothing was changed{hint}"),
     };
     let progress = Progress::bytes(name.to_string(), size);
     let inspected = inspect(&path, &|bytes| progress.set_bytes(bytes));
@@ -76,12 +74,10 @@ fn read_one(directory: &Path, database: IcDatabase) -> anyhow::Result<BackupFile
         bail!("{name}: contains no data; nothing was changed");
     };
     let found = &version.schema().name;
-    if **found != *database.database() {
-        bail!(
-            "{name}: contains the database {found}, not {}; nothing was changed",
-            database.database()
-        );
-    }
+    let Some(&database) = databases.iter().find(|it| **found == *it.database()) else {
+        let expected = Vec::from_iter(databases.iter().map(|it| it.database())).join(" or ");
+        bail!("{name}: contains the database {found}, not {expected}; nothing was changed");
+    };
     Ok(BackupFile {
         database,
         path,

@@ -41,7 +41,7 @@ pub fn main(flags: &RestoreFlags) -> ExitCode {
 
 fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()> {
     // All backups are checked before the first database is changed.
-    let backups = backup_file::read_all(&flags.directory, &DatabaseFilter::databases(flags.only))?;
+    let backups = backup_file::read_all(&flags.source, &DatabaseFilter::databases(flags.only))?;
     if let Some(to) = &flags.to {
         return restore_to_files(&backups, to, flags.dry_run);
     }

@@ -4,7 +4,7 @@
 //! the servers, and in `terminal/status_all.rs` for the interconnection.
 
 mod all;
-mod all_servers;
+pub mod all_servers;
 mod watch;
 
 use std::process::ExitCode;

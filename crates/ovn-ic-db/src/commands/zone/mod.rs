@@ -13,7 +13,7 @@ use serde_json::json;
 use crate::client::view_query::{ViewQuery, ViewReply};
 use crate::command_line::{OutputFormat, QueryFlags, ShowZoneFlags, ZoneCommand};
 use crate::screen_output::{print_json, print_screen};
-use lookup::find_zone;
+pub use lookup::find_zone;
 use ovsdb_daemon::program;
 
 /// Runs the command. Returns its exit status.

@@ -48,6 +48,9 @@ fn create_clusters(flags: &RecoverFlags) -> anyhow::Result<()> {
     let now = SystemTime::now();
     let mut prepared = Vec::new();
     for path in &files {
+        if path.is_dir() {
+            bail!("{}: is a directory; name it with --db-dir", path.display());
+        }
         let (lock, recovered) = lock_and_read(path)?;
         let plan = RecoveryPlan::new(&recovered, flags.local_address.as_deref(), now)
             .with_context(|| path.display().to_string())?;

@@ -1,0 +1,90 @@
+//! The flags of the commands for backups and database files.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::Args;
+
+use super::{DatabaseFilter, ServerFlags};
+
+/// The flags of `backup`.
+#[derive(Debug, Clone, Args)]
+pub struct BackupFlags {
+    /// The servers to back up.
+    #[command(flatten)]
+    pub servers: ServerFlags,
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Replace existing backups in the directory
+    #[arg(long)]
+    pub overwrite: bool,
+    /// If a cluster has lost its quorum, back up the server with the newest data
+    #[arg(long)]
+    pub without_leader: bool,
+    /// Seconds to wait for a leader, and then for its reply
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub timeout: u64,
+    /// Directory for the backups; created if missing
+    #[arg(value_name = "DIR")]
+    pub directory: PathBuf,
+}
+
+/// The flags of `restore`.
+#[derive(Debug, Clone, Args)]
+pub struct RestoreFlags {
+    /// The servers whose data is replaced.
+    #[command(flatten)]
+    pub servers: ServerFlags,
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Show the changes without making them
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask before a change that does harm
+    #[arg(long, short = 'y')]
+    pub yes: bool,
+    /// Also restore the guard's rules and mode, instead of keeping the live ones
+    #[arg(long)]
+    pub with_rules: bool,
+    /// Create new database files in this directory instead, for servers that are not running
+    #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
+    pub to: Option<PathBuf>,
+    /// Seconds to wait for a leader, and then for each of its replies
+    #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    pub timeout: u64,
+    /// Directory of the backups, or the backup of one database
+    #[arg(value_name = "DIR|FILE")]
+    pub source: PathBuf,
+}
+
+/// The flags of `compact`.
+#[derive(Debug, Clone, Args)]
+pub struct CompactFlags {
+    /// Only one of the databases
+    #[arg(long, value_name = "nb|sb")]
+    pub only: Option<DatabaseFilter>,
+    /// Directory of the control sockets [default: /var/run/ovn]
+    #[arg(long, value_name = "DIR")]
+    pub run_dir: Option<OsString>,
+    /// Seconds to wait for each compaction
+    #[arg(long, value_name = "SECONDS", default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=86400))]
+    pub timeout: u64,
+}
+
+/// The flags of `check`.
+#[derive(Debug, Clone, Args)]
+pub struct CheckFlags {
+    /// The files, which may be in use by a running server; a directory stands for its files *.db
+    #[arg(value_name = "FILE|DIR", required = true)]
+    pub files: Vec<PathBuf>,
+}
+
+/// The flags of `repair`.
+#[derive(Debug, Clone, Args)]
+pub struct RepairFlags {
+    /// The damaged files
+    #[arg(value_name = "FILE", required = true)]
+    pub files: Vec<PathBuf>,
+}
