@@ -33,6 +33,8 @@ pub struct Issue {
     pub commands: Vec<Command>,
     /// What it is about. The first one is the main one.
     pub subjects: Vec<Subject>,
+    /// How many of the zones in `subjects` it does not affect, if it is not known which ones it does.
+    pub unaffected: usize,
     /// What tells it from another trouble with the same key, beyond its subjects and the names and addresses in `what`.
     /// An acceptance does not cover a detail that the issue did not have.
     pub details: Vec<String>,
@@ -61,6 +63,7 @@ impl Issue {
             evidence: Text::new(),
             commands: Vec::new(),
             subjects: Vec::new(),
+            unaffected: 0,
             details: Vec::new(),
             grace: Duration::ZERO,
             since: None,

@@ -31,6 +31,7 @@ mod members;
 mod northbound;
 mod peers;
 mod presence;
+mod ranking;
 mod registrations;
 mod rejected_zones;
 mod rejections;
@@ -411,7 +412,7 @@ impl Observer {
             &view.members,
             self.zones.iter(),
             self.contents.reach(),
-            &view.findings,
+            &self.tracker,
         );
         if view.databases.iter().any(|database| !database.served)
             && let Some(text) = self.members.joining_verdict()

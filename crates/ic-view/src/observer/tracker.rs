@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use super::acceptances::Acceptances;
+use super::ranking::rank;
 use crate::finding::Issue;
 use crate::input::FindingStart;
 use crate::time::Time;
@@ -12,7 +13,7 @@ use crate::view::{Finding, Timestamp};
 /// A finding that comes back within this time is the same.
 const MAX_ABSENCE: Duration = Duration::from_secs(10);
 
-/// Maximum number of findings. The least severe and latest ones are left out.
+/// Maximum number of findings. The least urgent ones are left out.
 const MAX_FINDINGS: usize = 1_000;
 
 /// What is wrong, and since when.
@@ -22,6 +23,8 @@ pub struct Tracker {
     /// Starts that other members or this one before its restart knew.
     known_starts: HashMap<String, Timestamp>,
     findings: Vec<Finding>,
+    /// The result of [`rank`] for `findings`.
+    outage_size: usize,
     /// The findings that are accepted. They have no number.
     accepted: Vec<Finding>,
     /// The issues that have not lasted for their grace, and that no acceptance covers. They have no number.
@@ -39,6 +42,8 @@ struct Tracked {
     seen: Timestamp,
     /// Whether it has lasted for its grace once.
     counts: bool,
+    /// See [`Issue::unaffected`].
+    unaffected: usize,
 }
 
 impl Tracker {
@@ -64,6 +69,7 @@ impl Tracker {
                 present_since: now,
                 seen: now,
                 counts: false,
+                unaffected: 0,
             });
             if tracked.seen < last_update {
                 tracked.present_since = now;
@@ -73,6 +79,7 @@ impl Tracker {
             }
             tracked.since = tracked.since.min(start);
             tracked.seen = now;
+            tracked.unaffected = issue.unaffected;
             let present_since = issue.since.unwrap_or(now).min(tracked.present_since);
             tracked.counts |= known.is_some() || now.since(present_since) >= issue.grace;
             let finding = issue.into_finding(tracked.since);
@@ -85,10 +92,11 @@ impl Tracker {
         self.tracked
             .retain(|_, tracked| now.since(tracked.seen) <= MAX_ABSENCE);
         (self.accepted, findings) = findings.into_iter().partition(|it| acceptances.covers(it));
-        for list in [&mut findings, &mut pending] {
-            list.sort_by(|a, b| (a.severity, a.since, &a.key).cmp(&(b.severity, b.since, &b.key)));
-            list.truncate(MAX_FINDINGS);
-        }
+        let unaffected = |it: &Finding| self.tracked.get(&it.key).map_or(0, |it| it.unaffected);
+        self.outage_size = rank(&mut findings, unaffected);
+        rank(&mut pending, unaffected);
+        findings.truncate(MAX_FINDINGS);
+        pending.truncate(MAX_FINDINGS);
         for (i, finding) in findings.iter_mut().enumerate() {
             finding.number = i + 1;
         }
@@ -98,6 +106,11 @@ impl Tracker {
     /// Returns the findings that are not accepted.
     pub fn findings(&self) -> &[Finding] {
         &self.findings
+    }
+
+    /// Returns the number of zones in the most urgent outage, or 0 if no finding names a zone.
+    pub fn outage_size(&self) -> usize {
+        self.outage_size
     }
 
     pub fn pending(&self) -> &[Finding] {

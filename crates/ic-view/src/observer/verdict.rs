@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::wording;
+use super::tracker::Tracker;
+use super::{ranking, wording};
 use crate::contents::Reach;
 use crate::format;
 use crate::text::{Span, Text, text};
@@ -22,8 +23,9 @@ pub fn verdict<'a>(
     members: &[Member],
     zones: impl ExactSizeIterator<Item = &'a Zone>,
     reach: Reach,
-    findings: &[Finding],
+    tracker: &Tracker,
 ) -> Verdict {
+    let findings = tracker.findings();
     if is_starting(databases) {
         return sentence(
             Some(Severity::Warning),
@@ -76,7 +78,7 @@ pub fn verdict<'a>(
         }
     }
     if !problems.is_empty() {
-        return sentence(severity, problem_zones(&problems, all));
+        return sentence(severity, problem_zones(&problems, all, tracker));
     }
     let zones = match (all, connected, first) {
         (1, 1, Some(name)) => text!("The only zone, {:name}, is connected", name),
@@ -170,15 +172,36 @@ fn sentence(severity: Option<Severity>, text: Text) -> Verdict {
     Verdict { severity, text }
 }
 
-/// Returns `5 of 6 zones have problems: az1, az2, az3, az4 and az6.`
-fn problem_zones(problems: &[&str], all: usize) -> Text {
+/// Returns `5 of 6 zones have problems: az1, az2, az3, az4 and az6.` Of more zones, it names the most urgent outage.
+fn problem_zones(problems: &[&str], all: usize, tracker: &Tracker) -> Text {
     let count = problems.len();
     let verb = if count == 1 { "has" } else { "have" };
     let zones = if all == 1 { "zone" } else { "zones" };
     let text = text!("{} of {} {} {} problems", count, all, zones, verb);
-    if count > MAX_NAMES {
-        return text!("{}.", text);
+    if count > MAX_NAMES
+        && let Some(first) = ranking::first_about_zones(tracker.findings())
+    {
+        let size = tracker.outage_size();
+        return match outage_words(first.kind).filter(|_| size > 1) {
+            Some(words) if size == count => text!("{} of {} zones {}.", count, all, words),
+            Some(words) => text!("{}: {} {}.", text, size, words),
+            None => text!("{}. {}.", text, first.what),
+        };
     }
     let names = problems.iter().map(|name| text!("{:name}", name));
     text!("{}.", wording::list(text!("{}: ", text), names, "and"))
+}
+
+/// Returns what several zones with findings of a kind have in common. `None` if a finding's own sentence has to say it.
+fn outage_words(kind: FindingKind) -> Option<&'static str> {
+    Some(match kind {
+        FindingKind::ZoneGone | FindingKind::SessionsMissing => "are not connected",
+        FindingKind::NorthboundUnreached => "do not reach the northbound database",
+        FindingKind::SwitchDeleted | FindingKind::NoSwitch => "have lost a transit switch",
+        FindingKind::NoGateway => "lack a gateway",
+        FindingKind::NoPort => "lack a port",
+        FindingKind::SubnetOverlap => "have overlapping subnets",
+        FindingKind::WritesRejected => "have their writes rejected",
+        _ => return None,
+    })
 }

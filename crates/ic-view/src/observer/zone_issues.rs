@@ -179,6 +179,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     issue.commands.extend(platform.ovn_ic_log("each zone"));
     issue.details.push(shortage.missing.to_string());
     issue.subjects = shortage.zones.iter().cloned().map(Subject::Zone).collect();
+    issue.unaffected = sessions;
     issue.grace = MAX_INTERRUPTION;
     issue.since = Some(shortage.since);
     issue

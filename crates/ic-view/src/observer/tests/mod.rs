@@ -5,6 +5,7 @@ mod client_script;
 mod fingerprints;
 mod joining;
 mod operator;
+mod outages;
 mod script;
 mod trace;
 mod world;
