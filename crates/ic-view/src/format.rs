@@ -125,7 +125,26 @@ pub fn port_end(port: &Port) -> String {
 
 /// Returns a name as it is shown in a list: with escapes for invisible characters, and cut at [`NAME_COLUMNS`].
 pub fn short_name(name: &str) -> String {
-    cut(&ovsdb_util::text::line(name), NAME_COLUMNS)
+    cut_name(&ovsdb_util::text::line(name), NAME_COLUMNS)
+}
+
+/// Cuts a name like [`cut`], but keeps its end in a third of the columns: names often differ only in a final number.
+pub fn cut_name(name: &str, columns: usize) -> String {
+    let shown = cut(name, columns);
+    if shown == name {
+        return shown;
+    }
+    let room = columns / 3;
+    let starts = name.char_indices().rev().take(room);
+    let ends = starts.filter_map(|(start, _)| name.get(start..));
+    let end = ends.take_while(|end| end.width() <= room).last();
+    // A combining character would attach itself to the sign of omission.
+    let end = end.unwrap_or_default().trim_start_matches(is_zero_width);
+    cut(name, columns - end.width()) + end
+}
+
+fn is_zero_width(c: char) -> bool {
+    c.width() == Some(0)
 }
 
 /// Cuts a text at a number of columns. What is left out is replaced by `…`.
@@ -217,10 +236,11 @@ mod tests {
         for (name, short) in [
             (
                 "<script>alert(\"az\")</script>",
-                "<script>alert(\"az\")</sc…",
+                "<script>alert(\"…/script>",
             ),
             ("az-very-long-name-very-l", "az-very-long-name-very-l"),
-            ("可用区可用区可用区可用区可用区", "可用区可用区可用区可用…"),
+            ("可用区可用区可用区可用区可用区", "可用区可用区可…区可用区"),
+            ("staging-eu-central-cluster-07", "staging-eu-cent…uster-07"),
             ("a\u{202e}b\n", "a\\u{202e}b\\n"),
         ] {
             assert_eq!(short_name(name), short);
@@ -231,6 +251,7 @@ mod tests {
         #[test]
         fn names_are_never_wider_than_their_column(name in "\\PC{0,60}", columns in 1_usize..40) {
             prop_assert!(cut(&name, columns).width() <= columns);
+            prop_assert!(cut_name(&name, columns).width() <= columns);
         }
     }
 }

@@ -119,7 +119,7 @@ mod tests {
         let hebrew = "אזור";
         let subjects = [&long, hebrew, "az1"].map(|name| Subject::Zone(name.to_owned()));
         let text = text!("{:name} and {:name} overlap\n", long, hebrew);
-        let expected = "very-very-very-very-ver… and \u{2068}אזור\u{2069} overlap\\n";
+        let expected = "very-very-very-…ry-very- and \u{2068}אזור\u{2069} overlap\\n";
         assert_eq!(sentence(&text, &subjects), expected);
         let plain = Text::from(text.to_string().as_str());
         assert_eq!(sentence(&plain, &subjects), expected);

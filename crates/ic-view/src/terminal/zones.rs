@@ -79,7 +79,7 @@ pub fn write_zones(
         let subnets = zone.subnets.iter().take(1);
         let subnets = subnets.map(|subnet| ovsdb_util::text::line(&subnet.network).into_owned());
         table.row(vec![
-            Cell::new(name(&zone.name)),
+            Cell::name(&zone.name),
             finding_cell(numbers.get(zone.name.as_str())),
             connection(&zone.connection, now),
             gateways,

@@ -12,7 +12,7 @@ use super::names::isolate_lines;
 use super::style::{DIM, PLAIN, paint};
 use super::wrap::wrap;
 use super::{WIDTH, width as screen_width};
-use crate::format::{cut, more};
+use crate::format::{cut, cut_name, more};
 
 /// Spaces between columns.
 const GAP: usize = 2;
@@ -30,6 +30,8 @@ pub struct Cell {
     /// How many items the list has beyond `items`.
     hidden: usize,
     style: Style,
+    /// Whether the text is a name, which keeps its end when it is cut.
+    is_name: bool,
 }
 
 impl Cell {
@@ -44,6 +46,15 @@ impl Cell {
             items: vec![text.into()],
             hidden: 0,
             style,
+            is_name: false,
+        }
+    }
+
+    /// Returns a cell with a name as [`super::names::name`] shows it.
+    pub fn name(name: &str) -> Cell {
+        Cell {
+            is_name: true,
+            ..Cell::new(super::names::name(name))
         }
     }
 
@@ -64,6 +75,7 @@ impl Cell {
                 items,
                 hidden,
                 style: PLAIN,
+                is_name: false,
             },
         }
     }
@@ -81,6 +93,7 @@ impl Cell {
             }
         }
         let text = self.items.get(..count).unwrap_or_default().join(SEPARATOR);
+        let cut = if self.is_name { cut_name } else { cut };
         let mut text = [cut(&text, columns.saturating_sub(rest.width()))];
         isolate_lines(&mut text);
         text.concat() + &rest
