@@ -14,6 +14,13 @@ use serde_json::{Value, json};
 use crate::process::{START_DEADLINE, free_port, require, wait_for};
 use crate::world::daemon::Daemon;
 
+/// A name that the browser resolves to 127.0.0.1. Unlike that address, it is not a secure context.
+pub const OTHER_HOST: &str = "node.test";
+
+/// Keys as WebDriver encodes them.
+pub const ENTER: char = '\u{e007}';
+pub const CONTROL: char = '\u{e009}';
+
 /// A browser with one page.
 #[derive(Debug)]
 pub struct Browser {
@@ -44,7 +51,10 @@ impl Browser {
             Ok(browser.request("GET", "/status", "").ok())
         })?;
         let profile = format!("--user-data-dir={}", dir.join("profile").display());
-        let options = json!({"args": ["--headless=new", "--no-sandbox", "--disable-gpu", profile]});
+        let resolver = format!("--host-resolver-rules=MAP {OTHER_HOST} 127.0.0.1");
+        let options = json!({"args": [
+            "--headless=new", "--no-sandbox", "--disable-gpu", "--no-proxy-server", resolver, profile
+        ]});
         let capabilities = json!({"capabilities": {"alwaysMatch": {
             "goog:chromeOptions": options,
             "goog:loggingPrefs": {"browser": "ALL"}
@@ -72,6 +82,42 @@ impl Browser {
         self.command("/execute/sync", &script)
     }
 
+    /// Waits until a JavaScript expression in the page is true.
+    ///
+    /// # Errors
+    /// If the expression fails or stays false.
+    pub fn wait_until(&self, expression: &str) -> Result<()> {
+        wait_for(expression, START_DEADLINE, || {
+            Ok((self.value(expression)? == true).then_some(()))
+        })
+    }
+
+    /// Presses keys together, and releases them.
+    ///
+    /// # Errors
+    /// If the browser does not reply.
+    pub fn press(&self, keys: &[char]) -> Result<()> {
+        let all = |action| {
+            keys.iter()
+                .map(move |key| json!({"type": action, "value": key}))
+        };
+        let actions: Vec<Value> = all("keyDown").chain(all("keyUp").rev()).collect();
+        let keyboard = json!({"type": "key", "id": "keyboard", "actions": actions});
+        self.command("/actions", &json!({"actions": [keyboard]}))
+            .map(drop)
+    }
+
+    /// Sets the size of the page, in pixels. Unlike a window, it can be as narrow as a phone.
+    ///
+    /// # Errors
+    /// If the browser does not reply.
+    pub fn set_viewport(&self, width: u32, height: u32) -> Result<()> {
+        let size =
+            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        let command = json!({"cmd": "Emulation.setDeviceMetricsOverride", "params": size});
+        self.command("/goog/cdp/execute", &command).map(drop)
+    }
+
     /// Writes a picture of the page to a file (PNG).
     ///
     /// # Errors
@@ -84,14 +130,15 @@ impl Browser {
         Ok(fs::write(file, BASE64_STANDARD.decode(picture)?)?)
     }
 
-    /// Returns the messages in the browser's console since the last call.
+    /// Returns the messages in the browser's console since the last call, without those of its own start page.
     ///
     /// # Errors
     /// If the browser does not reply.
     pub fn console(&self) -> Result<Vec<String>> {
         let entries = self.command("/se/log", &json!({"type": "browser"}))?;
         let entries = entries.as_array().context("no list")?;
-        Ok(entries.iter().map(Value::to_string).collect())
+        let entries = entries.iter().map(Value::to_string);
+        Ok(entries.filter(|it| !it.contains("chrome://")).collect())
     }
 
     fn command(&self, path: &str, body: &Value) -> Result<Value> {

@@ -1,20 +1,24 @@
 //! What the server says about an interconnection with real `ovn-ic` daemons: in a browser, on the terminal and as JSON.
+//! Also what only a browser shows of the page: its layout, its buttons, and a server that fails.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::browser::Browser;
+use ovn_ic_db_tests::browser::{Browser, CONTROL, ENTER, OTHER_HOST};
+use ovn_ic_db_tests::client::Client;
 use ovn_ic_db_tests::http::get;
 use ovn_ic_db_tests::process::{Program, executable, wait_for};
 use ovn_ic_db_tests::world::checks::registration;
 use ovn_ic_db_tests::world::interconnect::Standalone;
 use ovn_ic_db_tests::world::zone::Zone;
 use ovn_ic_db_tests::world::{Interconnect, Report, Side, World};
-use serde_json::Value;
+use rustix::process::Signal;
+use serde_json::{Value, json};
 
 /// Time for a finding to appear. That a zone is gone counts after half a minute.
 const FINDING_TIMEOUT: Duration = Duration::from_secs(90);
@@ -181,4 +185,133 @@ fn zones_and_findings_are_shown() -> Result<()> {
     let console = browser.console()?;
     ensure!(console.is_empty(), "{console:#?}");
     Ok(())
+}
+
+/// Whether the page is as the server has sent it.
+const IS_CURRENT: &str = "!document.title.includes('answer')
+    && document.querySelector('link[rel=icon]').href == window.icon
+    && document.querySelector('.verdict svg').checkVisibility()
+    && !document.querySelector('p.if-stale').checkVisibility()
+    && document.getElementById('databases').innerText.includes('standalone')";
+
+/// Whether the page has taken back all that says how things are now.
+const IS_STALE: &str = r"/answer from the server since \d\d \w+, [\d:]{8} UTC/.test(document.title)
+    && document.querySelector('h1').innerText == document.title
+    && document.querySelector('link[rel=icon]').href != window.icon
+    && !document.querySelector('.verdict svg').checkVisibility()
+    && document.querySelector('p.if-stale').checkVisibility()
+    && [...document.querySelectorAll('[data-is=connected], [data-is=northbound]')].every(it => it.textContent == 'unknown')";
+
+const PREFIX: &str = "staging-eu-central-cluster-";
+
+fn register(server: &Standalone, names: impl IntoIterator<Item = String>) -> Result<()> {
+    let insert =
+        |name| json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}});
+    let inserts: Vec<Value> = names.into_iter().map(insert).collect();
+    let side = Side::Southbound;
+    Client::unix(&server.socket(side))?.transact(side.database(), &inserts)?;
+    Ok(())
+}
+
+/// Checks on a phone's screen that all 30 names are whole, and that no word of a command is broken.
+fn check_layout(browser: &Browser) -> Result<()> {
+    browser.set_viewport(400, 800)?;
+    let whole = browser.value(&format!(
+        "[...document.querySelectorAll('.tiles li')]
+            .filter(it => /^{PREFIX}\\d\\d/.test(it.innerText) && it.scrollWidth <= it.clientWidth).length"
+    ))?;
+    ensure!(whole == 30, "{whole} names are whole");
+    let broken = browser.value(
+        "[...document.querySelectorAll('.cmd code')].flatMap(code => {
+            const texts = document.createTreeWalker(code, NodeFilter.SHOW_TEXT), broken = [], range = new Range();
+            for (let text; text = texts.nextNode();) for (const word of text.data.matchAll(/\\S+/g)) {
+                range.setStart(text, word.index);
+                range.setEnd(text, word.index + word[0].length);
+                if (range.getClientRects().length > 1) broken.push(word[0]);
+            }
+            return broken;
+        })",
+    )?;
+    ensure!(broken == json!([]), "{broken}");
+    let width = browser.value("document.documentElement.scrollWidth")?;
+    ensure!(width.as_u64().is_some_and(|it| it <= 400), "{width}");
+    Ok(())
+}
+
+/// Copies the first command of the trace by keyboard after an update, and pastes it into the form.
+fn check_copy(browser: &Browser, server: &Standalone, query: &str) -> Result<()> {
+    ensure!(
+        browser.value("!navigator.clipboard")? == true,
+        "a secure context"
+    );
+    browser.value("document.querySelector('#trace .cmd button').focus()")?;
+    register(server, ["late".to_owned()])?;
+    browser.wait_until("document.getElementById('zone-late') != null")?;
+    browser.value(
+        "new MutationObserver(([it]) => window.said ??= it.addedNodes[0].data)
+            .observe(document.activeElement, {childList: true})",
+    )?;
+    browser.press(&[ENTER])?;
+    browser.wait_until("window.said == 'Copied' && document.activeElement.matches('button')")?;
+    browser.value("document.querySelector('[name=from]').select()")?;
+    browser.value("document.querySelector('[name=from]').focus()")?;
+    browser.press(&[CONTROL, 'v'])?;
+    let pasted = browser.value("document.activeElement.value")?;
+    let trace = get(server.http(), &format!("/api/v1/trace?{query}"))?.body;
+    let trace: Value = serde_json::from_str(&trace)?;
+    ensure!(pasted == trace["commands"][0]["line"], "{pasted}\n{trace}");
+    Ok(())
+}
+
+/// Answers with status 503 at the address of a server that was killed, until the page says so.
+fn check_error_status(browser: &Browser, http: SocketAddr) -> Result<()> {
+    let listener = wait_for("the port", FINDING_TIMEOUT, || {
+        Ok(TcpListener::bind(http).ok())
+    })?;
+    listener.set_nonblocking(true)?;
+    wait_for("the status on the page", FINDING_TIMEOUT, || {
+        while let Ok((mut stream, _)) = listener.accept() {
+            // A browser also opens connections in advance, and may never use them.
+            stream.set_read_timeout(Some(Duration::from_millis(200)))?;
+            if stream.read(&mut [0; 8192]).is_ok_and(|count| count > 0) {
+                stream.write_all(b"HTTP/1.0 503 Service Unavailable\r\n\r\n")?;
+            }
+        }
+        let is_said = browser.value(&format!(
+            "{IS_STALE} && document.title.includes('status 503')"
+        ))?;
+        Ok((is_said == true).then_some(()))
+    })
+}
+
+#[test]
+fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()> {
+    let folder = tempfile::Builder::new().prefix("page-").tempdir()?;
+    let mut server = Standalone::start(Program::OvnIcDb, folder.path())?;
+    let browser = Browser::start(folder.path())?;
+    let query = format!("from={PREFIX}01&to={PREFIX}02");
+    let port = server.http().port();
+    browser.open(&format!("http://{OTHER_HOST}:{port}/?{query}"))?;
+    browser.value("window.icon = document.querySelector('link[rel=icon]').href")?;
+    browser.wait_until("document.querySelector('svg.ok') != null")?;
+
+    server.signal(Signal::STOP)?;
+    browser.wait_until(IS_STALE)?;
+    server.signal(Signal::CONT)?;
+    browser.wait_until(IS_CURRENT)?;
+
+    register(&server, (1..=30).map(|it| format!("{PREFIX}{it:02}")))?;
+    browser.wait_until(
+        "document.querySelector('#trace .cmd') && document.getElementById('map') != null",
+    )?;
+    check_layout(&browser)?;
+    check_copy(&browser, &server, &query)?;
+    let console = browser.console()?;
+    ensure!(console.is_empty(), "{console:#?}");
+
+    server.signal(Signal::KILL)?;
+    browser.wait_until(IS_STALE)?;
+    check_error_status(&browser, server.http())?;
+    server.crash()?;
+    browser.wait_until(IS_CURRENT)
 }

@@ -6,9 +6,11 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use rustix::process::Signal;
 
 use super::daemon::Daemon;
 use super::database::Database;
+use crate::browser::OTHER_HOST;
 use crate::process::{Program, create_database, executable, free_port, require};
 
 /// One of the two databases.
@@ -135,6 +137,14 @@ impl Standalone {
     #[must_use]
     pub fn http(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.ports.http))
+    }
+
+    /// Sends a signal to the server's processes.
+    ///
+    /// # Errors
+    /// If one does not run.
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        self.daemons.iter().try_for_each(|it| it.signal(signal))
     }
 
     fn with(daemons: Vec<Daemon>, dir: &Path, ports: Ports) -> Result<Self> {
@@ -300,6 +310,7 @@ fn ours(dir: &Path, ports: Ports) -> Result<Daemon> {
             "OVN_IC_DB_HTTP".into(),
             format!("127.0.0.1:{}", ports.http).into(),
         ),
+        ("OVN_IC_DB_HTTP_NAMES".into(), OTHER_HOST.into()),
         // The same durability as that of `ovsdb-server`, so that the times can be compared.
         ("OVN_IC_DB_DURABLE".into(), "asked".into()),
         ("TS_NAME".into(), "".into()),

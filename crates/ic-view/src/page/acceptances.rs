@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use super::commands::code;
 use super::elements::{ago, name, text, visible};
 use super::marks;
 use crate::view::{Acceptance, View};
@@ -30,7 +31,7 @@ fn item(view: &View, acceptance: &Acceptance) -> Markup {
                 }
             }
             p {
-                code { (visible(&acceptance.key)) } " was accepted"
+                (code(&acceptance.key)) " was accepted"
                 @if let Some(time) = acceptance.time { " " (ago(view, time)) }
                 @if !acceptance.user.is_empty() { " by " (name(&acceptance.user)) }
                 @if acceptance.reason.is_empty() { "." } @else { ": " bdi { (visible(&acceptance.reason)) } }

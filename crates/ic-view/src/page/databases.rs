@@ -21,7 +21,7 @@ pub fn databases(page: &Page) -> Markup {
         section #databases aria-labelledby="databases-heading" {
             h2 #databases-heading {
                 "Databases "
-                span.soft {
+                span.soft.health {
                     @match quorum(&view.databases) {
                         Some(quorum) => { "quorum " (quorum) }
                         None => { "standalone" }
@@ -65,11 +65,11 @@ fn member(page: &Page, member: &Member) -> Markup {
                     }
                 }
             }
-            td data-is="northbound" { (role(member.northbound)) }
-            td data-is="southbound" { (role(member.southbound)) }
-            td data-is="lag" { (lag) }
-            td data-is="heard" { (heard) }
-            td data-is="disk free" { (free) }
+            td.health data-is="northbound" { (role(member.northbound)) }
+            td.health data-is="southbound" { (role(member.southbound)) }
+            td.health data-is="lag" { (lag) }
+            td.health data-is="heard" { (heard) }
+            td.health data-is="disk free" { (free) }
         }
     }
 }
@@ -101,7 +101,7 @@ fn load(page: &Page, series: &LoadSeries) -> Markup {
     html! {
         div {
             dt { (label) (marks(twins)) }
-            dd {
+            dd.health {
                 b { (current.map_or("-".to_owned(), value)) }
                 @if let Some(highest) = highest {
                     " " span.soft { "at most " (value(highest)) }

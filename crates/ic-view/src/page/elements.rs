@@ -5,11 +5,14 @@ use std::borrow::Cow;
 use jiff::civil::DateTime;
 use maud::{Markup, Render, html};
 
+use super::commands;
 use crate::format;
 use crate::text::{Span, Text};
 use crate::view::{Timestamp, View};
 
-/// Maximum length of a name that is shown whole.
+/// Maximum width of a name in a text, in columns. Any name of Kubernetes fits. A longer one loses its middle.
+pub const NAME_COLUMNS: usize = 64;
+/// Maximum length of a name that a tooltip or a zone's details show whole.
 const WHOLE_NAME: usize = 300;
 
 /// Returns a text as one line, in which invisible characters are visible.
@@ -21,15 +24,20 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Returns a name that a user has chosen, shortened.
+/// Returns a name that a user has chosen.
 pub fn name(name: &str) -> Markup {
+    name_within(name, NAME_COLUMNS)
+}
+
+/// Returns a name in a number of columns. If it is cut, its tooltip has all of it.
+pub fn name_within(name: &str, columns: usize) -> Markup {
     if let Cow::Borrowed(plain) = visible(name)
-        && plain.len() <= format::NAME_COLUMNS
+        && plain.len() <= columns
         && plain.is_ascii()
     {
         return html! { (plain) };
     }
-    let (short, whole) = (format::short_name(name), whole_name(name));
+    let (short, whole) = (format::cut_name(&visible(name), columns), whole_name(name));
     html! {
         @if short != whole { bdi title=(whole) { (short) } }
         @else if short.is_ascii() { (short) }
@@ -39,7 +47,7 @@ pub fn name(name: &str) -> Markup {
 
 /// Returns a whole name, unless it is very long.
 pub fn whole_name(name: &str) -> String {
-    format::cut(&visible(name), WHOLE_NAME)
+    format::cut_name(&visible(name), WHOLE_NAME)
 }
 
 /// Returns an address or subnet.
@@ -63,10 +71,10 @@ pub fn text(text: &Text) -> Markup {
     html! { @for span in &text.0 { (part(span)) } }
 }
 
-/// Returns a text for a title or an attribute, with its names shortened.
+/// Returns a text for a title or an attribute, with its names as [`name`] shows them.
 pub fn unmarked(text: &Text) -> String {
     let parts = text.0.iter().map(|span| match span {
-        Span::Name(name) => Cow::Owned(format::short_name(name)),
+        Span::Name(name) => Cow::Owned(format::cut_name(&visible(name), NAME_COLUMNS)),
         other => visible(other.text()),
     });
     parts.collect()
@@ -75,7 +83,7 @@ pub fn unmarked(text: &Text) -> String {
 fn part(span: &Span) -> Markup {
     match span {
         Span::Plain(text) => html! { (visible(text)) },
-        Span::Code(text) => html! { code { (visible(text)) } },
+        Span::Code(text) => commands::code(text),
         Span::Name(text) => name(text),
         Span::Address(text) => html! { (address(text)) },
     }

@@ -2,7 +2,8 @@
 
 use maud::{Markup, html};
 
-use super::elements::{age, name, text, visible};
+use super::commands::{code, command};
+use super::elements::{age, text};
 use super::marks::{self, MAX_LISTED};
 use super::overlap;
 use crate::view::{Finding, Severity, View};
@@ -22,7 +23,7 @@ pub fn findings(view: &View) -> Markup {
                 }
                 @if let Some(note) = kube_ovn::note(&view.findings) { p.soft { (note) } }
                 @if left_out > 0 {
-                    p.soft { (format::count(left_out as u64)) " more: " code { "ovn-ic-db doctor" } }
+                    p.soft { (format::count(left_out as u64)) " more: " (code("ovn-ic-db doctor")) }
                 }
             }
         }
@@ -87,19 +88,10 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                     (overlap::picture(finding))
                     @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
                     @for line in &finding.commands { (command(&line.at, &line.line)) }
-                    p { "If it is intended: " code { "ovn-ic-db doctor accept " (visible(&finding.key)) } }
+                    p { "If it is intended:" }
+                    (command("", &format!("ovn-ic-db doctor accept {}", finding.key)))
                 }
             }
-        }
-    }
-}
-
-/// Returns a command after where it is typed.
-pub fn command(at: &str, line: &str) -> Markup {
-    html! {
-        code.cmd {
-            span.at { (name(at)) "$ " }
-            (visible(line))
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use super::commands::code;
 use super::elements::{address, age, ago, name, text};
 use crate::guard::wording;
 use crate::view::{GuardMode, GuardView, View};
@@ -23,7 +24,7 @@ pub fn guard(view: &View) -> Markup {
     html! {
         section.wide #guard aria-labelledby="guard-heading" {
             h2 #guard-heading { "Guard" }
-            p { (wording::summary(guard)) " Its rules: " code { "ovn-ic-db guard" } }
+            p { (wording::summary(guard)) " Its rules: " (code("ovn-ic-db guard")) }
             @if zones.clone().next().is_some() || !guard.refusals.is_empty() {
                 ol.events {
                     @for zone in zones.take(MAX_ZONES) {

@@ -1,6 +1,7 @@
 //! The page in the browser: one document with its style and its script, made from a [`View`].
 
 mod acceptances;
+mod commands;
 mod databases;
 mod elements;
 mod events;
@@ -35,6 +36,9 @@ pub use self::trace::{TraceQuery, with_trace};
 const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Cpath \
     d='M4 1v6M12 15V9' stroke='%234d7fb5' stroke-width='2'/%3E%3Crect x='1' y='6' width='14' height='4' rx='1.5' \
     fill='%234d7fb5'/%3E%3C/svg%3E";
+/// The sign while the server does not answer: a red cross.
+const STALE_ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E%3Cpath \
+    d='M2 2l12 12M14 2L2 14' stroke='%23d93025' stroke-width='3'/%3E%3C/svg%3E";
 /// Seconds after which a browser without script loads the page again.
 const RELOAD_SECONDS: u32 = 30;
 /// Maximum number of zones with details below their rows, which are most of the page. With more zones, details do not
@@ -115,7 +119,7 @@ pub fn render(view: &View) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) }
-                link rel="icon" href=(ICON);
+                link rel="icon" href=(ICON) data-stale=(STALE_ICON);
                 noscript { meta http-equiv="refresh" content=(RELOAD_SECONDS); }
                 style { (PreEscaped(policy::STYLE)) }
             }
@@ -134,7 +138,7 @@ pub fn render(view: &View) -> String {
                     (guard::guard(view))
                     div.pair { (databases::databases(&page)) (events::events(view)) }
                     footer.bar {
-                        span { "The same in a terminal: " code { "ovn-ic-db status" } } " "
+                        span { "The same in a terminal: " (commands::code("ovn-ic-db status")) } " "
                         span { "For programs: " code { "/api/v1/interconnection" } ", " code { "/metrics" } }
                     }
                 }

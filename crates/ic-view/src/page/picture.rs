@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::Page;
-use super::elements::{address, list, more, name, text, utc, visible};
+use super::elements::{address, list, more, name, name_within, text, utc, visible};
 use super::layout::{self, Place};
 use super::marks::{class, mark, marks};
 use super::zone_words::{has, words};
@@ -77,7 +77,8 @@ fn switches(page: &Page) -> Markup {
         ul.switches aria-label="Transit switches" {
             @for (index, switch) in page.groups.switches.iter().enumerate() {
                 li.{ "i" (index) } {
-                    b { (name(switch)) }
+                    // A bar has one line.
+                    b { (name_within(switch, format::NAME_COLUMNS)) }
                     @if is_router(switch) { " " span.soft { "router" } }
                     @for subnet in subnets(switch) { " " span.addr.soft { (visible(subnet)) } }
                     (marks(page.marks.switch(switch).iter().copied()))

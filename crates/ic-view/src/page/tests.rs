@@ -376,11 +376,18 @@ fn page_of_a_large_interconnection_is_bounded() {
 }
 
 #[test]
-fn names_in_the_title_are_cut() {
+fn names_are_whole_unless_they_are_very_long() {
+    let name = "staging-eu-central-cluster-07";
+    let html = check(&named(name));
+    assert!(html.contains(&format!(">{name}</a>")));
+    let bars = between(&html, "<ul class=\"switches\"", "</ul>").concat();
+    assert!(bars.contains(">staging-eu-cent…uster-07<"), "{bars}");
+    assert_eq!(html.matches("…uster-07").count(), 1, "only a bar is short");
+
     let mut view = healthy();
     view.verdict.text = text!("{:name}", "x".repeat(300));
     assert_eq!(
         between(&render(&view), "<title>", "</title>"),
-        ["x".repeat(23) + "…"]
+        ["x".repeat(42) + "…" + &"x".repeat(21)]
     );
 }

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::elements::{name, text, visible};
-use super::{findings, marks};
+use super::{commands, marks};
 use crate::format::age;
 use crate::text::Text;
 use crate::view::{Answer, Check, Trace, View, Way};
@@ -73,7 +73,7 @@ fn result(trace: &Trace) -> Markup {
     let is_unknown = trace.answer == Answer::Unknown;
     html! {
         div.result.unknown[is_unknown] role="status" {
-            h3.crit[trace.answer == Answer::NoPath].warn[is_unknown] { (text(&trace.text)) }
+            h3.health.crit[trace.answer == Answer::NoPath].warn[is_unknown] { (text(&trace.text)) }
             div.ways { @for one in &trace.ways { (way(trace, one)) } }
             @if !trace.remedy.is_empty() {
                 p {
@@ -84,13 +84,13 @@ fn result(trace: &Trace) -> Markup {
                     }
                 }
             }
-            @for command in &trace.commands { (findings::command(&command.at, &command.line)) }
+            @for command in &trace.commands { (commands::command(&command.at, &command.line)) }
             @if !trace.checks.is_empty() {
                 p { (Check::INTRODUCTION) }
                 dl.checks {
                     @for check in &trace.checks {
                         dt.soft { (check.question) }
-                        dd { (findings::command(&check.at, &check.line)) }
+                        dd { (commands::command(&check.at, &check.line)) }
                     }
                 }
             }

@@ -2,16 +2,23 @@
 
 use maud::{Markup, html};
 
+use super::commands::code;
 use super::elements::{ago, name, text};
 use crate::format;
 use crate::view::{Connection, Database, Severity, View};
 
-/// Returns the verdict with its sign.
+/// Returns the verdict with its sign. Parts of the class `if-stale` are shown only while the server does not answer.
 pub fn verdict(view: &View) -> Markup {
     html! {
         section.verdict {
             (sign(view))
-            h1 #verdict { (text(&view.verdict.text)) }
+            svg.if-stale.crit viewBox="0 0 24 24" aria-hidden="true" {
+                path d="M4 4l16 16M20 4L4 20" stroke="currentColor" stroke-width="3" stroke-linecap="round" {}
+            }
+            h1 #verdict aria-live="polite" { (text(&view.verdict.text)) }
+            p.if-stale {
+                "What follows is out of date. The page keeps trying. On a node, type " (code("ovn-ic-db doctor"))
+            }
             dl.facts {
                 @for (label, fact) in facts(view) {
                     div { dt { (label) } " " dd { (fact) } }
@@ -70,7 +77,7 @@ fn facts(view: &View) -> Vec<(&'static str, Markup)> {
     if let Some(zone) = last
         && let Some(changed) = zone.changed
     {
-        let last = html! { (name(&zone.name)) " " (ago(view, changed)) };
+        let last = html! { (name(&zone.name)) ", " (ago(view, changed)) };
         facts.push(("Last change", last));
     }
     facts

@@ -2,10 +2,14 @@
 
 use maud::{Markup, Render, html};
 
-use super::elements::{address, age, ago, list, more, name, time, utc, visible, whole_name};
+use super::commands::code;
+use super::elements::{
+    NAME_COLUMNS, address, age, ago, list, more, name, time, utc, visible, whole_name,
+};
 use super::marks::{ZoneMarks, marks};
 use super::zone_words::has;
 use super::{FlaggedZone, MAX_DETAILED_ZONES, Page};
+use crate::finding::shell_argument;
 use crate::format;
 use crate::learning::{self, Learned};
 use crate::view::{Connection, FindingKind, Port, Subnet, Writer, Zone};
@@ -73,22 +77,29 @@ fn rows(page: &Page, zone: &Zone, has_details: bool) -> Markup {
         tbody id=(anchor) {
             tr {
                 th scope="row" { a href={ "#" (anchor) } { (name(&zone.name)) } (marks(marked.own.iter().copied())) }
-                td data-is="connected" { (connection(page, zone, marked)) }
+                td.health data-is="connected" { (connection(page, zone, marked)) }
                 td data-is="gateways" { (gateways(zone, marked)) }
                 td data-is="ports" { (ports(zone, marked)) }
                 td data-is="advertises" { (subnets(zone, marked)) }
-                td data-is="changed" {
+                td.health data-is="changed" {
                     @if let Some(changed) = zone.changed { (ago(page.view, changed)) }
                     @else { span.soft { "unknown" } }
                 }
             }
             tr.detail { td colspan="6" { div {
-                @if has_details { (details(page, zone)) } @else {
-                    p.whole { bdi { (whole_name(&zone.name)) } }
-                    p { "More: " code { "ovn-ic-db zone show" } }
-                }
+                @if has_details { (details(page, zone)) } @else { (without_details(zone)) }
             } } }
         }
+    }
+}
+
+/// Returns the command that shows a zone's details. It has a placeholder for a name that the page cannot show as it is.
+fn without_details(zone: &Zone) -> Markup {
+    let whole = whole_name(&zone.name);
+    let argument = if whole == zone.name { &whole } else { "NAME" };
+    html! {
+        p.whole { bdi { (whole) } }
+        p { "More: " (code(&format!("ovn-ic-db zone show {}", shell_argument(argument)))) }
     }
 }
 
@@ -181,7 +192,7 @@ pub fn hidden_marks<'a>(
 fn details(page: &Page, zone: &Zone) -> Markup {
     let whole = whole_name(&zone.name);
     html! {
-        @if whole != format::short_name(&zone.name) || !whole.is_ascii() {
+        @if whole.len() > NAME_COLUMNS || !whole.is_ascii() {
             p.whole { bdi { (whole) } }
         }
         section { h3 { "Learns from" } (learned(page, zone)) }

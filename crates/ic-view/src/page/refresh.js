@@ -1,0 +1,82 @@
+/* The server says "changed" at most once a second. The page is fetched again, and only what differs is put in place:
+   focus, selection and what is open stay. */
+const update = (old, now) => {
+  if (!now.attributes) { if (old.data !== now.data) old.data = now.data; return }
+  /* A button may be saying that it has copied. */
+  if (old.matches('.copy') && now.matches('.copy')) return;
+  for (const a of [...old.attributes]) if (a.name !== 'open' && !now.hasAttribute(a.name)) old.removeAttribute(a.name);
+  for (const a of now.attributes) if (a.name !== 'open' && old.getAttribute(a.name) !== a.value) old.setAttribute(a.name, a.value);
+  const parts = [...now.childNodes], ids = new Set(parts.map(part => part.id));
+  for (const child of [...old.children]) if (child.id && !ids.has(child.id)) child.remove();
+  parts.forEach((part, i) => {
+    const at = old.childNodes[i] ?? null;
+    const fits = node => node && node.nodeName === part.nodeName && (node.id || '') === (part.id || '');
+    const same = fits(at) ? at : part.id && [...old.children].find(fits);
+    if (!same) return old.insertBefore(part, at);
+    if (same !== at) old.moveBefore ? old.moveBefore(same, at) : old.insertBefore(same, at);
+    update(same, part);
+  });
+  while (old.childNodes.length > parts.length) old.lastChild.remove();
+};
+/* Milliseconds: between two probes; until a probe or a fetch of the page fails; until the page is fetched without an
+   event. The server sends an event each minute, but not to a page in the background. */
+const PROBE_INTERVAL = 3000, PROBE_TIMEOUT = 5000, LOAD_TIMEOUT = 10000, MAX_AGE = 70000;
+const icon = document.querySelector('link[rel=icon]'), usualIcon = icon.href;
+const isStale = () => document.body.classList.contains('stale');
+let answered = Date.now(), loaded = answered, live, wanted = false, busy = false, probing = false;
+/* Takes back all that says how things are now: the verdict, and the parts of the class "health". The next update restores it. */
+const failed = error => {
+  const time = new Date(answered).toUTCString(), since = `since ${time.slice(5, 11)}, ${time.slice(17, 25)} UTC`;
+  const text = error.status ? `No valid answer from the server ${since}: status ${error.status}.` : `No answer from the server ${since}.`;
+  if (document.title === text) return;
+  document.title = document.getElementById('verdict').textContent = text;
+  icon.href = icon.dataset.stale;
+  for (const part of document.querySelectorAll('.health')) part.textContent = 'unknown';
+  document.body.classList.add('stale');
+};
+const request = async (url, method, timeout) => {
+  const answer = await fetch(url, { method, signal: AbortSignal.timeout(timeout) });
+  if (!answer.ok) throw answer;
+  return answer.text();
+};
+const load = async () => {
+  const next = new DOMParser().parseFromString(await request(location.pathname + location.search, 'GET', LOAD_TIMEOUT), 'text/html');
+  if (!next.getElementById('verdict')) throw new Error('a proxy has answered with its own page');
+  const focus = document.activeElement, wasStale = isStale();
+  answered = loaded = Date.now();
+  document.title = next.title;
+  update(document.body, next.body);
+  if (focus !== document.activeElement) focus.focus({ preventScroll: true });
+  /* The stream of a host that has crashed stays open, and is silent for ever. */
+  if (wasStale) { icon.href = usualIcon; listen() }
+};
+const changed = async () => {
+  wanted = true;
+  if (busy) return;
+  for (busy = true; wanted;) { wanted = false; await load().catch(failed) }
+  busy = false;
+};
+/* A frozen server closes no connection, so only a request shows that it is gone. This one costs no rendering, and fails
+   like the page if the server's view is out of date. It is also sent in the background, where the tab shows the title. */
+const probe = async () => {
+  const sent = Date.now();
+  if (isStale() || sent - loaded > MAX_AGE) changed();
+  if (isStale() || probing) return;
+  probing = true;
+  try {
+    await request('/live', 'HEAD', PROBE_TIMEOUT);
+    if (!isStale()) answered = Date.now();
+    if (live?.readyState === EventSource.CLOSED) listen();
+  } catch (error) { if (loaded <= sent) failed(error) }
+  probing = false;
+};
+/* A browser has few connections for each server, so a page in the background gives its stream up. */
+const listen = () => {
+  live?.close();
+  if (document.hidden) return;
+  live = new EventSource('/live');
+  live.onmessage = live.onerror = changed;
+};
+document.addEventListener('visibilitychange', listen);
+setInterval(probe, PROBE_INTERVAL);
+listen();
