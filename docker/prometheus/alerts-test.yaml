@@ -46,14 +46,14 @@ tests:
           - exp_labels: { severity: critical, job: ovn-ic-db, instance: c }
             exp_annotations:
               summary: "c does not answer"
-              description: "Neither of its databases is served by it. Look at the container, and at /var/log/ovn."
+              description: "Type `ovn-ic-db doctor` on it. If it runs, check that OVN_IC_DB_HTTP has an address that Prometheus can reach. If not, see its log in /var/log/ovn, and docs/user/troubleshooting.md."
       - alertname: OvnIcDbMemberMissing
         eval_time: 4m
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, database: N }
             exp_annotations:
               summary: "a misses a member of N"
-              description: "It is connected with 1 other members. While one of three is gone, the loss of another one stops all writes."
+              description: "It is connected with 1 other members. While one of three is gone, the loss of another one stops all writes. `ovn-ic-db doctor` names the member."
 
   - name: nobody leads, and no member is ready
     interval: 15s
@@ -82,7 +82,7 @@ tests:
           - exp_labels: { severity: critical, job: ovn-ic-db, zone: az1 }
             exp_annotations:
               summary: "Zone az1 is not connected"
-              description: "See why its ovn-ic does not connect. If the zone is gone permanently: `ovn-ic-db zone remove`."
+              description: "See why its ovn-ic does not connect: `ovn-ic-db doctor` has the commands. If the zone is gone permanently: `ovn-ic-db zone remove`."
 
   - name: accepted findings raise no alert, and hide no other one
     interval: 15s
@@ -103,6 +103,36 @@ tests:
           - { labels: '{alertname="OvnIcDbZoneGone"}', value: 1 }
           - { labels: '{alertname="OvnIcDbMemberMissing"}', value: 1 }
 
+  - name: any critical finding fires once for all members, until it is accepted
+    interval: 15s
+    input_series:
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="file_replaced", severity="critical"}', values: "0x3 1x16 0x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="b", kind="file_replaced", severity="critical"}', values: "0x3 1x16 0x20" }
+      - { series: 'ovn_ic_db_accepted_findings{job="ovn-ic-db", instance="a", kind="file_replaced"}', values: "0x20 1x20" }
+      - { series: 'ovn_ic_db_accepted_findings{job="ovn-ic-db", instance="b", kind="file_replaced"}', values: "0x20 1x20" }
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="clocks_differ", severity="warning"}', values: "1x40" }
+    alert_rule_test:
+      - { alertname: OvnIcDbCriticalFinding, eval_time: 1m30s, exp_alerts: [] }
+      - alertname: OvnIcDbCriticalFinding
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: ovn-ic-db, kind: file_replaced }
+            exp_annotations:
+              summary: "The interconnection has a critical finding: file_replaced"
+              description: "Type `ovn-ic-db doctor` on a node: it says what is wrong and what to do. See also docs/user/troubleshooting.md."
+      - { alertname: OvnIcDbCriticalFinding, eval_time: 6m, exp_alerts: [] }
+
+  - name: a kind of a later version fires, and an accepted finding of that kind does not hide it
+    interval: 15s
+    input_series:
+      - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="of_a_later_version", severity="critical"}', values: "1x20" }
+      - { series: 'ovn_ic_db_accepted_findings{job="ovn-ic-db", instance="a", kind="of_a_later_version"}', values: "1x20" }
+    promql_expr_test:
+      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing"})'
+        eval_time: 4m
+        exp_samples:
+          - { labels: '{alertname="OvnIcDbCriticalFinding", kind="of_a_later_version"}', value: 1 }
+
   - name: each critical finding about zones has its alert
     interval: 15s
     input_series:
@@ -119,7 +149,10 @@ tests:
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="tunnel_address_twice", severity="critical"}', values: "0x4 1x20" }
       - { series: 'ovn_ic_db_findings{job="ovn-ic-db", instance="a", kind="switch_mismatch", severity="critical"}', values: "0x4 1x20" }
     promql_expr_test:
-      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing"})'
+      - expr: 'count(ALERTS{alertstate="firing", alertname="OvnIcDbCriticalFinding"})'
+        eval_time: 4m
+        exp_samples: [{ labels: '{}', value: 12 }]
+      - expr: 'count by (alertname, kind) (ALERTS{alertstate="firing", alertname!="OvnIcDbCriticalFinding"})'
         eval_time: 4m
         exp_samples:
           - { labels: '{alertname="OvnIcDbSubnetOverlap", kind="subnet_overlap"}', value: 1 }
@@ -156,6 +189,7 @@ tests:
         exp_samples:
           - { labels: '{alertname="OvnIcDbGuardWithholds"}', value: 1 }
           - { labels: '{alertname="OvnIcDbGuardBroken"}', value: 1 }
+          - { labels: '{alertname="OvnIcDbCriticalFinding"}', value: 1 }
           - { labels: '{alertname="OvnIcDbGuardRulesDiffer"}', value: 1 }
 
   - name: a node returns with old data

@@ -1,9 +1,21 @@
-# Alerts for Prometheus; docs/user/metrics.md has the metrics, docker/prometheus/alerts-test.yaml what fires when.
+# Alerts for Prometheus, which prometheus.yaml loads. docs/user/alerts.md has the set-up, docs/user/reference/metrics.md
+# the metrics, and alerts-test.yaml what fires when.
 # The scrape job is called ovn-ic-db. Thresholds of memory and backlog are for usual interconnections: adapt them.
 # That of memory is below the limit of docker/kubernetes/ovn-ic-db.yaml.
 groups:
   - name: ovn-ic-db
     rules:
+      # It names no kind, so that it also covers those of later versions. Accepted findings are not in the metric.
+      # It fires beside a more specific rule below, so that it is enough to route this one for all findings.
+      - alert: OvnIcDbCriticalFinding
+        expr: max by (job, kind) (ovn_ic_db_findings{severity="critical"}) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The interconnection has a critical finding: {{ $labels.kind }}"
+          description: "Type `ovn-ic-db doctor` on a node: it says what is wrong and what to do. See also docs/user/troubleshooting.md."
+
       - alert: OvnIcDbDown
         expr: up{job="ovn-ic-db"} == 0
         for: 2m
@@ -11,7 +23,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Neither of its databases is served by it. Look at the container, and at /var/log/ovn."
+          description: "Type `ovn-ic-db doctor` on it. If it runs, check that OVN_IC_DB_HTTP has an address that Prometheus can reach. If not, see its log in /var/log/ovn, and docs/user/troubleshooting.md."
 
       - alert: OvnIcDbNotReady
         expr: ovn_ic_db_ready == 0
@@ -20,7 +32,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.database }} is not ready on {{ $labels.instance }}"
-          description: "It is not served there, or no leader is known. /readyz on it says why."
+          description: "It is not served there, or no leader is known. `ovn-ic-db doctor` on it says why."
 
       - alert: OvnIcDbNoLeader
         expr: max by (job, database) (ovn_ic_db_raft_leader_known) == 0
@@ -29,7 +41,7 @@ groups:
           severity: critical
         annotations:
           summary: "Nobody leads {{ $labels.database }}"
-          description: "Nothing can be written. A majority of the members must run and reach each other: `ovn-ic-db status --host A,B,C`."
+          description: "Nothing can be written. A majority of the members must run and reach each other. `ovn-ic-db doctor` says which to start. If they are lost permanently, see docs/user/lost-majority.md."
 
       - alert: OvnIcDbZoneGone
         expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0 unless on (job, zone) ovn_ic_db_zone_gone_accepted == 1
@@ -38,7 +50,7 @@ groups:
           severity: critical
         annotations:
           summary: "Zone {{ $labels.zone }} is not connected"
-          description: "See why its ovn-ic does not connect. If the zone is gone permanently: `ovn-ic-db zone remove`."
+          description: "See why its ovn-ic does not connect: `ovn-ic-db doctor` has the commands. If the zone is gone permanently: `ovn-ic-db zone remove`."
 
       - alert: OvnIcDbZoneCutOff
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"sessions_missing|northbound_unreached|follower_only|stale_data|writes_rejected|zone_silent", severity="critical"}) > 0
@@ -146,7 +158,7 @@ groups:
           severity: critical
         annotations:
           summary: "The guard does not work as its rules say"
-          description: "A rule does not parse, or a member runs a program without the guard. `ovn-ic-db guard` says which."
+          description: "A rule does not parse, or a member runs a program without the guard. `ovn-ic-db doctor` says which."
 
       - alert: OvnIcDbGuardWithholds
         expr: >-
@@ -158,7 +170,7 @@ groups:
           severity: warning
         annotations:
           summary: "The guard withholds {{ $value }} routes of zone {{ $labels.zone }}"
-          description: "The other zones do not learn them. `ovn-ic-db guard` says why."
+          description: "The other zones do not learn them. `ovn-ic-db doctor` says why."
 
       - alert: OvnIcDbGuardRefuses
         expr: >-
@@ -169,7 +181,7 @@ groups:
           severity: warning
         annotations:
           summary: "The guard has refused a host"
-          description: "A host is in no rule, or has tried to change rows that are not its own. `ovn-ic-db guard` and the log name it."
+          description: "A host is in no rule, or has tried to change rows that are not its own. `ovn-ic-db doctor` and the log name it."
 
       - alert: OvnIcDbGuardRulesDiffer
         expr: max by (job, kind) (ovn_ic_db_findings{kind="rules_differ", severity="warning"}) > 0
@@ -178,7 +190,7 @@ groups:
           severity: warning
         annotations:
           summary: "The two databases have different rules for the guard"
-          description: "Each goes by its own copy. `ovn-ic-db guard` has the command that makes them equal."
+          description: "Each goes by its own copy. `ovn-ic-db doctor` has the command that makes them equal."
 
       - alert: OvnIcDbDecisionNeeded
         expr: >-
@@ -190,7 +202,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} waits for a decision about {{ $labels.database }}"
-          description: "Another cluster has the majority of its nodes, and its own file holds data. `ovn-ic-db status --all` on it says what, and which two commands there are."
+          description: "Another cluster has the majority of its nodes, and its own file holds data. `ovn-ic-db status --all` on it says what, and `ovn-ic-db doctor` has the two commands to choose from."
 
       - alert: OvnIcDbMemberMissing
         expr: >-
@@ -202,7 +214,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} misses a member of {{ $labels.database }}"
-          description: "It is connected with {{ $value }} other members. While one of three is gone, the loss of another one stops all writes."
+          description: "It is connected with {{ $value }} other members. While one of three is gone, the loss of another one stops all writes. `ovn-ic-db doctor` names the member."
 
       - alert: OvnIcDbMemberLags
         expr: >-
@@ -214,7 +226,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} entries of {{ $labels.database }} behind"
-          description: "Its clients see old contents. Its disk, its CPU or its network is too slow."
+          description: "Its clients see old contents. Its disk, its CPU or its network is too slow. Type `ovn-ic-db doctor`."
 
       - alert: OvnIcDbPeerLags
         expr: >-
@@ -226,7 +238,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.address }} lacks {{ $value }} entries of {{ $labels.database }}"
-          description: "That is what the leader on {{ $labels.instance }} knows. Does the member run, and does its disk take writes?"
+          description: "That is what the leader on {{ $labels.instance }} knows. Check that the member runs and that its disk takes writes: `ovn-ic-db doctor`."
 
       - alert: OvnIcDbFrequentElections
         expr: increase(ovn_ic_db_raft_leader_changes_total[15m]) > 3
@@ -234,7 +246,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.database }} changes its leader again and again"
-          description: "Members lose each other, or a disk is so slow that a leader falls silent. See the round trips and the duration of fsyncs, and the election timer."
+          description: "Members lose each other, or a disk is so slow that a leader falls silent. Type `ovn-ic-db doctor`, and see the round trips, the duration of fsyncs and the election timer."
 
       - alert: OvnIcDbDiskFailure
         expr: >-
@@ -245,7 +257,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} cannot write {{ $labels.database }}"
-          description: "The disk is full, read-only or broken. The log has the system's words."
+          description: "The disk is full, read-only or broken. `ovn-ic-db doctor` and the log have the error."
 
       - alert: OvnIcDbSlowDisk
         expr: histogram_quantile(0.99, rate(ovn_ic_db_fsync_duration_seconds_bucket[5m])) > 0.5
@@ -254,7 +266,7 @@ groups:
           severity: warning
         annotations:
           summary: "Fsyncs of {{ $labels.database }} take {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "Every write waits for them. Move the database to another disk, or what else writes to this one."
+          description: "Every write waits for them. Move the database to another disk, or what else writes to this one. `ovn-ic-db doctor` shows whether members lag as a result."
 
       - alert: OvnIcDbFileGrows
         expr: ovn_ic_db_file_size_bytes > 64 * 1024 * 1024 and ovn_ic_db_file_size_bytes > 8 * ovn_ic_db_file_compact_size_bytes
@@ -271,7 +283,7 @@ groups:
           severity: warning
         annotations:
           summary: "A compaction of {{ $labels.database }} on {{ $labels.instance }} has failed"
-          description: "It needs room for a second file beside the first. The log says why it failed."
+          description: "It needs room for a second file beside the first. The log says why it failed. `ovn-ic-db compact` on it tries again."
 
       - alert: OvnIcDbBacklog
         expr: ovn_ic_db_backlog_bytes > 64 * 1024 * 1024
@@ -292,7 +304,7 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or of a CA there, expires in {{ $value | humanizeDuration }}"
-          description: "After that neither clients nor members take it. The log says which. New files are taken into use without a restart."
+          description: "After that neither clients nor members take it. `ovn-ic-db doctor` and the log say which. New files are taken into use without a restart."
 
       - alert: OvnIcDbCertificateRefused
         expr: >-
@@ -303,7 +315,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} and others do not take each other's certificates"
-          description: "It is about {{ $labels.database }}. The log says who was refused, and why."
+          description: "It is about {{ $labels.database }}. `ovn-ic-db doctor` and the log say which host was refused, and why."
 
       - alert: OvnIcDbMemory
         expr: process_resident_memory_bytes{job="ovn-ic-db"} > 768 * 1024 * 1024
@@ -312,7 +324,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of memory in use"
-          description: "See the number of rows, of sessions, and the backlog."
+          description: "See the number of rows, of sessions, and the backlog: `ovn-ic-db status --all` on it."
 
       - alert: OvnIcDbFileDescriptors
         expr: process_open_fds{job="ovn-ic-db"} > 0.8 * process_max_fds{job="ovn-ic-db"}
@@ -321,4 +333,4 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value }} descriptors open"
-          description: "Every client is one. Without free ones new clients have to wait; raise `ulimit -n`."
+          description: "Every client is one. Without free ones new clients have to wait; raise `ulimit -n`. `ovn-ic-db status --all` on it shows the clients."

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::cluster::guard;
@@ -21,9 +21,6 @@ use crate::world::daemon::Daemon;
 /// Timeout for every wait.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 const PACKAGE: &str = "prometheus";
-
-/// The name of the scrape job.
-pub const JOB: &str = "ovn-ic-db";
 
 /// A value with its labels. The metric's name is one of the labels.
 #[derive(Clone, Debug, PartialEq)]
@@ -43,22 +40,22 @@ pub struct Prometheus {
 }
 
 impl Prometheus {
-    /// Starts a Prometheus that scrapes these servers every second and uses these alert rules.
+    /// Starts a Prometheus with a configuration file, in which only the targets and intervals are replaced: it scrapes
+    /// these servers every second.
     ///
     /// # Errors
     /// If the program is missing or does not start.
-    pub fn start(targets: &[SocketAddr], rules: &Path) -> Result<Self> {
+    pub fn start(targets: &[SocketAddr], example: &Path) -> Result<Self> {
         let dir = tempfile::Builder::new().prefix("prometheus-").tempdir()?;
-        let mut config = format!(
-            "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
-             rule_files: [{rules:?}]\n\
-             scrape_configs:\n- job_name: {JOB}\n  static_configs:\n  - targets:\n"
-        );
-        for target in targets {
-            writeln!(config, "    - \"{target}\"")?;
+        let mut config: Value = serde_saphyr::from_str(&fs::read_to_string(example)?)?;
+        config["global"] = json!({"scrape_interval": "1s", "evaluation_interval": "1s"});
+        config["scrape_configs"][0]["static_configs"][0]["targets"] = json!(targets);
+        for rules in config["rule_files"].as_array().context("no rules")? {
+            let name = rules.as_str().context("no file name")?;
+            fs::copy(example.with_file_name(name), dir.path().join(name))?;
         }
         let file = dir.path().join("prometheus.yaml");
-        fs::write(&file, config)?;
+        fs::write(&file, config.to_string())?;
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
         let mut line = guard::leash();
         line.push(require("prometheus", PACKAGE)?.into());

@@ -98,6 +98,32 @@ fn alert_rules_pass_their_tests() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn each_alert_names_a_command() -> Result<()> {
+    let document: Value = serde_saphyr::from_str(&fs::read_to_string(rules("alerts.yaml"))?)?;
+    let alerts = document["groups"][0]["rules"].as_array();
+    for alert in alerts.context("no rules")? {
+        let description = alert["annotations"]["description"].to_string();
+        ensure!(description.contains("`ovn-ic-db "), "{alert}");
+    }
+    Ok(())
+}
+
+/// The other tests run Prometheus with this file, but with targets of their own.
+#[test]
+fn example_configuration_has_the_setting_that_opens_each_target() -> Result<()> {
+    let file = rules("prometheus.yaml");
+    promtool(&["check", "config", &file.to_string_lossy()], "")?;
+    let text = fs::read_to_string(file)?;
+    let config: Value = serde_saphyr::from_str(&text)?;
+    let targets = config["scrape_configs"][0]["static_configs"][0]["targets"].clone();
+    for target in serde_json::from_value::<[SocketAddr; 3]>(targets)? {
+        let setting = format!("OVN_IC_DB_HTTP={target}\n");
+        ensure!(text.contains(&setting), "{setting}");
+    }
+    Ok(())
+}
+
 /// A metric's name and the values of its labels, from `name{label="value",...}` in an expression.
 type Selector = (String, BTreeMap<String, Vec<String>>);
 
@@ -236,6 +262,9 @@ fn alert_rules_and_dashboard_use_existing_metrics() -> Result<()> {
                 .filter(|selector| !is_served(&page, selector));
             missing.extend(unknown);
         }
+        // One case shows that a rule covers kinds that do not exist yet.
+        let later = ["of_a_later_version".to_owned()];
+        missing.retain(|(_, labels)| labels.get("kind").is_none_or(|kinds| *kinds != later));
         ensure!(missing.is_empty(), "not served: {missing:#?}\n{page}");
         Ok(())
     })
@@ -244,7 +273,7 @@ fn alert_rules_and_dashboard_use_existing_metrics() -> Result<()> {
 #[test]
 fn standalone_server_reports_metrics() -> Result<()> {
     let server = StandaloneServer::start()?;
-    let prometheus = Prometheus::start(&[server.http], &rules("alerts.yaml"))?;
+    let prometheus = Prometheus::start(&[server.http], &rules("prometheus.yaml"))?;
     let mut client = server.client()?;
     for number in 0..25 {
         transact(&mut client, &[insert(&format!("s{number}"))])?;
@@ -274,7 +303,7 @@ fn standalone_server_reports_metrics() -> Result<()> {
     let expect = |metric: &str, labels: &str, value: f64| {
         prometheus.wait_for(&format!("{metric}{{{nb}{labels}}}"), value)
     };
-    prometheus.wait_for("up", 1.0)?;
+    prometheus.wait_for("up{job=\"ovn-ic-db\"}", 1.0)?;
     expect("ovn_ic_db_ready", "", 1.0)?;
     for (outcome, count) in [
         ("committed", 25.0),
@@ -370,7 +399,7 @@ fn cluster_metrics_follow_node_failures() -> Result<()> {
     let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
     run(&options, |cluster| {
         let targets = [0, 1, 2].map(|node| cluster.http(node));
-        let prometheus = Prometheus::start(&targets, &rules("alerts.yaml"))?;
+        let prometheus = Prometheus::start(&targets, &rules("prometheus.yaml"))?;
         let leader = cluster.wait_for_leader(Side::Northbound, |_| true)?;
         let follower = (leader + 1) % 3;
         let (leads, follows) = (instance(cluster, leader), instance(cluster, follower));
