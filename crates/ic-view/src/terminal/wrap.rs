@@ -29,7 +29,7 @@ pub fn write_item(out: &mut String, label: &str, text: &str) {
     write_styled_item(out, (label, PLAIN), (text, PLAIN));
 }
 
-/// Appends a text after a label like [`write_item`], each in its style.
+/// Appends a text after a label like `write_item`, each in its style.
 pub fn write_styled_item(
     out: &mut String,
     (label, label_style): (&str, Style),
