@@ -52,12 +52,9 @@ impl ConflictContext {
         &self,
         node: Host,
     ) -> impl Future<Output = Option<MembershipReply>> + Send + 'static {
-        // If the rows of this node ask for TLS, the others probably log each connection without it.
-        let remotes = match keys::of_port(self.client_port) {
-            Some(_) => [Some(true), Some(false)],
-            None => [Some(false), self.tls.then_some(true)],
-        };
-        let remotes = remotes.into_iter().flatten();
+        // If this node has keys, the others probably log or refuse each connection without TLS, and operators would look
+        // for a client that lacks a certificate.
+        let remotes = self.has_keys().then_some(true).into_iter().chain([false]);
         let remotes: Vec<Address> = remotes.map(|tls| self.server(&node, tls)).collect();
         let (database, host) = (self.database.database(), Arc::clone(&self.host));
         async move {
