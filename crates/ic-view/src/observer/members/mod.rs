@@ -239,9 +239,12 @@ impl Members {
             if leader == host {
                 return Some(0);
             }
+            // A new leader and a new member begin with 0. A log can begin at any index, so the difference counts nothing.
+            let is_known = |index: &u64| *index > 0;
             let matched = raft_member(raft, host).and_then(|member| member.matched);
             let own = || Some(raft_of(self.fresh(now, host)?, name)?.last_index);
-            Some(raft.last_index.saturating_sub(matched.or_else(own)?))
+            let index = matched.filter(is_known).or_else(own).filter(is_known)?;
+            Some(raft.last_index.saturating_sub(index))
         });
         lags.max()
     }
