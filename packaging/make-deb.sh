@@ -25,6 +25,7 @@ root=$work/root
 install -d "$root/usr/bin"
 objcopy --strip-debug "$program" "$root/usr/bin/ovn-ic-db"
 chmod 755 "$root/usr/bin/ovn-ic-db"
+install -D -m 755 -t "$root/usr/sbin" "$here/ovn-ic-db-node"
 install -D -m 644 -t "$root/usr/lib/systemd/system" "$here"/*.service "$here"/*.timer
 install -D -m 644 "$here/sysusers.conf" "$root/usr/lib/sysusers.d/ovn-ic-db.conf"
 install -D -m 644 "$here/default" "$root/etc/default/ovn-ic-db"

@@ -80,6 +80,7 @@ fn fingerprint(dir: &Path, program: &Path, base: &str) -> Result<String> {
     let names = [
         "../Dockerfile",
         "../packaging/make-notices.sh",
+        "../packaging/ovn-ic-db-node",
         "collect.sh",
         "start-ic-db.sh",
         "ovn-ic-healthcheck.sh",

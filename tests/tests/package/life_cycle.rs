@@ -87,6 +87,34 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     Ok(())
 }
 
+/// Types the commands of `ovn-ic-db-node` that differ from those with Docker.
+fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.copy_package("0.0.2")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    host.run("ovn-ic-db-node start | grep '^healthy'")?;
+    create_switch(host)?;
+    host.run("ovn-ic-db-node set TS_NUM=many && ! ovn-ic-db-node start")?;
+    host.run("ovn-ic-db-node set TS_NUM=1 && ovn-ic-db-node start /opt/0.0.1.deb")?;
+    host.run("dpkg-query --show ovn-ic-db-server | grep 0.0.1")?;
+    host.run(r#"[ "$(ovn-ic-db-node set)" = TS_NUM=1 ]"#)?;
+    check_served(host)?;
+
+    host.run("ovn-ic-db backup /var/backups/ovn-ic-db/manual && ovn-ic-db-node set-aside")?;
+    host.run("! systemctl is-enabled ovn-ic-db && ! ls /etc/ovn/*.db && ls /etc/ovn/aside-*/*.db")?;
+    // The second node of a list waits for the first one, and that must not hold up the command.
+    host.run("ovn-ic-db-node set NODE_IPS=127.0.0.2,127.0.0.1,127.0.0.3 LOCAL_IP=127.0.0.1")?;
+    host.run("timeout 60 ovn-ic-db-node start --no-wait && ! ovn-ic-db health")?;
+    host.run("ovn-ic-db-node set-aside && cp /var/backups/ovn-ic-db/manual/*.db /etc/ovn")?;
+    host.run("ovn-ic-db-node set NODE_IPS=127.0.0.1,127.0.0.2,127.0.0.3 && ovn-ic-db-node start")?;
+    check_served(host)
+}
+
+#[test]
+fn manual_works_with_the_package() -> Result<()> {
+    DebianHost::test("bookworm", steps_of_the_manual)
+}
+
 #[test]
 fn debian_12_installs_upgrades_and_removes() -> Result<()> {
     DebianHost::test("bookworm", life_of_the_package)
