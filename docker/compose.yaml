@@ -3,7 +3,7 @@
 #   docker-compose -f docker/compose.yaml --profile one up -d     the host's network and folders
 #   docker-compose -f docker/compose.yaml --profile three up -d   a cluster on this host, to try it out
 #
-# Nothing here needs a privilege. Add variables of docs/user/configuration.md below. From the shell come TS_NUM and
+# Nothing here needs a privilege. Add variables of docs/user/reference/settings.md below. From the shell come TS_NUM and
 #   IMAGE    the image [ovn-ic-db:latest]
 #   FOLDERS  what the host's folders begin with, for `one` [none: /etc/ovn, /var/run/ovn, /var/log/ovn]
 #   SUBNET   the first three bytes of the addresses of `three` [172.30.65]

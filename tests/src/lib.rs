@@ -11,7 +11,7 @@ pub mod differential;
 pub mod http;
 pub mod keys;
 pub mod kubernetes;
-pub mod operations;
+pub mod manual;
 pub mod ovn_ic;
 pub mod packets;
 pub mod process;

@@ -1,7 +1,7 @@
 //! Decides which node of a new cluster creates it, and which nodes join.
 //!
 //! [`Bootstrap`] decides this for one node and one database. It is a pure state machine: events and the time go in,
-//! decisions and reports to the other nodes come out. `docs/user/cluster.md` describes its rule. [`Discovery`] runs
+//! decisions and reports to the other nodes come out. `docs/dev/clusters.md` describes its rule. [`Discovery`] runs
 //! it on real connections: it connects to all other nodes as a server that wants to join.
 //!
 //! [`Decision::CreateCluster`] is final. [`Decision::Join`] can change until a leader adds the node: if the members of

@@ -1,5 +1,5 @@
-# A model of Kube-OVN's ovn-ic-controller, and of the `kubectl` commands that remedies print. It follows the behaviour of
-# the release lines `master` (v1.15.24 and later) and `1.14`, as far as remedies depend on it, for IPv4.
+# A model of Kube-OVN's ovn-ic-controller, and of the `kubectl` commands in remedies and in the manual. It follows the
+# behaviour of the release lines `master` (v1.15.24 and later) and `1.14`, as far as remedies depend on it, for IPv4.
 #
 # The file `configmap` of a zone's host stands for ovn-ic-config, and `private` lists the subnets that have
 # disableInterConnection. The zone's subnets are the networks of its router's ports to-POD.
@@ -65,6 +65,9 @@ kubectl() {
         configure "${comment%%:*}=$(xargs <<<"${comment#*:}")"
         await_round
         ;;
+    *" delete cm ovn-ic-config") : >configmap ;;
+    "apply -f "*) sed -En 's/^  ([a-z-]+): "(.*)"$/\1=\2/p' "$3" | sort >configmap~ && mv configmap~ configmap ;;
+    "exec test -- "*) on "pod$NUMBER" "${@:4}" ;;
     "get subnet") own_subnets ;;
     *) echo "the world has no kubectl $*" >&2 && false ;;
     esac

@@ -1,40 +1,68 @@
-//! Types the commands of the manual's procedures in a world: the hosts A to F are `db1` to `db6`.
+//! Types the commands of the manual in a world: the hosts A to F are `db1` to `db6`.
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, ensure};
 
-use super::{World, host_address};
-use crate::operations::{Step, missing};
+use super::{World, ZONES, assignments, eventually, host_address};
+use crate::manual::{Step, missing, steps};
 
 /// The virtual address of the manual, in a world.
 pub const VIRTUAL_ADDRESS: &str = "198.51.100.200";
 
-/// Returns a text of the manual with the addresses, paths and devices of a world.
+/// Returns a text of the manual with the addresses, routers and devices of a world.
 fn in_world(text: &str) -> String {
     let text = (text.replace("192.168.65.100", VIRTUAL_ADDRESS))
-        .replace("/etc/ovn/ovn-ic-db.env", "$HOME/variables")
-        .replace("/var/run/ovn", "$HOME")
+        .replace("ovn-cluster", "router")
         .replace("eth0", "mgmt");
-    (1..=6).fold(text, |text, node| {
-        let address = format!("192.168.65.{}", node + 2);
-        text.replace(&address, &host_address(100 + node))
+    let nodes = (1..=6).map(|node| (format!("192.168.65.{}", node + 2), 100 + node));
+    let zones = ZONES.map(|zone| (format!("192.168.{zone}.0/24"), zone));
+    nodes.chain(zones).fold(text, |text, (address, number)| {
+        text.replace(&address, &host_address(number))
     })
 }
 
 impl World {
+    /// Types all steps of the manual's section with this link.
+    ///
+    /// # Errors
+    /// As [`World::type_in`].
+    pub fn follow(&self, link: &str) -> Result<()> {
+        let typed = steps(link)?.iter().try_for_each(|step| self.type_in(step));
+        typed.with_context(|| link.to_owned())
+    }
+
     /// Types a step of the manual.
     ///
     /// # Errors
     /// If its exit status or its output is not that of the manual.
     pub fn type_in(&self, step: &Step) -> Result<()> {
-        let Some(node) = "ABCDEF".find(step.machine) else {
-            bail!("the world has no host {}", step.machine);
+        let host = match "ABCDEF".find(&step.host) {
+            Some(node) => format!("db{}", node + 1),
+            None => step.host.clone(),
         };
-        let (host, command) = (format!("db{}", node + 1), in_world(&step.command));
-        let output = self.output(&host, &format!("{}\n{command}", include_str!("pages.sh")))?;
-        let printed: Vec<String> = step.printed.iter().map(|line| in_world(line)).collect();
-        if output.status != Some(step.status) || missing(&printed, &output.stdout).is_some() {
-            bail!("{host}$ {command}\n{output}\nThe manual has: {printed:?}");
+        let command = in_world(&step.command);
+        let typed = assignments(&[("TYPED", command.clone())]);
+        let line = format!("{}{typed}{command}", include_str!("pages.sh"));
+        let printed = Vec::from_iter(step.printed.iter().map(|line| in_world(line)));
+        let attempt = || {
+            let output = self.output(&host, &line)?;
+            ensure!(
+                output.status == Some(step.status) && missing(&printed, &output.stdout).is_none(),
+                "{host}$ {command}\n{output}\nThe manual has: {printed:?}"
+            );
+            Ok(())
+        };
+        match step.is_check() {
+            true => eventually(attempt),
+            false => attempt(),
         }
-        Ok(())
+    }
+
+    /// Saves a text of the manual as a file at a host.
+    ///
+    /// # Errors
+    /// If there is no such host.
+    pub fn save(&self, host: &str, file: &str, text: &str) -> Result<()> {
+        let line = format!("cat >{file} <<'END'\n{}END", in_world(text));
+        self.run(host, &line).map(drop)
     }
 }

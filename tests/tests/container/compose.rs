@@ -16,7 +16,7 @@ const HEALTH: [&str; 2] = ["ovn-ic-db", "health"];
 /// Checks the configuration that compose prints: every variable is documented, and no service has privileges.
 fn check_config(composed: &Composed) -> Result<()> {
     let config: Value = serde_saphyr::from_str(&composed.run(&["config"])?)?;
-    let known = include_str!("../../../docs/user/configuration.md");
+    let known = include_str!("../../../docs/user/reference/settings.md");
     let services = config["services"].as_object().context("services")?;
     for (name, service) in services {
         let variables = service["environment"].as_object().context("environment")?;

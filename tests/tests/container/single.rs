@@ -149,18 +149,32 @@ fn guide_command_works_with_docker() -> Result<()> {
 }
 
 #[test]
-fn guide_command_works_with_containerd() -> Result<()> {
+fn commands_of_the_guide_and_the_tutorial_work_with_containerd() -> Result<()> {
     let sandbox = Sandbox::new()?;
     let containerd = Containerd::with_image(&sandbox)?;
-    let place = sandbox.place(0)?;
+    let script = ["bash", "start-ic-db.sh"];
+    serve_with_containerd(&sandbox, &containerd, "guide", &["--privileged"], &script)?;
+    serve_with_containerd(&sandbox, &containerd, "tutorial", &[], &[])
+}
+
+fn serve_with_containerd(
+    sandbox: &Sandbox,
+    containerd: &Containerd,
+    name: &str,
+    options: &[&str],
+    command: &[&str],
+) -> Result<()> {
+    let place = sandbox.place_named(name)?;
     let binds = place.binds();
-    let log = sandbox.folder().join("console");
+    let log = place.path().join("console");
     let log_uri = format!("file://{}", log.display());
-    let name = sandbox.name("ovn-ic-db");
-    let mut line = vec!["run", "--detach", "--net-host", "--privileged"];
+    let name = sandbox.name(name);
+    let mut line = vec!["run", "--detach", "--net-host"];
+    line.extend(options);
     line.extend(["--log-uri", &log_uri]);
     line.extend(binds.iter().map(String::as_str));
-    line.extend([containerd.image(), &name, "bash", "start-ic-db.sh"]);
+    line.extend([containerd.image(), &name]);
+    line.extend(command);
     containerd.ctr(&line)?;
     let exec = |line: &[&str]| {
         let fixed = ["tasks", "exec", "--exec-id", "e", &name];

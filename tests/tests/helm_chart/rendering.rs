@@ -18,7 +18,7 @@ const MANIFEST: &str = concat!(
 const MANIFEST_HEAD: &str = "\
 # Three nodes of ovn-ic-db on the hosts' network, in place of Kube-OVN's ovn-ic-server.
 # Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
-# kube-ovn/role=master, and let them have the image. docs/user/container.md says more.
+# kube-ovn/role=master, and let them have the image. docs/user/reference/packaging.md says more.
 #
 # Generated from packaging/chart: REWRITE=1 cargo test -p ovn-ic-db-tests --test helm_chart manifest
 ";

@@ -3,12 +3,12 @@
 use anyhow::{Context, Result};
 use ovn_ic_db_tests::container::docker::TIMEOUT;
 use ovn_ic_db_tests::container::writers::{Writers, wait_for_names};
-use ovn_ic_db_tests::operations::Site;
+use ovn_ic_db_tests::manual::Site;
 use ovn_ic_db_tests::process::wait_for;
 use ovn_ic_db_tests::world::interconnect::Side;
 use ovn_ic_db_tests::world::zone::Zone;
 
-use crate::sections::*;
+use crate::three_nodes;
 
 fn add_switch(site: &Site, machine: char, name: &str) -> Result<()> {
     let line = ["ovn-ic-nbctl", "--no-leader-only", "--timeout=20", "ts-add"];
@@ -47,19 +47,17 @@ fn check(site: &Site, machines: &str, switches: &[&str]) -> Result<()> {
 
 #[test]
 fn one_node_is_replaced_under_writers() -> Result<()> {
-    let site = Site::new()?;
-    site.follow(PREPARE)?;
-    site.follow(INSTALL_THREE)?;
+    let site = three_nodes()?;
     let writers = Writers::start(&site.places("ABC"), &site.remotes("ABCD", Side::Northbound))?;
     writers.wait_until_all_write()?;
     site.lose('C')?;
     writers.wait_until_all_write()?;
-    site.follow(LOST_DISK)?;
+    site.follow("nodes.md#replace-a-node-at-the-same-address")?;
     wait_for_members(&site, "ABC")?;
     writers.wait_until_all_write()?;
     site.lose('C')?;
-    site.follow(OTHER_ADDRESS)?;
-    site.follow(END_WARNING)?;
+    site.follow("nodes.md#replace-a-node-at-another-address")?;
+    site.follow("nodes.md#end-the-warning")?;
     wait_for_members(&site, "ABD")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&site.places("ABD"))?;
@@ -69,9 +67,7 @@ fn one_node_is_replaced_under_writers() -> Result<()> {
 
 #[test]
 fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
-    let site = Site::new()?;
-    site.follow(PREPARE)?;
-    site.follow(INSTALL_THREE)?;
+    let site = three_nodes()?;
     let folder = tempfile::tempdir()?;
     let remotes = |side| site.remotes("ABC", side);
     let mut zone = Zone::start(1, folder.path(), &remotes)?;
@@ -88,23 +84,24 @@ fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
         let health = survivor.exec(&["ovn-ic-db", "health"]);
         Ok(health.is_err().then_some(()))
     })?;
-    site.follow(MAJORITY_LOST)?;
+    site.follow("lost-majority.md#one-node-is-left")?;
     wait_for_members(&site, "ABC")?;
     check(&site, "ABC", &["one", "ts", "two"])?;
     add_switch(&site, 'C', "three")?;
     zone.wait_switch("three", true)?;
 
-    site.follow(BACKUP)?;
+    site.follow("backup.md#back-up-now")?;
     add_switch(&site, 'C', "later")?;
     zone.wait_switch("later", true)?;
     for machine in "ABC".chars() {
         site.lose(machine)?;
     }
-    site.follow(ALL_LOST)?;
+    site.follow("lost-majority.md#all-nodes-are-lost")?;
     wait_for_members(&site, "ABC")?;
     // The zone has seen a later state of a cluster that is no more, and follows this one.
     zone.wait_switch("later", false)?;
     add_switch(&site, 'B', "four")?;
     zone.wait_switch("four", true)?;
+    site.follow("lost-majority.md#check")?;
     check(&site, "ABC", &["four", "one", "three", "ts", "two"])
 }

@@ -4,10 +4,10 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use ovn_ic_db_tests::container::writers::{Writers, wait_for_names};
-use ovn_ic_db_tests::operations::{Old, Site};
+use ovn_ic_db_tests::manual::{Old, Site};
 use ovn_ic_db_tests::world::interconnect::Side;
 
-use crate::sections::*;
+use crate::prepared_hosts;
 
 /// Makes a switch and a zone at one of the machines.
 fn write(site: &Site, machine: char, name: &str) -> Result<()> {
@@ -38,28 +38,24 @@ fn check(site: &Site, machines: &str, expected: &[&str]) -> Result<()> {
 
 #[test]
 fn one_node_there_and_back() -> Result<()> {
-    let mut site = Site::new()?;
-    site.follow(PREPARE)?;
+    let mut site = prepared_hosts()?;
     site.start_old(Old::Alone)?;
     write(&site, 'A', "before")?;
-    site.follow_on("A", MOVE_PREPARE)?;
-    site.follow_on("A", MOVE_EACH)?;
+    site.follow_on("A", "upgrade.md#replace-the-old-container")?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
-    site.follow_on("A", MOVE_BACK)?;
+    site.follow_on("A", "upgrade.md#go-back-to-the-old-container")?;
     check(&site, "A", &["before", "meanwhile"])?;
-    site.follow_on("A", MOVE_BACK_TO_COPY)?;
+    site.follow_on("A", "upgrade.md#go-back-to-the-copy")?;
     check(&site, "A", &["before"])
 }
 
 #[test]
 fn three_nodes_at_once_there_and_back() -> Result<()> {
-    let mut site = Site::new()?;
-    site.follow(PREPARE)?;
+    let mut site = prepared_hosts()?;
     site.start_old(Old::ClusterWithTls)?;
     write(&site, 'B', "before")?;
-    site.follow(MOVE_PREPARE)?;
-    site.follow(MOVE_ALL)?;
+    site.follow("upgrade.md#all-nodes-at-once")?;
     check(&site, "ABC", &["before"])?;
     for machine in "ABC".chars() {
         let settings = fs::read_to_string(site.place(machine).path().join("etc/ovn-ic-db.env"))?;
@@ -80,24 +76,22 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
         ensure!(said.contains("leader ssl:"), "{said}");
     }
     write(&site, 'C', "meanwhile")?;
-    site.follow(MOVE_BACK)?;
+    site.follow("upgrade.md#go-back-to-the-old-container")?;
     check(&site, "ABC", &["before", "meanwhile"])?;
-    site.follow(MOVE_BACK_TO_COPY)?;
+    site.follow("upgrade.md#go-back-to-the-copy")?;
     check(&site, "ABC", &["before"])
 }
 
 #[test]
 fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
-    let mut site = Site::new()?;
-    site.follow(PREPARE)?;
+    let mut site = prepared_hosts()?;
     site.start_old(Old::Cluster)?;
     let places = site.places("ABC");
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
     writers.wait_until_all_write()?;
-    site.follow(MOVE_PREPARE)?;
-    site.follow(MOVE_EACH)?;
+    site.follow("upgrade.md#replace-the-old-container")?;
     writers.wait_until_all_write()?;
-    site.follow(MOVE_BACK)?;
+    site.follow("upgrade.md#go-back-to-the-old-container")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");

@@ -1,39 +1,21 @@
 //! The manual's procedures that change hosts, typed as printed while zones ping each other and exchange subnets.
 
 use anyhow::{Context, Result};
-use ovn_ic_db_tests::operations::{Step, read_page};
+use ovn_ic_db_tests::manual::steps;
 use ovn_ic_db_tests::packets::{Options, VIRTUAL_ADDRESS, World, ZONES, eventually};
 
 use crate::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
 
-const REPLACE: &str = "replace-a-node.md";
-const MOVE: &str = "move-to-new-hosts.md";
-const GROW: &str = "one-node-to-three.md";
-
-fn steps(page: &str, heading: &str) -> Result<Vec<Step>> {
-    let section = read_page(page)?
-        .into_iter()
-        .find(|it| it.heading == heading);
-    Ok(section
-        .with_context(|| format!("{page} has no section {heading:?}"))?
-        .steps)
-}
-
 /// Types a section, and checks the zones after each command that does more than edit settings.
-fn follow(world: &World, traffic: &mut Traffic<'_>, page: &str, heading: &str) -> Result<()> {
-    for step in steps(page, heading)? {
+fn follow(world: &World, traffic: &mut Traffic<'_>, link: &str) -> Result<()> {
+    for step in steps(link)? {
         world.type_in(&step)?;
-        if !step.command.contains("ovn-ic-db.env") && !step.command.starts_with("copy-") {
-            traffic.check(&format!("{}# {}", step.machine, step.command))?;
+        let edits = ["ovn-ic-db-node set ", "ovn-ic-db-node copy-to "];
+        if !edits.iter().any(|edit| step.command.starts_with(edit)) {
+            traffic.check(&format!("{}# {}", step.host, step.command))?;
         }
     }
     Ok(())
-}
-
-/// Types a section without a look at the zones in between.
-fn type_all(world: &World, page: &str, heading: &str) -> Result<()> {
-    let steps = steps(page, heading)?;
-    steps.iter().try_for_each(|step| world.type_in(step))
 }
 
 /// Starts a world with `nodes` nodes, and empty hosts up to the number `hosts`.
@@ -61,21 +43,20 @@ fn replace_dead_node(guard: Guard) -> Result<()> {
         make_leader(world, 3)?;
         world.run("db3", lose_disk)?;
         traffic.check("the leader's death")?;
-        follow(world, traffic, REPLACE, "With the same address")?;
+        follow(
+            world,
+            traffic,
+            "nodes.md#replace-a-node-at-the-same-address",
+        )?;
 
         world.run("db3", lose_disk)?;
-        follow(world, traffic, REPLACE, "With another address")?;
+        follow(world, traffic, "nodes.md#replace-a-node-at-another-address")?;
         // No zone has its address.
         make_leader(world, 4)?;
         traffic.check("the new node has become the leader")?;
         let list = nodes(&[1, 2, 4]).join(",");
         wait_for_doctor(world, "db1", &format!("grep NODE_IPS={list}"))?;
-        follow(
-            world,
-            traffic,
-            REPLACE,
-            "With another address / End the warning",
-        )?;
+        follow(world, traffic, "nodes.md#end-the-warning")?;
         wait_for_doctor(world, "db1", "not grep NODE_IPS")
     })
 }
@@ -92,12 +73,12 @@ fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
             }
         }
         let traffic = &mut Traffic::start(world, guard)?;
-        follow(world, traffic, MOVE, "Add the new nodes")?;
+        follow(world, traffic, "nodes.md#move-to-three-new-hosts")?;
         if has_virtual_address {
             // The address moves from one follower to another. An update in between would make the zones notice it.
             make_leader(world, 2)?;
             traffic.check("a transfer of the leadership")?;
-            type_all(world, MOVE, "Move the zones / With a virtual address")?;
+            world.follow("nodes.md#move-the-zones")?;
             traffic.check("the move of the virtual address")?;
         } else {
             for zone in ZONES {
@@ -105,7 +86,7 @@ fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
                 traffic.check(&format!("az{zone} has got the new addresses"))?;
             }
         }
-        follow(world, traffic, MOVE, "Remove the old nodes")?;
+        follow(world, traffic, "nodes.md#remove-the-old-nodes")?;
         wait_for_doctor(world, "db4", "not grep NODE_IPS")
     })
 }
@@ -113,9 +94,9 @@ fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
 fn grow_from_one_node(guard: Guard) -> Result<()> {
     start(1, 3)?.with_logs(|world| {
         let traffic = &mut Traffic::start(world, guard)?;
-        type_all(world, GROW, "Make the node a cluster")?;
+        world.follow("nodes.md#grow-from-one-node-to-three")?;
         println!("{:?} after the one restart", traffic.learn_subnet()?);
-        follow(world, traffic, GROW, "Start the other nodes")?;
+        follow(world, traffic, "nodes.md#start-the-other-two")?;
         make_leader(world, 2)?;
         traffic.check("a new node has become the leader")?;
         for zone in ZONES {
@@ -145,9 +126,9 @@ fn one_node_becomes_three_under_the_guard() -> Result<()> {
 #[test]
 #[ignore = "takes minutes: make soak"]
 fn hosts_change_without_the_guard() -> Result<()> {
-    replace_dead_node(Guard::Off).context(REPLACE)?;
-    move_to_new_hosts(Guard::Off, true).context(MOVE)?;
-    grow_from_one_node(Guard::Off).context(GROW)
+    replace_dead_node(Guard::Off).context("replace")?;
+    move_to_new_hosts(Guard::Off, true).context("move")?;
+    grow_from_one_node(Guard::Off).context("grow")
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod guard_year;
 mod hand_over;
 mod hosts;
 mod judge;
+mod manual;
 mod stories;
 mod traffic;
 mod zones;

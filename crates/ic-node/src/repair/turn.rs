@@ -77,7 +77,7 @@ pub fn decide(own: &Host, last: (Term, Index), others: &[(Host, NodeFile)]) -> T
 
 impl fmt::Display for Turn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LAST_RESORT: &str = "see \"A majority is lost\" in docs/user/operations.md";
+        const LAST_RESORT: &str = "see docs/user/lost-majority.md";
         match self {
             Turn::Continue => out.write_str("continuing with the readable part"),
             Turn::WaitForNodes(nodes) => write!(

@@ -7,7 +7,7 @@ pub struct Variable {
     pub name: &'static str,
     /// The flag with the same meaning, or `None` if there is none.
     pub flag: Option<&'static str>,
-    /// The default as in docs/user/configuration.md.
+    /// The default as in docs/user/reference/settings.md.
     pub default: &'static str,
 }
 
@@ -23,7 +23,7 @@ const fn variable(
     }
 }
 
-/// All environment variables that `run` reads. A test compares them with the table in docs/user/configuration.md.
+/// All environment variables that `run` reads. A test compares them with the table in docs/user/reference/settings.md.
 ///
 /// A variable that starts with `OVN_IC_DB_` and is not listed here is probably misspelled, and causes a warning.
 pub const VARIABLES: &[Variable] = &[
@@ -98,13 +98,13 @@ mod tests {
 
     #[test]
     fn documentation_lists_every_variable_with_default() {
-        let document = include_str!("../../../../docs/user/configuration.md");
+        let document = include_str!("../../../../docs/user/reference/settings.md");
         for variable in VARIABLES {
             let name = format!("`{}`", variable.name);
             let row = document
                 .lines()
                 .find(|line| line.starts_with('|') && line.contains(&name))
-                .unwrap_or_else(|| panic!("{name} is missing in docs/user/configuration.md"));
+                .unwrap_or_else(|| panic!("{name} is missing in docs/user/reference/settings.md"));
             assert!(row.contains(variable.default), "{row}");
             assert!(variable.flag.is_none_or(|flag| row.contains(flag)), "{row}");
         }

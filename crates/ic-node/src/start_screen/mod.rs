@@ -169,7 +169,7 @@ mod tests {
 
     #[test]
     fn manual_shows_the_screen() {
-        let manual = include_str!("../../../../docs/user/install.md");
+        let manual = include_str!("../../../../docs/user/reference/log.md");
         let screen = standalone().to_string();
         assert!(manual.contains(&screen), "{screen}");
     }

@@ -1,4 +1,4 @@
-//! The JSON-RPC methods for clients, on both client ports. `docs/user/status-json.md` describes them.
+//! The JSON-RPC methods for clients, on both client ports. `docs/dev/methods.md` describes them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -36,7 +36,7 @@ pub use zones::{PingFlags, ZoneFlags};
 /// An example in the help text of `run`.
 const RUN_EXAMPLE: &str = "\
 Example of a cluster: start the program on each of its three nodes, with the node's own address as LOCAL_IP. The first \
-node of NODE_IPS that starts creates the cluster, and the others join it.
+node of NODE_IPS creates the cluster, and the others join it.
 
   export NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5   # on each node
   LOCAL_IP=192.168.65.3 ovn-ic-db run
@@ -190,7 +190,7 @@ pub struct HealthFlags {
 pub enum OutputFormat {
     /// Tables, for people
     Text,
-    /// JSON, for programs: see docs/user/status-json.md
+    /// JSON, for programs: see docs/user/reference/json.md
     Json,
 }
 

@@ -92,7 +92,7 @@ fn request_repair(path: &Path) -> anyhow::Result<String> {
         "repair requested; the log is readable up to index {}{dropped}\n  \
          Run this command on each node with a damaged file, and start all nodes. The servers then continue with the \
          newest data that any of them can read. Each saves its damaged file as FILE.damaged-DATE.\n  \
-         If a node is lost permanently, see \"A majority is lost\" in docs/user/operations.md.",
+         If a node is lost permanently, see docs/user/lost-majority.md.",
         log.entries.last().index
     ))
 }

@@ -19,7 +19,7 @@ fn result(trusted: &[&Issued], sent: &[&Issued]) -> Result<(), String> {
     result.map_err(|rejection| rejection.to_string())
 }
 
-/// Returns the result of a chain about which OpenSSL disagrees, as `docs/user/differences.md` says.
+/// Returns the result of a chain about which OpenSSL disagrees, as `docs/dev/certificates.md` says.
 fn differing_result(trusted: &[&Issued], sent: &[&Issued]) -> Result<(), String> {
     let (trusted, others, own) = (bundle(trusted), bundle(&sent[1..]), &sent[0].pem);
     let (openssl_accepts, said) = ask_openssl(&trusted, &others, own, Purpose::Client);

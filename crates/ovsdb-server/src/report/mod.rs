@@ -1,5 +1,5 @@
 //! Reports on a database for people and tools: the method [`METHOD`] on client ports, which `ovsdb-server` does
-//! not have. `docs/user/status-json.md` describes it.
+//! not have. `docs/dev/methods.md` describes it.
 //!
 //! Times are in milliseconds before the request, sizes in bytes.
 

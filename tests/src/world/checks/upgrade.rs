@@ -64,7 +64,7 @@ fn newer_nbctl(world: &World<'_>) -> Result<Ctl> {
     )
 }
 
-/// Checks the remedy in docs/user/install.md: OVN 25.03.0 ignores routes without `lr-id`, which 23.03 does not write.
+/// Checks the remedy in docs/user/reference/schemas.md: OVN 25.03.0 ignores routes without `lr-id`, which 23.03 does not write.
 fn learn_from_older_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     let subnet = "192.168.1.1/24";
     let routes = world

@@ -1,6 +1,6 @@
 //! The list of all metrics, with names, types, labels and help texts.
 //!
-//! `docs/user/metrics.md` has the same list; a test compares them.
+//! `docs/user/reference/metrics.md` has the same list; a test compares them.
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ macro_rules! catalogue {
                 help: $help,
             };
         )*
-        /// All metrics, in the order of `docs/user/metrics.md`.
+        /// All metrics, in the order of `docs/user/reference/metrics.md`.
         #[cfg(test)]
         pub const ALL: &[&Metric] = &[$(&$id),*];
     };
@@ -199,7 +199,7 @@ mod tests {
 
     #[test]
     fn documentation_lists_all_metrics() {
-        let document = include_str!("../../../../../docs/user/metrics.md");
+        let document = include_str!("../../../../../docs/user/reference/metrics.md");
         let rows: Vec<&str> = document
             .lines()
             .filter(|line| line.starts_with("| `ovn_ic_db_") || line.starts_with("| `process_"))

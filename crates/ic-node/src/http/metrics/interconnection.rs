@@ -228,7 +228,7 @@ zones{connection=\"unknown\"} 1
 
     #[test]
     fn documentation_explains_all_findings() {
-        let document = include_str!("../../../../../docs/user/status.md");
+        let document = include_str!("../../../../../docs/user/reference/findings.md");
         for kind in FindingKind::ALL {
             let name = format!("`{}`", kind.name());
             assert!(document.contains(&name), "{name}");

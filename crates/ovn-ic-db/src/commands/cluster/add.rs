@@ -28,7 +28,7 @@ async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value
         true => anyhow!(
             "this node is standalone, not in a cluster. Restart it with NODE_IPS (its own address first, then \
              {host} and the other new nodes) and LOCAL_IP: it keeps its data, and those nodes join without this \
-             command. See docs/user/one-node-to-three.md"
+             command. See docs/user/nodes.md"
         ),
         false => error,
     })?;
