@@ -1,6 +1,6 @@
 //! `ovn-ic-db pki`: creates a CA with keys and certificates, adds further ones, and renews them.
 
-mod authority;
+mod ca;
 mod files;
 mod renewal;
 
@@ -14,7 +14,7 @@ use ovsdb_util::text::shell_word;
 use time::{Duration, OffsetDateTime};
 
 use crate::command_line::PkiFlags;
-use authority::Authority;
+use ca::Ca;
 use files::{Content, NewFiles};
 
 /// The common name in the servers' certificate, which is the file `cert`.
@@ -40,29 +40,29 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
     let renews = flags.renew || flags.renew_ca;
     // Without a name, there is nothing to add, and the error names the file that exists.
     let is_new = !renews && (flags.name.is_empty() || !directory.join("cacert").exists());
-    let authority = match is_new {
-        true => Authority::new(expiry).context("cannot create the CA")?,
-        false if flags.renew_ca => read_authority(directory)?.renewed(expiry)?,
-        false => read_authority(directory)?,
+    let ca = match is_new {
+        true => Ca::new(expiry).context("cannot create the CA")?,
+        false if flags.renew_ca => read_ca(directory)?.renewed(expiry)?,
+        false => read_ca(directory)?,
     };
-    let (end, quoted) = (authority.expiry.date(), shell_word(directory));
+    let (end, quoted) = (ca.expiry.date(), shell_word(directory));
     let extend = format!("extend the CA with \"ovn-ic-db pki {quoted} --renew-ca\"");
     ensure!(
-        authority.expiry > now,
+        ca.expiry > now,
         "the CA expired on {end}; nothing was changed; {extend}"
     );
     let text = match renews {
-        true => renewal::renew(flags, &authority, expiry)?,
-        false => create(flags, &authority, expiry, is_new)?,
+        true => renewal::renew(flags, &ca, expiry)?,
+        false => create(flags, &ca, expiry, is_new)?,
     };
     program::print(&format!(
         "{text}\nThe certificates are valid until {}, the CA until {end}.\n\
          {}/cakey is the CA's private key. Keep it off the nodes and zones.\n\
          It is only needed to add a zone and to renew.\n",
-        expiry.min(authority.expiry).date(),
+        expiry.min(ca.expiry).date(),
         directory.display()
     ));
-    if authority.expiry < expiry.max(now + CA_WARNING_TIME) {
+    if ca.expiry < expiry.max(now + CA_WARNING_TIME) {
         let warning = format!(
             "warning: the CA expires on {end}, and no certificate is valid beyond that; {extend}, \
              and give the new files to all nodes and zones before that day"
@@ -73,7 +73,7 @@ fn run(flags: &PkiFlags) -> anyhow::Result<()> {
 }
 
 /// Reads the CA of a directory.
-fn read_authority(directory: &Path) -> anyhow::Result<Authority> {
+fn read_ca(directory: &Path) -> anyhow::Result<Ca> {
     let read = |name: &str, advice: &str| {
         let path = directory.join(name);
         std::fs::read(&path).map_err(|error| match error.kind() {
@@ -86,18 +86,18 @@ fn read_authority(directory: &Path) -> anyhow::Result<Authority> {
         "cakey",
         "copy the CA's private key back for this command; if it is lost, create a new CA in another directory",
     )?;
-    Authority::parse(&key, &certificates).with_context(|| directory.display().to_string())
+    Ca::parse(&key, &certificates).with_context(|| directory.display().to_string())
 }
 
 /// Creates the pairs of `--name`, and the other files too if the CA is new. Returns a text that describes them.
 fn create(
     flags: &PkiFlags,
-    authority: &Authority,
+    ca: &Ca,
     expiry: OffsetDateTime,
     is_new: bool,
 ) -> anyhow::Result<String> {
     let issue = |name: &str| {
-        let pair = authority.issue(name, expiry);
+        let pair = ca.issue(name, expiry);
         pair.with_context(|| format!("cannot create the certificate {name}"))
     };
     let directory = flags.directory.display();
@@ -105,8 +105,8 @@ fn create(
     let mut text = String::new();
     if is_new {
         let own = issue(SERVER_NAME)?;
-        files.add("cacert", Content::Certificate(authority.certificates_pem()));
-        files.add("cakey", Content::Key(authority.key_pem()));
+        files.add("cacert", Content::Certificate(ca.certificates_pem()));
+        files.add("cakey", Content::Key(ca.key_pem()));
         files.add("key", Content::ServerKey(own.key));
         files.add("cert", Content::Certificate(own.certificate));
         text += &format!("{directory}/key and {directory}/cert: for the nodes\n");

@@ -10,16 +10,12 @@ use anyhow::{Context, ensure};
 use time::OffsetDateTime;
 
 use super::SERVER_NAME;
-use super::authority::Authority;
+use super::ca::Ca;
 use super::files::replace_certificate;
 use crate::command_line::PkiFlags;
 
 /// Replaces the certificates that the flags select, once all new ones are made. Returns a text that names them.
-pub fn renew(
-    flags: &PkiFlags,
-    authority: &Authority,
-    expiry: OffsetDateTime,
-) -> anyhow::Result<String> {
+pub fn renew(flags: &PkiFlags, ca: &Ca, expiry: OffsetDateTime) -> anyhow::Result<String> {
     let directory = &flags.directory;
     let (paths, advice) = match flags.name.as_slice() {
         [] => (all_certificates(directory)?, "--name selects the others"),
@@ -30,11 +26,11 @@ pub fn renew(
     };
     let mut renewed = Vec::new();
     if flags.renew_ca {
-        renewed.push((directory.join("cacert"), authority.certificates_pem()));
+        renewed.push((directory.join("cacert"), ca.certificates_pem()));
     }
     for path in paths {
         let old = fs::read(&path).map_err(anyhow::Error::from);
-        let new = old.and_then(|old| authority.renew(&old, expiry));
+        let new = old.and_then(|old| ca.renew(&old, expiry));
         let new = new.map_err(|error| {
             let path = path.display();
             anyhow::anyhow!("{path}: cannot be renewed: {error:#}; nothing was changed; {advice}")

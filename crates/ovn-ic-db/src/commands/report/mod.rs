@@ -19,7 +19,7 @@ use facts::Facts;
 
 /// The first line of a report.
 const TITLE: &str = "Report of ovn-ic-db\n";
-/// What to know before a report is passed on.
+/// What to know before a report is shared.
 const NOTICE: &str =
     "The report contains addresses and names, but no key. Read it before sharing.\n";
 

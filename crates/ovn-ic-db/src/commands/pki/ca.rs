@@ -16,7 +16,7 @@ const CLOCK_TOLERANCE: Duration = Duration::hours(24);
 const EXTRA_CA_VALIDITY: Duration = Duration::days(3653);
 
 /// A self-signed CA, like that of `ovs-pki init`.
-pub struct Authority {
+pub struct Ca {
     key: KeyPair,
     /// Its certificate in DER format.
     certificate: Vec<u8>,
@@ -32,18 +32,18 @@ pub struct KeyPairPem {
     pub certificate: String,
 }
 
-impl Authority {
+impl Ca {
     /// Creates a CA that outlives certificates that are valid until `expiry`.
-    pub fn new(expiry: OffsetDateTime) -> anyhow::Result<Authority> {
+    pub fn new(expiry: OffsetDateTime) -> anyhow::Result<Ca> {
         // The default is ECDSA with P-256, which all supported versions of OpenSSL accept.
         let key = KeyPair::generate()?;
         let now = OffsetDateTime::now_utc().unix_timestamp();
         let subject = subject_with(&format!("ovn-ic-db CA {now}"));
-        Authority::self_signed(key, subject, expiry, Vec::new())
+        Ca::self_signed(key, subject, expiry, Vec::new())
     }
 
     /// Reads a CA from its key, and from certificates among which its own is.
-    pub fn parse(key: &[u8], certificates: &[u8]) -> anyhow::Result<Authority> {
+    pub fn parse(key: &[u8], certificates: &[u8]) -> anyhow::Result<Ca> {
         // The errors of the parsers may quote the text.
         let key = KeyPair::from_pem(&String::from_utf8_lossy(key));
         let key = key.map_err(|_| anyhow!("cakey is not an unencrypted key in PEM form"))?;
@@ -58,7 +58,7 @@ impl Authority {
         let (expiry, own) = (own.max_by_key(|(expiry, _)| *expiry))
             .context("cakey is not the key of a certificate in cacert")?;
         let others = all.iter().filter(|it| own_expiry(it).is_none());
-        Ok(Authority {
+        Ok(Ca {
             certificate: own.contents().to_vec(),
             others: others.cloned().collect(),
             expiry,
@@ -68,10 +68,10 @@ impl Authority {
 
     /// Returns the CA with a certificate that outlives certificates that are valid until `expiry`. Its name and key
     /// stay, so the old certificate and the new one verify the same peers.
-    pub fn renewed(self, expiry: OffsetDateTime) -> anyhow::Result<Authority> {
+    pub fn renewed(self, expiry: OffsetDateTime) -> anyhow::Result<Ca> {
         let subject = subject_of(&parse(&self.certificate)?)?;
         let expiry = expiry.max(self.expiry - EXTRA_CA_VALIDITY);
-        Authority::self_signed(self.key, subject, expiry, self.others)
+        Ca::self_signed(self.key, subject, expiry, self.others)
     }
 
     fn self_signed(
@@ -79,11 +79,11 @@ impl Authority {
         subject: DistinguishedName,
         expiry: OffsetDateTime,
         others: Vec<pem::Pem>,
-    ) -> anyhow::Result<Authority> {
+    ) -> anyhow::Result<Ca> {
         let mut params = params(subject, expiry + EXTRA_CA_VALIDITY);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        Ok(Authority {
+        Ok(Ca {
             certificate: params.self_signed(&key)?.der().to_vec(),
             expiry: params.not_after,
             key,
