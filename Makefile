@@ -48,9 +48,9 @@ check: lint
 	$(CARGO) $(if $(NEXTEST),nextest run,test) $(LOCKED) $(QUICK_TESTS)
 
 packages:
-	tests/install-packages.sh
-	tests/install-python.sh
-	tests/unpack-newer-ovsdb.sh
+	tests/kit/setup/install-packages.sh
+	tests/kit/setup/install-python.sh
+	tests/kit/setup/unpack-newer-ovsdb.sh
 
 # Finds dependencies that no source names. Version 0.10 needs a newer Rust.
 MACHETE_VERSION = 0.9.1
@@ -231,7 +231,7 @@ kubernetes-test: build
 PARTS ?= docker path git
 
 from-nothing-test:
-	tests/from-nothing.sh $(PARTS)
+	tests/soak/from-nothing.sh $(PARTS)
 
 # The tests of the Debian package that `make test` leaves out, with a package of EARLIER_RELEASE. Needs lintian.
 package-test: packages build

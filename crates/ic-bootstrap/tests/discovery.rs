@@ -11,13 +11,13 @@ use ic_bootstrap::{
     ClusterNodes, Decision, Discovery, DiscoveryConfig, DiscoveryStep, LocalFileState,
     MemberAddresses, WaitReason,
 };
-use ovn_ic_db_tests::process::require;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{Disk, Lock};
 use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::file::{ClusterFile, NewClusterSpec, NewLogFile, Position};
 use ovsdb_raft::wire::{Announcement, transport};
+use test_harness::programs::require;
 
 const DATABASE: &str = "D";
 const TIMEOUT: Duration = Duration::from_secs(30);

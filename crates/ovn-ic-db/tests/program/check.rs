@@ -10,7 +10,8 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use sha1::{Digest, Sha1};
 
-use crate::program::{OLD_SCHEMAS, Program, old_database, tool};
+use test_harness::node::{Node, OLD_SCHEMAS, old_database};
+use test_harness::programs::tool;
 
 /// Checks files. Returns the exit status and the output.
 fn check(files: &[&Path]) -> Result<(Option<i32>, String)> {
@@ -37,7 +38,7 @@ const TWO: &str = "00000000-0000-4000-8000-000000000002";
 
 #[test]
 fn valid_files_of_all_kinds_pass() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let (nb, sb) = (program.database("nb")?, program.database("sb")?);
@@ -161,7 +162,7 @@ fn first_error_of_standalone_file_has_its_location() -> Result<()> {
 /// The server may be writing the record.
 #[test]
 fn incomplete_record_is_a_warning_while_file_is_locked() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let file = program.database("nb")?;
     let torn = record("JSON", "{}");

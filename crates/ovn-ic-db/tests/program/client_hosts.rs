@@ -7,12 +7,12 @@ use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::cluster::network::Namespaces;
-use ovn_ic_db_tests::process::require;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
+use test_harness::cluster::network::Namespaces;
+use test_harness::programs::require;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Maximum time until the locks of a dead host are released.
 const LIMIT: Duration = Duration::from_secs(15);
@@ -46,7 +46,7 @@ impl Drop for Tool {
 fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<()> {
     let network = Namespaces::make(2)?;
     let (here, there) = (network.at_node(0), network.at_node(1));
-    let mut program = Program::new()?.within(&here);
+    let mut program = Node::new()?.within(&here);
     program.start()?;
     // The monitors below print nothing, and so cannot be seen to run, while the table is empty.
     program.ctl("nb", &["ts-add", "first"])?;

@@ -1,21 +1,18 @@
 //! Tests of what the server tells of its clients: the changes of tools, failed connections, and the owner of the lock.
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::ovn_ic::monitor;
-use ovn_ic_db_tests::world::Side;
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::ovn_ic::monitor;
+use test_harness::world::Side;
 
 use crate::interconnection::{client_from, ovn_ic_from, register, view};
-use crate::program::{Program, tool};
 use crate::tls::{create_pki, with_tls};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 /// Waits for a finding, and lets its delay pass faster. `step` runs before each look.
-fn finding(
-    program: &mut Program,
-    key: &str,
-    mut step: impl FnMut() -> Result<()>,
-) -> Result<Value> {
+fn finding(program: &mut Node, key: &str, mut step: impl FnMut() -> Result<()>) -> Result<Value> {
     program.wait(key, |program| {
         step()?;
         program.control("sb", &["ovn-ic-db/skip-time", "1000"])?;
@@ -33,7 +30,7 @@ fn ensure_words(value: &Value, all: &[&str]) -> Result<()> {
 }
 
 /// Waits until a host has a number of events, and returns their texts.
-fn events_of(program: &mut Program, host: &str, count: usize) -> Result<Vec<Value>> {
+fn events_of(program: &mut Node, host: &str, count: usize) -> Result<Vec<Value>> {
     program.wait("the events", |program| {
         let view = view(program)?;
         let events = view["events"].as_array().context("events")?.iter();
@@ -44,7 +41,7 @@ fn events_of(program: &mut Program, host: &str, count: usize) -> Result<Vec<Valu
 }
 
 /// Runs `ovn-ic-nbctl` over TLS, with the key in one directory and the CA in another one.
-fn nbctl(program: &Program, keys: &str, authority: &str, command: &str) -> Result<String> {
+fn nbctl(program: &Node, keys: &str, authority: &str, command: &str) -> Result<String> {
     let (keys, authority) = (program.path(keys), program.path(authority));
     let (keys, authority, port) = (keys.display(), authority.display(), program.port("nb")?);
     let flags =
@@ -52,8 +49,8 @@ fn nbctl(program: &Program, keys: &str, authority: &str, command: &str) -> Resul
     tool("ovn-ic-nbctl", format!("{flags} {command}").split(' '))
 }
 
-fn start_with_tls() -> Result<Program> {
-    let program = Program::new()?.set("TS_NUM", "1");
+fn start_with_tls() -> Result<Node> {
+    let program = Node::new()?.set("TS_NUM", "1");
     let keys = program.path("pki");
     create_pki(&keys)?;
     let mut program = with_tls(program, &keys);
@@ -98,7 +95,7 @@ fn deleted_switch_is_an_event_and_a_finding_with_its_client() -> Result<()> {
 
 #[test]
 fn each_change_of_a_session_has_its_own_comment() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut client = client_from("127.0.0.7", program.port("nb")?)?;
     for (name, comment) in [
@@ -145,7 +142,7 @@ fn zone_that_is_gone_has_the_failed_handshake_of_its_host() -> Result<()> {
 
 #[test]
 fn owner_of_the_lock_is_named_when_it_stalls_and_when_it_is_too_new() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("OVN_IC_DB_SCHEMA", "25.03")
         .set("TS_NUM", "1");
     program.start()?;

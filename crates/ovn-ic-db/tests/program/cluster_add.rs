@@ -4,19 +4,20 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::{free_port, wait_for};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_harness::ports::free_port;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, Program};
 use crate::tls::create_pki;
+use test_harness::node::Node;
 
 type Variables = Vec<(String, String)>;
 
 /// Nodes by the last byte of their addresses. Commands have the environment of their node, as in a container.
 struct Nodes {
     common: Variables,
-    nodes: BTreeMap<u8, (Program, Variables)>,
+    nodes: BTreeMap<u8, (Node, Variables)>,
     files: TempDir,
 }
 
@@ -67,14 +68,14 @@ impl Nodes {
             .filter_map(|it| it.split_once('='));
         let mut variables = self.common.clone();
         variables.extend(own.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        let program = Program::new()?.arguments(&["run"]);
+        let program = Node::new()?.arguments(&["run"]);
         let mut program = (variables.iter()).fold(program, |it, (name, value)| it.set(name, value));
         program.launch()?;
         self.nodes.insert(number, (program, variables));
         Ok(())
     }
 
-    fn program(&mut self, number: u8) -> Result<&mut Program> {
+    fn program(&mut self, number: u8) -> Result<&mut Node> {
         Ok(&mut self.nodes.get_mut(&number).context("no such node")?.0)
     }
 
@@ -104,7 +105,7 @@ impl Nodes {
     /// Repeats a command until it prints a text, and does not fail unless it is `doctor`.
     fn wait(&self, number: u8, line: &str, words: &str) -> Result<()> {
         let mut last = String::new();
-        let waited = wait_for(words, DEADLINE, || {
+        let waited = wait_for(words, || {
             let (status, said) = self.run(number, line)?;
             last = said;
             let is_done = (status == 0 || line == "doctor") && last.contains(&addressed(words));

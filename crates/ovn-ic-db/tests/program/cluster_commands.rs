@@ -3,17 +3,18 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::{free_port, wait_for};
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
+use test_harness::ports::free_port;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, Program};
+use test_harness::node::Node;
 
 const NODES: [&str; 3] = ["127.21.14.1", "127.21.14.2", "127.21.14.3"];
 
 /// Three nodes with ports of their own. Commands have the environment of their node, as in a container.
 pub struct Cluster {
     /// The nodes.
-    pub nodes: Vec<Program>,
+    pub nodes: Vec<Node>,
     variables: Vec<(String, String)>,
 }
 
@@ -29,7 +30,7 @@ impl Cluster {
         }
         let mut nodes = Vec::new();
         for address in NODES {
-            let program = Program::new()?.arguments(&["run"]).set("LOCAL_IP", address);
+            let program = Node::new()?.arguments(&["run"]).set("LOCAL_IP", address);
             let variables = variables.iter();
             let mut program =
                 variables.fold(program, |program, (name, value)| program.set(name, value));
@@ -74,7 +75,7 @@ impl Cluster {
     /// Repeats a command until it succeeds and prints a text.
     pub fn wait(&self, node: usize, line: &str, words: &str) -> Result<()> {
         let mut last = String::new();
-        let waited = wait_for(words, DEADLINE, || {
+        let waited = wait_for(words, || {
             let (status, shown) = self.run(node, line)?;
             let is_there = status == 0 && shown.contains(words);
             last = shown;
@@ -157,7 +158,7 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
 
 #[test]
 fn standalone_server_has_no_members_to_change() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let run = |line: &str| -> Result<(Option<i32>, String)> {
         let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
@@ -253,7 +254,7 @@ fn removal_that_loses_the_quorum_needs_force() -> Result<()> {
 #[test]
 fn failing_file_is_logged_once_in_plain_words() -> Result<()> {
     let mut cluster = Cluster::start_for_plain_shell()?;
-    let add = |node: &Program, name: &str| node.ctl("nb", &["--no-leader-only", "ts-add", name]);
+    let add = |node: &Node, name: &str| node.ctl("nb", &["--no-leader-only", "ts-add", name]);
     // The limit applies to all files of the process, so the database must be the largest one.
     add(&cluster.nodes[2], &"x".repeat(100_000))?;
     let pid = cluster.nodes[2]

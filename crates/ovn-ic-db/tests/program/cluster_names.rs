@@ -7,11 +7,14 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::{free_port, require, wait_for};
 use tempfile::TempDir;
+use test_harness::ports::free_port;
+use test_harness::programs::require;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, OLD_SCHEMAS, Program, must_be_root, tool};
 use crate::tls::create_pki;
+use test_harness::node::{Node, OLD_SCHEMAS, must_be_root};
+use test_harness::programs::tool;
 
 const NAMES: &str = "NODE_IPS=db1.test,DB2.test.,db3.test";
 
@@ -21,7 +24,7 @@ struct Nodes {
     /// Assignments that all nodes have.
     common: String,
     raft_ports: [u16; 2],
-    nodes: BTreeMap<u8, (Program, String)>,
+    nodes: BTreeMap<u8, (Node, String)>,
     files: TempDir,
 }
 
@@ -69,7 +72,7 @@ impl Nodes {
     fn launch(&mut self, number: u8, settings: &str) -> Result<()> {
         self.nodes.remove(&number);
         let path = std::env::var("PATH")?;
-        let program = Program::new()?.arguments(&["run"]).set("PATH", &path);
+        let program = Node::new()?.arguments(&["run"]).set("PATH", &path);
         let mut program = program.within(&self.line(number, settings)?);
         program.launch()?;
         self.nodes.insert(number, (program, settings.to_owned()));
@@ -82,7 +85,7 @@ impl Nodes {
         let line = self.line(number, settings)?;
         let [command, words] = [command, words].map(|it| it.replace('@', self.network));
         let mut said = String::new();
-        let waited = wait_for(&words, DEADLINE, || {
+        let waited = wait_for(&words, || {
             let output = Command::new(&line[0])
                 .args(&line[1..])
                 .arg(env!("CARGO_BIN_EXE_ovn-ic-db"))
@@ -163,7 +166,7 @@ fn files_with_names_are_served_with_names_with_addresses_and_without_variables()
 
     nodes.launch(3, &format!("{NAMES} LOCAL_IP=db2.test OVN_IC_DB_LISTEN=@3"))?;
     let (program, _) = &nodes.nodes[&3];
-    wait_for("the error for another node's file", DEADLINE, || {
+    wait_for("the error for another node's file", || {
         let said = fs::read_to_string(program.path("output"))?;
         Ok(said
             .contains("is the file of the member at tcp:DB3.test")
@@ -189,7 +192,7 @@ fn new_cluster_with_names_follows_a_new_address_under_tls_and_the_guard() -> Res
     // A member that keeps running moves its Raft ports.
     nodes.resolve(&format!("{others};@13 db3.test"))?;
     let moved = (format!("{}13", nodes.network), nodes.raft_ports[0]);
-    wait_for("the Raft port at the new address", DEADLINE, || {
+    wait_for("the Raft port at the new address", || {
         Ok(std::net::TcpStream::connect(&moved).ok())
     })?;
     nodes.launch(3, "LOCAL_IP=db3.test")?;

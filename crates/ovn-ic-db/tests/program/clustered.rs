@@ -4,12 +4,14 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{require, wait_for};
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use test_harness::client::Client;
+use test_harness::programs::require;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, tool};
+use test_harness::programs::tool;
+use test_harness::wait::DEADLINE;
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 const SCHEMA: &str = r#"{"name":"Things","version":"1.0.0","tables":{"Thing":{"isRoot":true,
@@ -137,9 +139,7 @@ impl Servers {
     /// Waits with `ovsdb-client` until the database has a state on a server.
     fn wait(&self, number: usize, state: &str) -> Result<()> {
         let socket = self.path(&format!("{number}.sock"));
-        wait_for("a socket", DEADLINE, || {
-            Ok(Client::unix(&socket).ok().map(drop))
-        })?;
+        wait_for("a socket", || Ok(Client::unix(&socket).ok().map(drop)))?;
         let socket = format!("unix:{}", socket.display());
         let limit = format!("--timeout={}", DEADLINE.as_secs());
         tool("ovsdb-client", [&*limit, "wait", &socket, "Things", state])?;
@@ -148,7 +148,7 @@ impl Servers {
 
     /// Waits until one of the servers is the leader, and returns its number.
     fn leader(&self, among: &[usize]) -> Result<usize> {
-        wait_for("a leader", DEADLINE, || {
+        wait_for("a leader", || {
             let leads = |number: &&usize| {
                 self.say(**number, &["cluster/status", "Things"])
                     .is_ok_and(|status| status.contains("Role: leader"))
@@ -170,7 +170,7 @@ impl Servers {
 
     /// Waits until a server has exactly these rows.
     fn has(&self, number: usize, names: &[&str]) -> Result<()> {
-        wait_for("the rows", DEADLINE, || {
+        wait_for("the rows", || {
             let select =
                 json!({"op": "select", "table": "Thing", "where": [], "columns": ["name"]});
             let results = self.client(number)?.transact("Things", &[select])?;
@@ -332,7 +332,7 @@ fn standalone_clustered_and_joining_databases_are_served_together() -> Result<()
 fn wait_for_connected_ends_when_server_has_joined() -> Result<()> {
     let mut servers = Servers::of_cluster(2)?;
     servers.start(true, 2)?;
-    let mut client = wait_for("an answer", DEADLINE, || Ok(servers.client(2).ok()))?;
+    let mut client = wait_for("an answer", || Ok(servers.client(2).ok()))?;
     let until = |connected: bool| -> Value {
         json!(["_Server", {"op": "wait", "table": "Database", "where": [["name", "==", "Things"]],
             "columns": ["connected"], "until": "==", "rows": [{"connected": connected}]}])

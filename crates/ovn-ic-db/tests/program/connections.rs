@@ -3,16 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::keys::Authority;
-use ovn_ic_db_tests::process::free_port;
 use serde_json::json;
+use test_harness::client::Client;
+use test_harness::keys::Authority;
+use test_harness::ports::free_port;
 
-use crate::program::{Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 #[test]
 fn configured_connections_are_served() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let (port, secure) = (free_port()?, free_port()?);
     program.ctl("nb", &["init"])?;
@@ -72,7 +73,7 @@ fn configured_connections_are_served() -> Result<()> {
 }
 
 /// Returns the rows of `Connection` as `ovn-ic-nbctl` prints them.
-fn connection_rows(program: &Program) -> Result<String> {
+fn connection_rows(program: &Node) -> Result<String> {
     let columns = "--columns=target,is_connected,status";
     program.ctl("nb", &[columns, "list", "Connection"])
 }
@@ -80,7 +81,7 @@ fn connection_rows(program: &Program) -> Result<String> {
 /// A configured remote with the default port only sets options of that port.
 #[test]
 fn options_for_the_default_port_are_applied() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["init"])?;
     let port = program.port("nb")?;

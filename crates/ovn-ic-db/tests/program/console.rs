@@ -9,7 +9,9 @@ use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::program::{DEADLINE, Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
+use test_harness::wait::DEADLINE;
 
 /// Number of requests. Each logs more than a kilobyte, which in total exceeds the capacity of the pipe and the queue.
 const REQUESTS: usize = 8000;
@@ -17,7 +19,7 @@ const REQUESTS: usize = 8000;
 #[test]
 fn blocked_console_does_not_block_clients() -> Result<()> {
     let (reader, writer) = pipe()?;
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.launch_to(Stdio::null(), writer)?;
     program.wait_for_databases()?;
     program.control("nb", &["vlog/set", "jsonrpc:console:dbg"])?;
@@ -57,7 +59,7 @@ fn blocked_console_does_not_block_clients() -> Result<()> {
 #[test]
 fn blocked_console_does_not_block_shutdown() -> Result<()> {
     let (_reader, writer) = pipe()?;
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.launch_to(Stdio::null(), writer)?;
     program.wait_for_databases()?;
     program.control("nb", &["vlog/set", "jsonrpc:console:dbg"])?;
@@ -74,7 +76,7 @@ fn blocked_console_does_not_block_shutdown() -> Result<()> {
 /// Opening a FIFO that nothing reads blocks, as opening a file on a disk that hangs does.
 #[test]
 fn log_file_that_blocks_when_opened_delays_neither_clients_nor_shutdown() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let log = program.path("log/ovsdb-server-ic-nb.log");
     fs::remove_file(&log)?;

@@ -3,12 +3,13 @@
 use std::path::Path;
 
 use anyhow::Result;
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::programs::Program;
+use test_harness::server::{Options, Server, Source};
 
-use crate::program::{OLD_SCHEMAS, Program};
+use test_harness::node::{Node, OLD_SCHEMAS};
 
 /// Runs a command. Returns the members `result` and `error` of the reply, one of which is null.
 pub fn ask(socket: &Path, command: &str, arguments: &[&str]) -> Result<[Value; 2]> {
@@ -21,10 +22,10 @@ pub fn ask(socket: &Path, command: &str, arguments: &[&str]) -> Result<[Value; 2
 
 #[test]
 fn commands_match_ovsdb_server() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-nb.ovsschema").into());
-    let debian_server = Server::start(Which::OvsdbServer, &schema, &Options::default())?;
+    let debian_server = Server::start(Program::OvsdbServer, &schema, &Options::default())?;
     for (command, arguments) in [
         ("ovsdb-server/list-dbs", &[][..]),
         ("ovsdb-server/compact", &[]),
@@ -56,7 +57,7 @@ fn commands_match_ovsdb_server() -> Result<()> {
 
 #[test]
 fn each_control_socket_serves_one_database() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for (db, name, other) in [
         ("nb", "OVN_IC_Northbound", "OVN_IC_Southbound"),
@@ -100,7 +101,7 @@ fn each_control_socket_serves_one_database() -> Result<()> {
 
 #[test]
 fn compaction_keeps_the_rows() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "kept"])?;
     for number in 0..50 {

@@ -9,12 +9,15 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source, free_port};
-use ovn_ic_db_tests::relay::{Afterwards, Moment, Relay};
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::ports::free_port;
+use test_harness::programs::Program;
+use test_harness::relay::{Afterwards, Moment, Relay};
+use test_harness::server::{Options, Server, Source};
 
-use crate::program::{OLD_SCHEMAS, Program, tool};
+use test_harness::node::{Node, OLD_SCHEMAS};
+use test_harness::programs::tool;
 
 const DATABASES: [(&str, &str); 2] = [("nb", "OVN_IC_Northbound"), ("sb", "OVN_IC_Southbound")];
 
@@ -75,7 +78,7 @@ const SOUTH: [&str; 3] = ["Availability_Zone", "Encap", "Gateway"];
 
 #[test]
 fn backup_is_a_valid_standalone_file() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let mut south = program.client("sb")?;
@@ -115,12 +118,12 @@ fn backup_is_a_valid_standalone_file() -> Result<()> {
         ensure!(tool("ovsdb-tool", ["db-name", text(&file)?])?.trim() == name);
     }
     let file = Source::File(copies.join("ovn_ic_sb_db.db"));
-    let ovsdb_server = Server::start(Which::OvsdbServer, &file, &Options::default())?;
+    let ovsdb_server = Server::start(Program::OvsdbServer, &file, &Options::default())?;
     let read = rows(&mut ovsdb_server.client()?, "OVN_IC_Southbound", &SOUTH)?;
     ensure!(read == before, "{read}\n{before}");
     drop(ovsdb_server);
 
-    let mut other = Program::new()?;
+    let mut other = Node::new()?;
     let new = other.path("db");
     let said = says(&["restore", "--to", text(&new)?, directory])?;
     ensure!(said.contains("3 rows"), "{said}");
@@ -153,7 +156,7 @@ fn start_ovsdb_servers(directory: &Path, clustered: bool) -> Result<[Server; 2]>
                 Source::File(file)
             }
         };
-        Server::start(Which::OvsdbServer, &source, &Options::default())
+        Server::start(Program::OvsdbServer, &source, &Options::default())
     });
     Ok([nb?, sb?])
 }
@@ -199,7 +202,7 @@ fn ovsdb_server_can_be_backed_up_and_restored() -> Result<()> {
 
 #[test]
 fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for number in 0..50 {
         program.ctl("nb", &["ts-add", &format!("s{number}")])?;
@@ -247,7 +250,7 @@ fn restore_with_concurrent_writes_reports_actual_changes() -> Result<()> {
 
 #[test]
 fn repeatedly_lost_connection_is_reported() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (text(&run)?, text(&copies)?);
@@ -277,7 +280,7 @@ fn repeatedly_lost_connection_is_reported() -> Result<()> {
 
 #[test]
 fn invalid_backup_changes_nothing() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let (run, copies) = (program.path("run"), program.path("copies"));
@@ -323,7 +326,7 @@ fn invalid_backup_changes_nothing() -> Result<()> {
 
 #[test]
 fn backup_with_data_in_unknown_tables_is_rejected() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let router = json!({"op": "insert", "table": "Transit_Router", "row": {"name": "r"}});
     let mut client = program.client("nb")?;
@@ -357,7 +360,7 @@ fn backup_with_data_in_unknown_tables_is_rejected() -> Result<()> {
 
 #[test]
 fn compact_reduces_the_file_size() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for name in ["one", "two", "three"] {
         program.ctl("nb", &["ts-add", name])?;
@@ -408,7 +411,7 @@ fn missing_local_server_fails_fast() -> Result<()> {
 /// If the second file cannot be written, the error also names the first one.
 #[test]
 fn partial_backup_or_restore_is_reported() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (text(&run)?, text(&copies)?);
@@ -438,7 +441,7 @@ fn new_files_get_the_owner_of_their_directory() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         return Ok(());
     }
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let (run, copies) = (program.path("run"), program.path("copies"));
     let (run, directory) = (text(&run)?, text(&copies)?);

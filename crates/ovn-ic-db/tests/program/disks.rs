@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Mounts a small full disk at `$PLACE` and runs the program. Then copies the remaining files to `after`.
 const FULL: &str = r#"
@@ -26,7 +26,7 @@ mount --bind "$PLACE" "$PLACE" && mount -o remount,bind,ro "$PLACE" || exit 99
 "#;
 
 /// Makes the program run with a full disk at `place`, which initially has the files of `kept`.
-fn full(program: Program, place: &str) -> Result<Program> {
+fn full(program: Node, place: &str) -> Result<Node> {
     for directory in ["kept", "after", place] {
         fs::create_dir_all(program.path(directory))?;
     }
@@ -38,7 +38,7 @@ fn full(program: Program, place: &str) -> Result<Program> {
 }
 
 /// Returns the sorted names of the files in a directory.
-fn names(program: &Program, directory: &str) -> Result<Vec<String>> {
+fn names(program: &Node, directory: &str) -> Result<Vec<String>> {
     let entries = fs::read_dir(program.path(directory))?;
     let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let mut names: Vec<String> = names.collect::<Result<_>>()?;
@@ -46,7 +46,7 @@ fn names(program: &Program, directory: &str) -> Result<Vec<String>> {
     Ok(names)
 }
 
-fn fails_with(program: &mut Program, words: &[&str]) -> Result<()> {
+fn fails_with(program: &mut Node, words: &[&str]) -> Result<()> {
     let (status, said) = program.run_to_end()?;
     ensure!(status == 1, "{status}: {said}");
     for word in words {
@@ -57,7 +57,7 @@ fn fails_with(program: &mut Program, words: &[&str]) -> Result<()> {
 
 #[test]
 fn full_database_disk_fails_start() -> Result<()> {
-    let mut program = full(Program::new()?, "db")?;
+    let mut program = full(Node::new()?, "db")?;
     let advice = format!(
         "; free space in {} and start again",
         program.path("db").display()
@@ -74,7 +74,7 @@ fn full_database_disk_fails_start() -> Result<()> {
 
 #[test]
 fn full_run_directory_fails_start() -> Result<()> {
-    let mut program = full(Program::new()?, "run")?;
+    let mut program = full(Node::new()?, "run")?;
     let advice = format!(
         "; free space in {} and start again",
         program.path("run").display()
@@ -87,7 +87,7 @@ fn full_run_directory_fails_start() -> Result<()> {
 
 #[test]
 fn read_only_directory_fails_start() -> Result<()> {
-    let mut made = Program::new()?;
+    let mut made = Node::new()?;
     made.start()?;
     made.stop()?;
     let before = [made.database("nb")?, made.database("sb")?].map(fs::read);
@@ -97,7 +97,7 @@ fn read_only_directory_fails_start() -> Result<()> {
         ("log", "OVN_LOGDIR"),
     ] {
         let path = made.path(directory).display().to_string();
-        let mut program = Program::new()?;
+        let mut program = Node::new()?;
         for (name, directory) in [
             ("OVN_DBDIR", "db"),
             ("OVN_RUNDIR", "run"),
@@ -116,8 +116,8 @@ fn read_only_directory_fails_start() -> Result<()> {
 }
 
 /// Starts a server. Also returns the directory of its sockets.
-fn server() -> Result<(Program, String)> {
-    let mut server = Program::new()?;
+fn server() -> Result<(Node, String)> {
+    let mut server = Node::new()?;
     server.start()?;
     server.ctl("nb", &["ts-add", "one"])?;
     let run = server.path("run").display().to_string();
@@ -128,7 +128,7 @@ fn server() -> Result<(Program, String)> {
 fn failed_backup_keeps_old_backups() -> Result<()> {
     let (server, run) = server()?;
     let run = format!("--run-dir={run}");
-    let program = Program::new()?;
+    let program = Node::new()?;
     let [kept, copies] = ["kept", "copies"].map(|name| program.path(name));
     let [into_kept, into_copies] = [&kept, &copies].map(|path| path.display().to_string());
 
@@ -146,7 +146,7 @@ fn failed_backup_keeps_old_backups() -> Result<()> {
     );
 
     // With existing backups.
-    let mut other = Program::new()?.arguments(&["backup", &run, &into_kept]);
+    let mut other = Node::new()?.arguments(&["backup", &run, &into_kept]);
     let (status, said) = other.run_to_end()?;
     ensure!(status == 0, "{said}");
     fails_with(
@@ -168,11 +168,11 @@ fn failed_restore_leaves_no_file() -> Result<()> {
     let copies = tempfile::tempdir()?;
     let copies = copies.path().join("copies").display().to_string();
     let run = format!("--run-dir={run}");
-    let (status, said) = Program::new()?
+    let (status, said) = Node::new()?
         .arguments(&["backup", &run, &copies])
         .run_to_end()?;
     ensure!(status == 0, "{said}");
-    let program = Program::new()?;
+    let program = Node::new()?;
     let to = program.path("db").display().to_string();
     let mut program = full(program.arguments(&["restore", &copies, "--to", &to]), "db")?;
     fails_with(&mut program, &["No space left on device", &to])?;

@@ -3,14 +3,15 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use rustix::process::Signal;
 use serde_json::json;
+use test_harness::client::Client;
 
-use crate::program::{Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 /// Checks that all runtime files are removed, and that the databases are unlocked and valid.
-fn has_gone(program: &Program) -> Result<()> {
+fn has_gone(program: &Node) -> Result<()> {
     ensure!(
         program.run_files()?.is_empty(),
         "{:?}",
@@ -28,7 +29,7 @@ fn has_gone(program: &Program) -> Result<()> {
 #[test]
 fn signals_stop_the_server_cleanly() -> Result<()> {
     for signal in [Signal::TERM, Signal::INT] {
-        let mut program = Program::new()?;
+        let mut program = Node::new()?;
         program.start()?;
         // Neither an idle client nor a blocked transaction delays the shutdown.
         let mut idle = program.client("nb")?;
@@ -50,7 +51,7 @@ fn signals_stop_the_server_cleanly() -> Result<()> {
 #[test]
 fn server_can_be_stopped_while_loading() -> Result<()> {
     for signal in [true, false] {
-        let mut program = Program::new()?;
+        let mut program = Node::new()?;
         program.large_file(300_000)?;
         let before = fs::read(program.database("nb")?)?;
         program.launch()?;
@@ -79,7 +80,7 @@ fn server_can_be_stopped_while_loading() -> Result<()> {
 #[test]
 fn exit_command_stops_the_server() -> Result<()> {
     for db in ["nb", "sb"] {
-        let mut program = Program::new()?;
+        let mut program = Node::new()?;
         program.start()?;
         assert_eq!(program.control(db, &["exit"])?, "", "the answer comes");
         let status = program.end()?;
@@ -92,7 +93,7 @@ fn exit_command_stops_the_server() -> Result<()> {
 #[test]
 fn acknowledged_writes_survive_a_restart() -> Result<()> {
     for durable in ["always", "asked"] {
-        let mut program = Program::new()?.set("OVN_IC_DB_DURABLE", durable);
+        let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
         program.start()?;
         let mut client = program.client("nb")?;
         for number in 0..50 {
@@ -113,7 +114,7 @@ fn acknowledged_writes_survive_a_restart() -> Result<()> {
 
 #[test]
 fn sighup_reopens_log_files() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let log = program.path("log/ovsdb-server-ic-sb.log");
     fs::rename(&log, program.path("log/old"))?;

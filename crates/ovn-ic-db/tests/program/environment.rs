@@ -6,11 +6,12 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::program::{Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 #[test]
 fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "kept"])?;
     program.stop()?;
@@ -76,7 +77,7 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
 
 #[test]
 fn misspelled_variables_are_named_without_their_values() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("ENABLE_TLS", "true")
         .set("node_ips", "192.0.2.77");
     program.start()?;
@@ -103,10 +104,10 @@ fn invalid_variables_are_rejected_with_escapes() -> Result<()> {
             "OVN_DBDIR=/a\\u{202e}b: contains invisible characters",
         ),
     ] {
-        let (status, said) = Program::new()?.set("OVN_DBDIR", value).run_to_end()?;
+        let (status, said) = Node::new()?.set("OVN_DBDIR", value).run_to_end()?;
         ensure!(status == 2 && said.contains(shown), "{said}");
     }
-    let mut program = Program::new()?.set("OVN_DBDIR", "databases # of the interconnection");
+    let mut program = Node::new()?.set("OVN_DBDIR", "databases # of the interconnection");
     let (status, said) = program.run_to_end()?;
     ensure!(status == 1 && said.contains("end with a comment"), "{said}");
     ensure!(!program.path("databases # of the interconnection").exists());

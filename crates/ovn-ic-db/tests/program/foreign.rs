@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 
-use crate::program::Program;
 use crate::tls::{create_pki, with_tls};
+use test_harness::node::Node;
 
 /// The user of the container image.
 const NOBODY: u32 = 65534;
@@ -18,7 +18,7 @@ const NOBODY: u32 = 65534;
 type Shape = (PathBuf, u32, u32, Option<Vec<u8>>);
 
 /// Returns all files in the database and run directories.
-fn shape(program: &Program) -> Result<Vec<Shape>> {
+fn shape(program: &Node) -> Result<Vec<Shape>> {
     let mut all = Vec::new();
     for directory in ["db", "run"] {
         for entry in fs::read_dir(program.path(directory))? {
@@ -46,7 +46,7 @@ fn give_all(directory: &Path) -> Result<()> {
 }
 
 /// Checks that the start fails with an error that contains `words`, and changes nothing.
-fn refuses(program: &mut Program, words: &[&str]) -> Result<()> {
+fn refuses(program: &mut Node, words: &[&str]) -> Result<()> {
     let before = shape(program)?;
     let (status, said) = program.run_to_end()?;
     ensure!(status == 1, "{status}: {said}");
@@ -59,8 +59,8 @@ fn refuses(program: &mut Program, words: &[&str]) -> Result<()> {
 
 /// Returns a program of the image's user, with a database that root has created. Only the directories have the right
 /// owner.
-fn of_root() -> Result<Program> {
-    let mut program = Program::new()?;
+fn of_root() -> Result<Node> {
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "kept"])?;
     program.stop()?;
@@ -115,7 +115,7 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
 
 #[test]
 fn run_files_of_root_fail_start_with_advice() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "kept"])?;
     program.signal(Signal::KILL)?;
@@ -172,7 +172,7 @@ fn unreadable_key_fails_start_with_advice() -> Result<()> {
     fs::set_permissions(keys.path(), fs::Permissions::from_mode(0o755))?;
     let directory = keys.path().join("pki");
     create_pki(&directory)?;
-    let mut program = with_tls(Program::new()?, &directory).with_user(NOBODY)?;
+    let mut program = with_tls(Node::new()?, &directory).with_user(NOBODY)?;
     let (status, said) = program.run_to_end()?;
     ensure!(status == 1, "{said}");
     for words in [

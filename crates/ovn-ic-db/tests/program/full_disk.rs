@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use serde_json::{Value, json};
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Mounts a small disk for the databases, with another file that can be deleted to free space.
 const SMALL: &str = r#"
@@ -23,8 +23,8 @@ const LIMITED: &str = r#"ulimit -S -f 64 && exec "$0" "$@""#;
 const FAILED: &str = "write failed: ";
 const WELL: &str = "the disk accepts writes again";
 
-fn started(script: &str) -> Result<Program> {
-    let program = Program::new()?;
+fn started(script: &str) -> Result<Node> {
+    let program = Node::new()?;
     fs::create_dir_all(program.path("db"))?;
     let mut program = program.in_script(script)?;
     program.start()?;
@@ -32,7 +32,7 @@ fn started(script: &str) -> Result<Program> {
 }
 
 /// Adds a switch with a large comment. Returns the error, or `None` if the transaction succeeded.
-fn add(program: &Program, name: &str) -> Result<Option<Value>> {
+fn add(program: &Node, name: &str) -> Result<Option<Value>> {
     let operations = [
         json!("OVN_IC_Northbound"),
         json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name}}),
@@ -44,7 +44,7 @@ fn add(program: &Program, name: &str) -> Result<Option<Value>> {
 }
 
 /// Adds switches until a transaction fails, and then some more. Returns the first error.
-fn fill(program: &Program) -> Result<Value> {
+fn fill(program: &Node) -> Result<Value> {
     for number in 0..100 {
         if let Some(failure) = add(program, &format!("s{number}"))? {
             for _ in 0..3 {
@@ -57,12 +57,12 @@ fn fill(program: &Program) -> Result<Value> {
 }
 
 /// Counts the occurrences of `words` in the northbound log.
-fn lines(program: &Program, words: &str) -> Result<usize> {
+fn lines(program: &Node, words: &str) -> Result<usize> {
     let log = fs::read_to_string(program.path("log/ovsdb-server-ic-nb.log"))?;
     Ok(log.matches(words).count())
 }
 
-fn health(program: &Program) -> Result<(bool, String)> {
+fn health(program: &Node) -> Result<(bool, String)> {
     let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
         .arg("health")
         .env("OVN_RUNDIR", program.path("run"))
@@ -73,9 +73,9 @@ fn health(program: &Program) -> Result<(bool, String)> {
 
 /// Checks that the failure and the recovery are each logged once. The recovery is detected without any client writing.
 fn fails_and_recovers(
-    program: &mut Program,
+    program: &mut Node,
     answer: &str,
-    mend: impl FnOnce(&Program) -> Result<()>,
+    mend: impl FnOnce(&Node) -> Result<()>,
 ) -> Result<()> {
     let failure = fill(program)?;
     ensure!(failure["error"] == "I/O error", "{failure}");

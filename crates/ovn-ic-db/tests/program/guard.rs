@@ -3,16 +3,16 @@
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use serde_json::{Value, json};
+use test_harness::client::Client;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 /// Runs a line of `sh` in the server's directory. `$TCP` has the flags for its ports, which it reaches as 127.0.0.1.
 /// Returns the exit status and everything that it prints.
-pub fn shell(program: &Program, line: &str) -> Result<(i32, String)> {
+pub fn shell(program: &Node, line: &str) -> Result<(i32, String)> {
     let built = std::path::Path::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
     let directory = built.parent().context("a directory")?.display();
     let (nb, sb) = (program.port("nb")?, program.port("sb")?);
@@ -38,7 +38,7 @@ pub fn shell(program: &Program, line: &str) -> Result<(i32, String)> {
 }
 
 /// Checks the exit status of `ovn-ic-db LINE`, and a text in its output. Returns the output.
-pub fn expect(program: &Program, line: &str, status: i32, text: &str) -> Result<String> {
+pub fn expect(program: &Node, line: &str, status: i32, text: &str) -> Result<String> {
     let (found, said) = shell(program, &format!("ovn-ic-db {line}"))?;
     ensure!(
         found == status && said.contains(text),
@@ -48,21 +48,21 @@ pub fn expect(program: &Program, line: &str, status: i32, text: &str) -> Result<
 }
 
 /// Waits until the output of `ovn-ic-db LINE` has a text, as the view follows a moment later.
-pub fn wait_shown(program: &mut Program, line: &str, text: &str) -> Result<()> {
+pub fn wait_shown(program: &mut Node, line: &str, text: &str) -> Result<()> {
     program.wait(text, |program| {
         let (_, said) = shell(program, &format!("ovn-ic-db {line}"))?;
         Ok(said.contains(text).then_some(()))
     })
 }
 
-fn started() -> Result<Program> {
-    let mut program = Program::new()?;
+fn started() -> Result<Node> {
+    let mut program = Node::new()?;
     program.start()?;
     Ok(program)
 }
 
 /// Returns the pairs of `external_ids` in the global row of a database.
-pub fn stored(program: &Program, db: &str) -> Result<Value> {
+pub fn stored(program: &Node, db: &str) -> Result<Value> {
     let (database, table) = match db {
         "nb" => ("OVN_IC_Northbound", "IC_NB_Global"),
         _ => (SOUTHBOUND, "IC_SB_Global"),
@@ -72,7 +72,7 @@ pub fn stored(program: &Program, db: &str) -> Result<Value> {
     Ok(results[0]["rows"][0]["external_ids"][1].clone())
 }
 
-pub fn add_zone(program: &Program, name: &str, prefixes: &[&str]) -> Result<()> {
+pub fn add_zone(program: &Node, name: &str, prefixes: &[&str]) -> Result<()> {
     let zone = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}, "uuid-name": "z"});
     let routes = prefixes.iter().map(|prefix| {
         json!({"op": "insert", "table": "Route", "row": {"availability_zone": ["named-uuid", "z"],
@@ -88,7 +88,7 @@ pub fn add_zone(program: &Program, name: &str, prefixes: &[&str]) -> Result<()> 
 }
 
 /// Returns the number of routes that a client at 127.0.0.1 sees.
-pub fn visible_routes(program: &Program) -> Result<usize> {
+pub fn visible_routes(program: &Node) -> Result<usize> {
     let mut client = Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?;
     let results = client.transact(
         SOUTHBOUND,
@@ -98,7 +98,7 @@ pub fn visible_routes(program: &Program) -> Result<usize> {
 }
 
 /// Returns an enforcing server at which 127.0.0.1 is az1, and a route of az2 is withheld.
-pub fn with_withheld_route() -> Result<Program> {
+pub fn with_withheld_route() -> Result<Node> {
     let program = started()?;
     add_zone(&program, "az1", &["10.1.0.1/16"])?;
     add_zone(&program, "az2", &["10.2.0.1/16", "10.1.0.1/24"])?;
@@ -360,7 +360,7 @@ fn withheld_routes_are_shown_until_report_publishes_them() -> Result<()> {
 #[test]
 fn commands_agree_that_an_ovsdb_server_publishes_withheld_routes() -> Result<()> {
     let program = with_withheld_route()?;
-    ovn_ic_db_tests::process::require("ovsdb-server", "openvswitch-common")?;
+    test_harness::programs::require("ovsdb-server", "openvswitch-common")?;
     let line = "ovn-ic-db backup copy; export S=\"--nb unix:$PWD/other --sb unix:$PWD/other\"
         ovsdb-server -vconsole:off --unixctl=$PWD/other.ctl --remote=punix:$PWD/other copy/*.db \
             --run='ovn-ic-db status --all $S; ovn-ic-db trace 10.2.0.2 10.1.0.2 $S; true'";

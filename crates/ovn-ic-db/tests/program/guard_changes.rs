@@ -1,15 +1,15 @@
 //! Tests of the changes that rules go through: edits, files, renames, a lost database.
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use serde_json::json;
+use test_harness::client::Client;
 
 use crate::guard::{expect, shell, stored, visible_routes, with_withheld_route};
-use crate::program::Program;
+use test_harness::node::Node;
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
-fn tcp(program: &Program) -> Result<Client> {
+fn tcp(program: &Node) -> Result<Client> {
     Ok(Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?)
 }
 
@@ -78,7 +78,7 @@ fn restore_is_previewed() -> Result<()> {
 
 #[test]
 fn harm_is_confirmed_in_a_terminal() -> Result<()> {
-    ovn_ic_db_tests::process::require("script", "bsdutils")?;
+    test_harness::programs::require("script", "bsdutils")?;
     let program = with_withheld_route()?;
     let answer = |word| {
         shell(

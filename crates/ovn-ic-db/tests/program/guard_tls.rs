@@ -5,11 +5,11 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use crate::guard::{add_zone, expect, shell, visible_routes, wait_shown};
-use crate::program::Program;
 use crate::tls::with_tls;
+use test_harness::node::Node;
 
 /// Runs a tool of OVN over TLS, as the owner of a certificate. `db` is `nb` or `sb`.
-fn ctl_as(program: &Program, name: &str, db: &str, line: &str) -> Result<(i32, String)> {
+fn ctl_as(program: &Node, name: &str, db: &str, line: &str) -> Result<(i32, String)> {
     let port = program.port(db)?;
     let keys = format!("-p keys/{name}.key -c keys/{name}.cert -C keys/cacert");
     shell(
@@ -20,7 +20,7 @@ fn ctl_as(program: &Program, name: &str, db: &str, line: &str) -> Result<(i32, S
 
 #[test]
 fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
-    let program = Program::new()?;
+    let program = Node::new()?;
     let names = "--name=az1 --name=az2 --name=admin --name=other";
     let keys = program.path("keys");
     let mut pki = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
@@ -88,7 +88,7 @@ fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
 
 #[test]
 fn operator_is_known_by_its_certificate() -> Result<()> {
-    let program = Program::new()?;
+    let program = Node::new()?;
     let keys = program.path("keys");
     let mut pki = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
     ensure!(

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 
-use crate::program::Program;
 use crate::status::unwrapped;
 use crate::view_commands::{command, run, said, with_two_zones};
+use test_harness::node::Node;
 
-fn expect(program: &Program, line: &str, status: i32, words: &str) -> Result<String> {
+fn expect(program: &Node, line: &str, status: i32, words: &str) -> Result<String> {
     let mut command = command(&program.path("run").display().to_string(), line);
     let (found, shown) = said(command.current_dir(program.path("")).output()?)?;
     ensure!(
@@ -18,7 +18,7 @@ fn expect(program: &Program, line: &str, status: i32, words: &str) -> Result<Str
 
 #[test]
 fn guessed_commands_work_or_name_the_right_one() -> Result<()> {
-    let mut program = Program::new()?.set("OVN_IC_DB_HTTP", "localhost:0");
+    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "localhost:0");
     program.start()?;
     ensure!(run(&program, "version")? == run(&program, "--version")?);
     expect(&program, "cluster status", 0, "Standalone")?;
@@ -31,7 +31,7 @@ fn guessed_commands_work_or_name_the_right_one() -> Result<()> {
 
 #[test]
 fn check_takes_a_directory_and_restore_a_file() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "kept"])?;
     expect(&program, "backup copy", 0, "")?;

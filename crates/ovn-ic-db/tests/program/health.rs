@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Runs the command. Returns its exit status and output.
 fn health(directory: &Path, flags: &[&str]) -> Result<(Option<i32>, String)> {
@@ -21,7 +21,7 @@ fn health(directory: &Path, flags: &[&str]) -> Result<(Option<i32>, String)> {
 
 #[test]
 fn health_prints_one_line_and_returns_a_status() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let directory = program.path("run");
     let (status, line) = health(&directory, &[])?;
     assert_eq!(status, Some(1), "{line}");
@@ -40,7 +40,7 @@ fn health_prints_one_line_and_returns_a_status() -> Result<()> {
 
 #[test]
 fn server_waiting_for_its_cluster_is_alive_but_unhealthy() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("NODE_IPS", "127.21.9.1,127.21.9.2")
         .set("LOCAL_IP", "127.21.9.2")
         .set("LEADER_IP", "127.21.9.1");
@@ -58,10 +58,10 @@ fn server_waiting_for_its_cluster_is_alive_but_unhealthy() -> Result<()> {
 
 #[test]
 fn failed_compaction_is_named_until_one_succeeds() -> Result<()> {
-    let member = Program::new()?
+    let member = Node::new()?
         .set("NODE_IPS", "127.21.9.3")
         .set("LOCAL_IP", "127.21.9.3");
-    for mut program in [Program::new()?, member] {
+    for mut program in [Node::new()?, member] {
         program.start()?;
         let directory = program.path("run");
         program.wait("health", |_| {

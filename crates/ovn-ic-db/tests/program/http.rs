@@ -6,14 +6,14 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::http::{Answer, get, say};
-use ovn_ic_db_tests::process::require;
+use test_harness::http::{Answer, get, say};
+use test_harness::programs::require;
 
-use crate::program::Program;
 use crate::tls::{create_pki, with_tls};
+use test_harness::node::Node;
 
 /// Returns the address of the HTTP server from the log.
-fn address(program: &mut Program) -> Result<SocketAddr> {
+fn address(program: &mut Node) -> Result<SocketAddr> {
     let text = program.wait("the address", |program| {
         let said = program.said();
         let line = said.split("HTTP: http").nth(1);
@@ -24,8 +24,8 @@ fn address(program: &mut Program) -> Result<SocketAddr> {
     text.parse().with_context(|| text.clone())
 }
 
-fn started() -> Result<(Program, SocketAddr)> {
-    let mut program = Program::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
+fn started() -> Result<(Node, SocketAddr)> {
+    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
     program.start()?;
     let address = address(&mut program)?;
     program.wait("readiness", |_| {
@@ -133,7 +133,7 @@ fn page_and_api_show_the_interconnection() -> Result<()> {
 
 #[test]
 fn foreign_host_names_are_refused_where_browsers_read() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("OVN_IC_DB_HTTP", "127.0.0.1:0")
         .set("OVN_IC_DB_HTTP_NAMES", "ic.example.org");
     program.start()?;
@@ -213,7 +213,7 @@ fn certificate_metrics_are_exported() -> Result<()> {
     );
     create_pki(&trusted)?;
     create_pki(&foreign)?;
-    let program = Program::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
+    let program = Node::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
     let mut program = with_tls(program, &trusted);
     program.start()?;
     let address = address(&mut program)?;
@@ -243,12 +243,12 @@ fn certificate_metrics_are_exported() -> Result<()> {
 
 #[test]
 fn http_server_is_off_unless_configured() -> Result<()> {
-    let mut program = Program::new()?.set("OVN_IC_DB_HTTP", "");
+    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "");
     program.start()?;
     assert!(!program.said().contains("HTTP"), "{}", program.said());
 
     let arguments = ["run", "--nb-port=0", "--sb-port=0", "--http=[::1]:0"];
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("OVN_IC_DB_HTTP", "nowhere")
         .arguments(&arguments);
     program.start()?;
@@ -261,7 +261,7 @@ fn http_server_is_off_unless_configured() -> Result<()> {
 #[test]
 fn invalid_http_address_fails_start() -> Result<()> {
     for value in ["6649", "db1:6649", "::1", "127.0.0.1:70000"] {
-        let mut program = Program::new()?.set("OVN_IC_DB_HTTP", value);
+        let mut program = Node::new()?.set("OVN_IC_DB_HTTP", value);
         let (status, said) = program.run_to_end()?;
         assert_eq!(status, 2, "{said}");
         assert!(
@@ -277,7 +277,7 @@ fn invalid_http_address_fails_start() -> Result<()> {
 fn http_port_in_use_fails_start_with_advice() -> Result<()> {
     let taken = TcpListener::bind(("127.0.0.1", 0))?;
     let address = taken.local_addr()?;
-    let mut program = Program::new()?.set("OVN_IC_DB_HTTP", &address.to_string());
+    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", &address.to_string());
     let (status, said) = program.run_to_end()?;
     assert_eq!(status, 1, "{said}");
     let words = format!(
@@ -347,7 +347,7 @@ fn slow_and_oversized_requests_are_closed() -> Result<()> {
 #[test]
 fn oldest_connection_is_closed_at_the_limit() -> Result<()> {
     let (mut program, address) = started()?;
-    let files = |program: &Program| -> Result<usize> {
+    let files = |program: &Node| -> Result<usize> {
         let pid = program.pid().context("it runs")?;
         Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count())
     };
@@ -370,7 +370,7 @@ fn oldest_connection_is_closed_at_the_limit() -> Result<()> {
 fn tls_of_the_address_needs_no_client_certificate() -> Result<()> {
     let keys = tempfile::tempdir()?;
     create_pki(keys.path())?;
-    let mut program = with_tls(Program::new()?, keys.path())
+    let mut program = with_tls(Node::new()?, keys.path())
         .set("OVN_IC_DB_HTTP", "127.0.0.1:0")
         .set("OVN_IC_DB_HTTP_TLS", "true");
     program.start()?;

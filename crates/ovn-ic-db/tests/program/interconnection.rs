@@ -4,13 +4,15 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::ovn_ic::MockOvnIc;
-use ovn_ic_db_tests::packets::libfaketime;
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
+use test_harness::client::Client;
+use test_harness::ovn_ic::MockOvnIc;
+use test_harness::packets::libfaketime;
 
-use crate::program::{DEADLINE, Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
+use test_harness::wait::DEADLINE;
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
@@ -27,7 +29,7 @@ pub fn client_from(address: &str, port: u16) -> Result<Client> {
 }
 
 /// Connects to both databases as an `ovn-ic` does.
-pub fn ovn_ic_from(address: &str, program: &Program) -> Result<MockOvnIc> {
+pub fn ovn_ic_from(address: &str, program: &Node) -> Result<MockOvnIc> {
     let client = |database| client_from(address, program.port(database)?);
     MockOvnIc::new(client("nb")?, client("sb")?)
 }
@@ -69,7 +71,7 @@ fn zone(view: &Value, name: &str) -> Option<(String, Vec<String>)> {
     Some((state.to_owned(), hosts.collect()))
 }
 
-pub fn view(program: &Program) -> Result<Value> {
+pub fn view(program: &Node) -> Result<Value> {
     program
         .client("sb")?
         .call("ovn_ic_db.interconnection", json!([]))
@@ -77,7 +79,7 @@ pub fn view(program: &Program) -> Result<Value> {
 
 #[test]
 fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut first = ovn_ic_from("127.0.0.2", &program)?;
     let mut second = ovn_ic_from("127.0.0.3", &program)?;
@@ -136,7 +138,7 @@ fn zones_are_connected_from_where_their_rows_are_written() -> Result<()> {
 }
 
 /// Waits until a zone is connected, and returns the view.
-fn view_with_connected(program: &mut Program, name: &str) -> Result<Value> {
+fn view_with_connected(program: &mut Node, name: &str) -> Result<Value> {
     program.wait("the zone", |program| {
         let view = view(program)?;
         let is_connected = zone(&view, name).is_some_and(|(state, _)| state == "connected");
@@ -147,7 +149,7 @@ fn view_with_connected(program: &mut Program, name: &str) -> Result<Value> {
 /// Opening a FIFO that nothing reads blocks, as writing to a disk that hangs does.
 #[test]
 fn view_continues_while_its_files_block() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let directory = program.database("sb")?.with_file_name("");
     for name in ["ovn_ic_zones.json.new", "ovn_ic_events.jsonl.new"] {
         tool("mkfifo", [directory.join(name)])?;
@@ -165,7 +167,7 @@ fn view_continues_while_its_files_block() -> Result<()> {
 #[test]
 fn step_of_the_clock_changes_times_of_day_and_no_age() -> Result<()> {
     const HOUR: u64 = 3_600_000;
-    let program = Program::new()?;
+    let program = Node::new()?;
     let (clock, new) = (program.path("clock"), program.path("clock.new"));
     fs::write(&clock, "+0\n")?;
     let mut program = program

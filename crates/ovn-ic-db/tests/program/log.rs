@@ -4,18 +4,18 @@ use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use serde_json::{Value, json};
+use test_harness::client::Client;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Returns the contents of a database's log file.
-fn log(program: &Program, db: &str) -> Result<String> {
+fn log(program: &Node, db: &str) -> Result<String> {
     let path = program.path(&format!("log/ovsdb-server-ic-{db}.log"));
     fs::read_to_string(&path).with_context(|| path.display().to_string())
 }
 
-fn connect(program: &Program, db: &str) -> Result<Client> {
+fn connect(program: &Node, db: &str) -> Result<Client> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, program.port(db)?));
     let mut client = Client::tcp(address)?;
     client.call("echo", json!([]))?;
@@ -28,7 +28,7 @@ fn count(log: &str, words: &[&str]) -> usize {
     log.lines().filter(has).count()
 }
 
-fn wait_for_line(program: &mut Program, db: &str, words: &[&str]) -> Result<()> {
+fn wait_for_line(program: &mut Node, db: &str, words: &[&str]) -> Result<()> {
     program.wait(&format!("{words:?} in the log"), |program| {
         Ok((count(&log(program, db)?, words) > 0).then_some(()))
     })
@@ -36,7 +36,7 @@ fn wait_for_line(program: &mut Program, db: &str, words: &[&str]) -> Result<()> 
 
 #[test]
 fn connections_are_logged_in_their_databases_log() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     drop(connect(&program, "nb")?);
     wait_for_line(
@@ -74,7 +74,7 @@ fn connections_are_logged_in_their_databases_log() -> Result<()> {
 
 #[test]
 fn repeated_connections_are_rate_limited_in_the_log() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for _ in 0..60 {
         drop(connect(&program, "nb")?);
@@ -91,7 +91,7 @@ fn repeated_connections_are_rate_limited_in_the_log() -> Result<()> {
 
 #[test]
 fn log_lines_can_be_json() -> Result<()> {
-    let mut program = Program::new()?.set("OVN_IC_DB_LOG_FORMAT", "json");
+    let mut program = Node::new()?.set("OVN_IC_DB_LOG_FORMAT", "json");
     program.start()?;
     let mut nonsense = connect(&program, "nb")?;
     nonsense.send_bytes(b"no JSON")?;
@@ -122,7 +122,7 @@ fn log_lines_can_be_json() -> Result<()> {
     for db in ["nb", "sb"] {
         ensure!(console.iter().any(|line| line["db"] == db), "{console:?}");
     }
-    let mut wrong = Program::new()?.set("OVN_IC_DB_LOG_FORMAT", "xml");
+    let mut wrong = Node::new()?.set("OVN_IC_DB_LOG_FORMAT", "xml");
     let (status, said) = wrong.run_to_end()?;
     assert_eq!(status, 2);
     ensure!(

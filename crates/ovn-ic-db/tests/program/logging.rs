@@ -5,11 +5,11 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{
-    Options, Program as Which, START_DEADLINE, Server, Source, wait_for,
-};
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::programs::Program;
+use test_harness::server::{Options, Server, Source};
+use test_harness::wait::wait_for;
 
 use crate::control::ask;
 
@@ -23,7 +23,7 @@ const SCHEMA: &str = r#"{"name":"mydb","version":"1.0.0","tables":{
             "min":0,"max":"unlimited"}}}},
     "quiet":{"isRoot":true,"columns":{"name":{"type":"string"}}}}}"#;
 
-fn start(program: Which, arguments: &[&str]) -> Result<Server> {
+fn start(program: Program, arguments: &[&str]) -> Result<Server> {
     let options = Options {
         arguments: arguments.iter().map(Into::into).collect(),
         ..Options::default()
@@ -33,7 +33,7 @@ fn start(program: Which, arguments: &[&str]) -> Result<Server> {
 
 /// Waits for a log line that contains all `words`, and returns it.
 fn wait_for_line(server: &Server, words: &[&str]) -> Result<String> {
-    wait_for(&format!("{words:?} in the log"), START_DEADLINE, || {
+    wait_for(&format!("{words:?} in the log"), || {
         let log = fs::read_to_string(server.log())?;
         let has = |line: &&str| words.iter().all(|word| line.contains(word));
         Ok(log.lines().find(has).map(str::to_owned))
@@ -56,8 +56,8 @@ fn insert(client: &mut Client, name: &str) -> Result<Value> {
 
 #[test]
 fn logging_commands_match_ovsdb_server() -> Result<()> {
-    let ovn_ic_db = start(Which::OvnIcDb, &[])?;
-    let ovsdb_server = start(Which::OvsdbServer, &[])?;
+    let ovn_ic_db = start(Program::OvnIcDb, &[])?;
+    let ovsdb_server = start(Program::OvsdbServer, &[])?;
     let pattern = "PATTERN:file:%D{%H}|%-5N|%05p|%m";
     for (command, arguments) in [
         ("vlog/list-pattern", &[][..]),
@@ -136,7 +136,7 @@ fn logging_commands_match_ovsdb_server() -> Result<()> {
 
 #[test]
 fn jsonrpc_messages_are_logged_at_debug_level() -> Result<()> {
-    let server = start(Which::OvnIcDb, &["-vjsonrpc:file:dbg"])?;
+    let server = start(Program::OvnIcDb, &["-vjsonrpc:file:dbg"])?;
     let mut client = server.client()?;
     client.call("echo", json!(["first"]))?;
     let shown = wait_for_line(
@@ -163,7 +163,7 @@ fn jsonrpc_messages_are_logged_at_debug_level() -> Result<()> {
 #[test]
 fn column_diffs_can_be_disabled_for_old_servers() -> Result<()> {
     let mut written = Vec::new();
-    for program in [Which::OvnIcDb, Which::OvsdbServer] {
+    for program in [Program::OvnIcDb, Program::OvsdbServer] {
         let server = start(program, &["--disable-file-column-diff"])?;
         let mut client = server.client()?;
         insert(&mut client, "one")?;
@@ -172,7 +172,7 @@ fn column_diffs_can_be_disabled_for_old_servers() -> Result<()> {
         client.call("transact", json!(["mydb", update]))?;
         // The server may reply before it writes to the file.
         let file = |words: &str| {
-            wait_for(words, START_DEADLINE, || {
+            wait_for(words, || {
                 let text = fs::read_to_string(server.database())?;
                 Ok(text.contains(words).then_some(text))
             })
@@ -207,7 +207,7 @@ fn row(line: &str) -> Result<BTreeMap<String, String>> {
 #[test]
 fn changed_rows_are_logged_like_ovsdb_server() -> Result<()> {
     let mut outputs = Vec::new();
-    for program in [Which::OvnIcDb, Which::OvsdbServer] {
+    for program in [Program::OvnIcDb, Program::OvsdbServer] {
         let server = start(program, &[])?;
         control(&server, "ovsdb-server/tlog-set", &["mydb:things", "on"])?;
         let mut client = server.client()?;
@@ -232,7 +232,7 @@ fn changed_rows_are_logged_like_ovsdb_server() -> Result<()> {
 #[test]
 fn memory_show_matches_ovsdb_server() -> Result<()> {
     let mut outputs = Vec::new();
-    for program in [Which::OvnIcDb, Which::OvsdbServer] {
+    for program in [Program::OvnIcDb, Program::OvsdbServer] {
         let server = start(program, &[])?;
         let mut client = server.client()?;
         for name in ["a", "b", "c"] {
@@ -240,7 +240,7 @@ fn memory_show_matches_ovsdb_server() -> Result<()> {
         }
         client.call("monitor", json!(["mydb", 1, {"things": {}}]))?;
         let keys = ["atoms", "cells", "monitors", "n-weak-refs", "sessions"];
-        let figures = wait_for("one session", START_DEADLINE, || {
+        let figures = wait_for("one session", || {
             let shown = control(&server, "memory/show", &[])?;
             let pairs = shown
                 .split_whitespace()
@@ -258,7 +258,7 @@ fn memory_show_matches_ovsdb_server() -> Result<()> {
 
 #[test]
 fn counters_match_the_executed_transactions() -> Result<()> {
-    let server = start(Which::OvnIcDb, &[])?;
+    let server = start(Program::OvnIcDb, &[])?;
     let mut client = server.client()?;
     let read = |name: &str| -> Result<u64> {
         Ok(control(&server, "coverage/read-counter", &[name])?
@@ -299,8 +299,8 @@ fn counters_match_the_executed_transactions() -> Result<()> {
 #[test]
 fn console_lines_follow_the_configured_pattern() -> Result<()> {
     let pattern = "-vPATTERN:console:<%A|%p|%m>";
-    let server = start(Which::OvnIcDb, &["-vconsole:info", "-vvlog:off", pattern])?;
-    wait_for("a line in the pattern", START_DEADLINE, || {
+    let server = start(Program::OvnIcDb, &["-vconsole:info", "-vvlog:off", pattern])?;
+    wait_for("a line in the pattern", || {
         Ok(server.said().contains("<ovsdb-server|INFO|").then_some(()))
     })?;
     let wrong = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))

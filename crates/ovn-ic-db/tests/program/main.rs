@@ -31,7 +31,6 @@ mod operator;
 mod orphans;
 mod pki;
 mod pod_labels;
-mod program;
 mod recovery;
 mod refusals;
 mod removed_files;

@@ -6,17 +6,19 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{free_port, require, wait_for};
 use serde_json::json;
+use test_harness::client::Client;
+use test_harness::ports::free_port;
+use test_harness::programs::require;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, Program};
+use test_harness::node::Node;
 
 /// Returns the only node of a cluster.
-fn node() -> Result<Program> {
+fn node() -> Result<Node> {
     let ports = [free_port()?, free_port()?].map(|port| port.to_string());
     let [nb, sb] = &ports;
-    let program = Program::new()?
+    let program = Node::new()?
         .set("LOCAL_IP", "127.0.0.1")
         .set("NODE_IPS", "127.0.0.1")
         .set("OVN_IC_DB_NB_RAFT_PORT", nb)
@@ -133,7 +135,7 @@ fn full_disk_fails_start_of_cluster_node() -> Result<()> {
         command.env(format!("OVN_IC_DB_{port}"), free_port()?.to_string());
     }
     let mut shell = Shell(command.spawn()?);
-    let status = wait_for("the program's end", DEADLINE, || {
+    let status = wait_for("the program's end", || {
         if let Some(status) = shell.0.try_wait()? {
             anyhow::bail!("no disk could be made, or the script failed: {status}");
         }
@@ -153,9 +155,7 @@ fn full_disk_fails_start_of_cluster_node() -> Result<()> {
         "{left}"
     );
     let switches = || has_switch(&path("run/ovn_ic_nb_db.sock"));
-    wait_for("the switch", DEADLINE, || {
-        Ok(switches().ok().filter(|has| *has))
-    })?;
+    wait_for("the switch", || Ok(switches().ok().filter(|has| *has)))?;
     Ok(())
 }
 

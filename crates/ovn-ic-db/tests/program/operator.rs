@@ -4,21 +4,21 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::program::Program;
 use crate::view_commands::{SOUTHBOUND, command, run, said, with_two_zones};
+use test_harness::node::Node;
 
 /// Runs a command with further arguments, which may contain spaces. Returns its exit status and what it prints.
-fn run_with(program: &Program, line: &str, arguments: &[&str]) -> Result<(i32, String)> {
+fn run_with(program: &Node, line: &str, arguments: &[&str]) -> Result<(i32, String)> {
     let mut command = command(&program.path("run").display().to_string(), line);
     said(command.args(arguments).env("USER", "ann").output()?)
 }
 
-fn json_of(program: &Program, line: &str) -> Result<Value> {
+fn json_of(program: &Node, line: &str) -> Result<Value> {
     let (_, shown) = run(program, &format!("{line} --format=json"))?;
     serde_json::from_str(&shown).context(shown)
 }
 
-fn transact(program: &Program, operations: &[Value]) -> Result<()> {
+fn transact(program: &Node, operations: &[Value]) -> Result<()> {
     let results = program.client("sb")?.transact(SOUTHBOUND, operations)?;
     let has_failed = results.iter().any(|result| !result["error"].is_null());
     ensure!(!has_failed, "{results:?}");
@@ -26,28 +26,28 @@ fn transact(program: &Program, operations: &[Value]) -> Result<()> {
 }
 
 /// Lets both zones advertise one subnet.
-fn advertise(program: &Program, prefix: &str) -> Result<()> {
+fn advertise(program: &Node, prefix: &str) -> Result<()> {
     let row = json!({"ip_prefix": prefix});
     let update = json!({"op": "update", "table": "Route", "where": [], "row": row});
     transact(program, &[update])
 }
 
 /// Returns the overlap among the findings that count. Zones without an `ovn-ic` get other ones after a while.
-fn overlap(program: &Program) -> Result<Option<Value>> {
+fn overlap(program: &Node) -> Result<Option<Value>> {
     let doctor = json_of(program, "doctor")?;
     let mut findings = doctor["findings"].as_array().context("findings")?.iter();
     Ok(findings.find(|it| it["kind"] == "subnet_overlap").cloned())
 }
 
 /// Returns the texts of the events that contain some words.
-fn events_with(program: &Program, words: &str) -> Result<Vec<String>> {
+fn events_with(program: &Node, words: &str) -> Result<Vec<String>> {
     let events = json_of(program, "events")?;
     let events = events.as_array().context("events")?.iter();
     let texts = events.filter_map(|event| Some(event["what"].as_str()?.to_owned()));
     Ok(texts.filter(|text| text.contains(words)).collect())
 }
 
-fn wait_for_event(program: &mut Program, words: &str) -> Result<()> {
+fn wait_for_event(program: &mut Node, words: &str) -> Result<()> {
     program.wait(words, |program| {
         Ok((!events_with(program, words)?.is_empty()).then_some(()))
     })
@@ -77,7 +77,7 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
     let reason = ["--reason", "a \"lab\"\r\n\u{1b}[2J<b> 可"];
     let (status, shown) = run_with(&program, "doctor accept", &[&typed, reason[0], reason[1]])?;
     ensure!(status == 0, "{shown}");
-    let is_accepted = |program: &Program| {
+    let is_accepted = |program: &Node| {
         let doctor = json_of(program, "doctor")?;
         Ok((doctor["accepted"][0]["finding"]["key"] == key).then_some(()))
     };

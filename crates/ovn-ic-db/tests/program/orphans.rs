@@ -4,9 +4,10 @@ use std::fs;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::{require, wait_for};
+use test_harness::programs::require;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, Program};
+use test_harness::node::Node;
 
 /// Returns the PIDs, names and states of a process's children.
 fn children(parent: u32) -> Result<Vec<(u32, String, char)>> {
@@ -35,7 +36,7 @@ fn children(parent: u32) -> Result<Vec<(u32, String, char)>> {
 fn orphaned_processes_are_reaped() -> Result<()> {
     // `in_script` starts another process, whose child is the first process of the container.
     let script = r#"exec unshare --pid --fork --kill-child "$0" "$@""#;
-    let mut program = Program::new()?.in_script(script)?;
+    let mut program = Node::new()?.in_script(script)?;
     program.start()?;
     let outer = program.pid().context("it runs")?;
     let first = first_of(outer)?;
@@ -47,14 +48,14 @@ fn orphaned_processes_are_reaped() -> Result<()> {
         .spawn()?;
     let ended = shell.wait_with_output()?;
     ensure!(ended.status.success(), "{ended:?}");
-    wait_for("the orphans to be its own", DEADLINE, || {
+    wait_for("the orphans to be its own", || {
         let sleeping = children(first)?;
         let sleeping = sleeping
             .iter()
             .filter(|(_, name, state)| name == "sleep" && *state != 'Z');
         Ok((sleeping.count() == 2).then_some(()))
     })?;
-    wait_for("their ends to be taken note of", DEADLINE, || {
+    wait_for("their ends to be taken note of", || {
         Ok(children(first)?.is_empty().then_some(()))
     })?;
     program.ctl("nb", &["show"])?;

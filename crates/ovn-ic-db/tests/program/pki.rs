@@ -9,9 +9,9 @@ use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use time::{Duration, OffsetDateTime};
 
-use crate::program::Program;
 use crate::tls::with_tls;
 use crate::view_commands::{command, said};
+use test_harness::node::Node;
 
 /// Runs `pki` on a directory, and checks its exit status and a part of its output.
 fn pki(directory: &Path, flags: &str, status: i32, words: &str) -> Result<String> {
@@ -80,7 +80,7 @@ fn running_server_takes_a_renewed_certificate() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let at = directory.path();
     pki(at, "--days 30 --name zone1 --name zone2", 0, "")?;
-    let mut program = with_tls(Program::new()?, at);
+    let mut program = with_tls(Node::new()?, at);
     program.start()?;
     // A zone's key need not be there.
     fs::remove_file(at.join("zone1.key"))?;

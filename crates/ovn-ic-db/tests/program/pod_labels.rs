@@ -3,33 +3,29 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::kubernetes::{ApiServer, Behaviour};
 use tempfile::TempDir;
+use test_harness::kubernetes::{ApiServer, Behaviour};
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 const POD: &str = "ovn-ic-server-7c5-x2x";
 const BOTH: [Option<bool>; 2] = [Some(true); 2];
 const NEITHER: [Option<bool>; 2] = [Some(false); 2];
 
 /// Starts the API server, and returns a program with the environment of a pod.
-fn in_pod() -> Result<(TempDir, ApiServer, Program)> {
+fn in_pod() -> Result<(TempDir, ApiServer, Node)> {
     let directory = tempfile::tempdir()?;
     let api = ApiServer::start(&directory.path().join("account"))?;
     api.add_pod(POD);
     let variables = api.variables(POD);
-    let program = Program::new()?;
+    let program = Node::new()?;
     let program = variables
         .iter()
         .fold(program, |program, (name, value)| program.set(name, value));
     Ok((directory, api, program))
 }
 
-fn wait_for_labels(
-    program: &mut Program,
-    api: &ApiServer,
-    wanted: [Option<bool>; 2],
-) -> Result<()> {
+fn wait_for_labels(program: &mut Node, api: &ApiServer, wanted: [Option<bool>; 2]) -> Result<()> {
     program.wait(&format!("the labels {wanted:?}"), |_| {
         Ok((api.leads(POD) == wanted).then_some(()))
     })
@@ -37,7 +33,7 @@ fn wait_for_labels(
 
 /// Waits for `count` more requests that meet a condition on their method and status code.
 fn wait_for_requests(
-    program: &mut Program,
+    program: &mut Node,
     api: &ApiServer,
     count: usize,
     pleases: impl Fn(&str, u16) -> bool,
@@ -187,7 +183,7 @@ fn hanging_api_delays_shutdown_only_briefly() -> Result<()> {
 
 #[test]
 fn missing_service_account_is_a_warning() -> Result<()> {
-    let mut outside = Program::new()?.set("POD_NAME", POD);
+    let mut outside = Node::new()?.set("POD_NAME", POD);
     outside.start()?;
     ensure!(
         outside
@@ -195,7 +191,7 @@ fn missing_service_account_is_a_warning() -> Result<()> {
             .contains("KUBERNETES_SERVICE_HOST is not set")
     );
     outside.stop()?;
-    let mut without = Program::new()?
+    let mut without = Node::new()?
         .set("POD_NAME", POD)
         .set("POD_NAMESPACE", "kube-system")
         .set("KUBERNETES_SERVICE_HOST", "127.0.0.1")
@@ -203,7 +199,7 @@ fn missing_service_account_is_a_warning() -> Result<()> {
     without.start()?;
     without.wait_for_output("/nowhere: no such directory")?;
     without.stop()?;
-    let (code, said) = Program::new()?.set("POD_NAME", "../x").run_to_end()?;
+    let (code, said) = Node::new()?.set("POD_NAME", "../x").run_to_end()?;
     ensure!(
         code == 2 && said.contains("POD_NAME=../x"),
         "{code}: {said}"

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::require;
 use tempfile::TempDir;
+use test_harness::programs::require;
 
 use crate::check::record;
-use crate::program::{OLD_SCHEMAS, tool};
+use test_harness::node::OLD_SCHEMAS;
+use test_harness::programs::tool;
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 /// Number of switches in the log: `s1`, `s2` and so on, each in its own entry.

@@ -5,16 +5,18 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source, require};
 use std::process::Command;
+use test_harness::programs::{Program, require};
+use test_harness::server::{Options, Server, Source};
 
-use crate::program::{OLD_SCHEMAS, Program, old_database, tool};
+use test_harness::node::{Node, OLD_SCHEMAS, old_database};
+use test_harness::programs::tool;
 
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old"}}"#;
 
 /// Checks that the start fails with an error that contains `words`, and that neither the file nor the run directory is
 /// changed.
-fn refuses(program: &mut Program, file: &Path, words: &[&str]) -> Result<()> {
+fn refuses(program: &mut Node, file: &Path, words: &[&str]) -> Result<()> {
     let before = fs::read(file)?;
     let (status, said) = program.run_to_end()?;
     assert_eq!(status, 1, "{said}");
@@ -35,7 +37,7 @@ fn refuses(program: &mut Program, file: &Path, words: &[&str]) -> Result<()> {
 
 #[test]
 fn unusable_database_file_fails_start_with_advice() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let file = program.database("nb")?;
     old_database(&file, "nb", SWITCH)?;
     let good = fs::read(&file)?;
@@ -81,11 +83,11 @@ fn unusable_database_file_fails_start_with_advice() -> Result<()> {
 
 #[test]
 fn second_server_with_the_same_resources_fails_start() -> Result<()> {
-    let mut first = Program::new()?;
+    let mut first = Node::new()?;
     first.start()?;
     first.ctl("nb", &["ts-add", "kept"])?;
-    let in_directories = |db: &Program, run: &Program| -> Result<Program> {
-        Ok(Program::new()?
+    let in_directories = |db: &Node, run: &Node| -> Result<Node> {
+        Ok(Node::new()?
             .set("OVN_DBDIR", &db.path("db").display().to_string())
             .set("OVN_RUNDIR", &run.path("run").display().to_string()))
     };
@@ -102,7 +104,7 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
     );
 
     // With the same database files, the lock prevents the start.
-    let mut second = Program::new()?;
+    let mut second = Node::new()?;
     second = second.set("OVN_DBDIR", &first.path("db").display().to_string());
     let (status, said) = second.run_to_end()?;
     assert_eq!(status, 1);
@@ -116,7 +118,7 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
 
     // With the same client port.
     let port = format!("--nb-port={}", first.port("nb")?);
-    let mut second = Program::new()?.arguments(&["run", &port, "--sb-port=0"]);
+    let mut second = Node::new()?.arguments(&["run", &port, "--sb-port=0"]);
     let (status, said) = second.run_to_end()?;
     assert_eq!(status, 1);
     assert!(said.contains("ptcp:") && said.contains("in use"), "{said}");
@@ -128,11 +130,11 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
     // With a Raft port that is in use.
     let taken = std::net::TcpListener::bind(("127.0.0.1", 0))?;
     let port = taken.local_addr()?.port().to_string();
-    let mut second = Program::new()?
+    let mut second = Node::new()?
         .set("LOCAL_IP", "127.0.0.1")
         .set("NODE_IPS", "127.0.0.1")
         .set("OVN_IC_DB_SB_RAFT_PORT", &port);
-    let nb = ovn_ic_db_tests::process::free_port()?.to_string();
+    let nb = test_harness::ports::free_port()?.to_string();
     second = second.set("OVN_IC_DB_NB_RAFT_PORT", &nb);
     let (status, said) = second.run_to_end()?;
     assert_eq!(status, 1);
@@ -149,7 +151,7 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
 
 #[test]
 fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let file = program.database("nb")?;
     let mut command = Command::new(require("ovsdb-server", "openvswitch-common")?);
@@ -162,7 +164,11 @@ fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
     assert!(tool("ovsdb-tool", [OsStr::new("compact"), file.as_os_str()]).is_err());
     program.stop()?;
 
-    let server = Server::start(Which::OvsdbServer, &Source::File(file), &Options::default())?;
+    let server = Server::start(
+        Program::OvsdbServer,
+        &Source::File(file),
+        &Options::default(),
+    )?;
     let (status, said) = program.run_to_end()?;
     assert_eq!(status, 1);
     let pid = server.pid().context("a process")?;
@@ -177,7 +183,7 @@ fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
 
 #[test]
 fn stale_run_files_are_replaced() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.signal(rustix::process::Signal::KILL)?;
     program.end()?;
@@ -204,14 +210,14 @@ fn invalid_settings_exit_with_status_2() -> Result<()> {
         ("POD_IP", "10.0.0.1", "needs NODE_IPS, too"),
         ("LEADER_IP", "10.0.0.1", "needs LOCAL_IP and NODE_IPS, too"),
     ] {
-        let mut program = Program::new()?.set(name, value);
+        let mut program = Node::new()?.set(name, value);
         let (status, said) = program.run_to_end()?;
         assert_eq!(status, 2, "{said}");
         assert!(said.contains(words), "{said}");
         assert!(!program.path("db").exists() && !program.path("run").exists());
     }
     let nodes = "192.0.2.1,192.0.2.2,192.0.2.3";
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("NODE_IPS", nodes)
         .set("LOCAL_IP", "192.0.2.1");
     let (status, said) = program.run_to_end()?;
@@ -228,7 +234,7 @@ fn invalid_settings_exit_with_status_2() -> Result<()> {
         ("OVN_IC_DB_HTTP", "192.0.2.1:6649"),
         ("POD_IP", "192.0.2.1"),
     ] {
-        let mut program = Program::new()?.set(name, value);
+        let mut program = Node::new()?.set(name, value);
         if name == "POD_IP" {
             program = program
                 .set("LOCAL_IP", "127.0.0.1")
@@ -239,9 +245,7 @@ fn invalid_settings_exit_with_status_2() -> Result<()> {
         assert!(said.contains(&format!("{name}{words}")), "{said}");
         assert!(!program.path("db").exists() && !program.path("run").exists());
     }
-    let (status, said) = Program::new()?
-        .arguments(&["run", "--bogus"])
-        .run_to_end()?;
+    let (status, said) = Node::new()?.arguments(&["run", "--bogus"]).run_to_end()?;
     assert_eq!(status, 2);
     assert!(said.contains("--bogus"), "{said}");
     Ok(())
@@ -250,7 +254,7 @@ fn invalid_settings_exit_with_status_2() -> Result<()> {
 #[test]
 fn impossible_directory_fails_start() -> Result<()> {
     // Not even root can create a directory in a file.
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let file = program.path("file");
     fs::write(&file, "")?;
     program = program.set("OVN_DBDIR", &file.join("db").display().to_string());
@@ -265,7 +269,7 @@ fn impossible_directory_fails_start() -> Result<()> {
 
 #[test]
 fn unknown_variables_are_warnings() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("OVN_IC_DB_NB_PROT", "1")
         .set("OVN_IC_DB_CA_CERT", "/x");
     program.start()?;

@@ -8,17 +8,17 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Removes all files of the run directory at once, so that the server cannot create one in between.
-fn empty_run_directory(program: &Program) -> Result<()> {
+fn empty_run_directory(program: &Node) -> Result<()> {
     let removed = tempfile::tempdir_in(program.path(""))?;
     fs::rename(program.path("run"), removed.path().join("run"))?;
     Ok(fs::create_dir(program.path("run"))?)
 }
 
 /// Waits until both databases answer on both sockets, and checks that the pid files name the program.
-fn wait_for_own_files(program: &mut Program) -> Result<()> {
+fn wait_for_own_files(program: &mut Node) -> Result<()> {
     let pid = format!("{}\n", program.pid().context("not running")?);
     program.wait_for_databases()?;
     for db in ["nb", "sb"] {
@@ -35,11 +35,11 @@ fn wait_for_own_files(program: &mut Program) -> Result<()> {
 
 #[test]
 fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["set-connection", "punix:configured.sock"])?;
     let configured = program.path("run/configured.sock");
-    let wait_for_configured = |program: &mut Program| {
+    let wait_for_configured = |program: &mut Node| {
         program.wait("the configured socket", |_| {
             Ok(configured.exists().then_some(()))
         })
@@ -57,7 +57,7 @@ fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
 
     // The new pid file is locked.
     let run = program.path("run").display().to_string();
-    let (status, said) = Program::new()?.set("OVN_RUNDIR", &run).run_to_end()?;
+    let (status, said) = Node::new()?.set("OVN_RUNDIR", &run).run_to_end()?;
     ensure!(
         status == 1 && said.contains("already running as pid"),
         "{said}"
@@ -68,14 +68,14 @@ fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
 }
 
 /// Returns a server, and a second one that has started on its run directory after the files there were removed.
-fn displaced_and_other_server() -> Result<(Program, Program)> {
-    let mut displaced = Program::new()?;
+fn displaced_and_other_server() -> Result<(Node, Node)> {
+    let mut displaced = Node::new()?;
     // The directory is exchanged through a link, so that the first server never finds the names free.
     let link = displaced.path("run");
     fs::create_dir(displaced.path("first"))?;
     std::os::unix::fs::symlink("first", &link)?;
     displaced.start()?;
-    let mut other = Program::new()?;
+    let mut other = Node::new()?;
     other.start()?;
     std::os::unix::fs::symlink(other.path("run"), displaced.path("next"))?;
     fs::rename(displaced.path("next"), link)?;
@@ -107,7 +107,7 @@ fn files_of_a_killed_server_are_replaced() -> Result<()> {
 
 #[test]
 fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let (socket, control) = (program.path("run/other"), program.control_socket("nb"));
     let _listener = UnixListener::bind(&socket)?;
@@ -120,12 +120,10 @@ fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
 }
 
 /// Runs a command against the server until its output contains `words`. Returns its exit status.
-fn wait_for_command(server: &mut Program, command: &str, words: &str) -> Result<i32> {
+fn wait_for_command(server: &mut Node, command: &str, words: &str) -> Result<i32> {
     let run = server.path("run").display().to_string();
     server.wait(words, |_| {
-        let mut program = Program::new()?
-            .set("OVN_RUNDIR", &run)
-            .arguments(&[command]);
+        let mut program = Node::new()?.set("OVN_RUNDIR", &run).arguments(&[command]);
         let (status, said) = program.run_to_end()?;
         Ok(said.contains(words).then_some(status))
     })
@@ -133,7 +131,7 @@ fn wait_for_command(server: &mut Program, command: &str, words: &str) -> Result<
 
 #[test]
 fn deleted_database_is_written_again_and_another_file_is_left_alone() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "first"])?;
     let file = program.database("nb")?;

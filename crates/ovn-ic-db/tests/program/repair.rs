@@ -5,18 +5,18 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::process::wait_for;
 use rustix::process::Signal;
+use test_harness::wait::wait_for;
 
 use crate::check::record;
 use crate::cluster_commands::Cluster;
-use crate::program::{DEADLINE, Program};
+use test_harness::node::Node;
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 const SECTOR: usize = 512;
 
 /// Adds a switch whose record has whole sectors.
-fn add(program: &Program, name: &str) -> Result<()> {
+fn add(program: &Node, name: &str) -> Result<()> {
     let padding = format!("external_ids:padding={}", "x".repeat(4 * SECTOR));
     let words = [
         "--no-leader-only",
@@ -31,7 +31,7 @@ fn add(program: &Program, name: &str) -> Result<()> {
     program.ctl("nb", &words).map(drop)
 }
 
-fn switches(program: &Program) -> Result<String> {
+fn switches(program: &Node) -> Result<String> {
     let words = [
         "--no-leader-only",
         "--bare",
@@ -45,7 +45,7 @@ fn switches(program: &Program) -> Result<String> {
     Ok(names.join(" "))
 }
 
-fn kill(program: &mut Program) -> Result<()> {
+fn kill(program: &mut Node) -> Result<()> {
     program.signal(Signal::KILL)?;
     program.end().map(drop)
 }
@@ -80,7 +80,7 @@ fn run_advice(message: &str) -> Result<()> {
     Ok(())
 }
 
-fn has_copy(program: &Program, contents: &[u8]) -> Result<bool> {
+fn has_copy(program: &Node, contents: &[u8]) -> Result<bool> {
     let files = fs::read_dir(program.path("db"))?.flatten();
     let mut copies = files.filter(|file| file.file_name().to_string_lossy().contains(".damaged-"));
     Ok(copies.any(|file| fs::read(file.path()).is_ok_and(|bytes| bytes == contents)))
@@ -88,7 +88,7 @@ fn has_copy(program: &Program, contents: &[u8]) -> Result<bool> {
 
 #[test]
 fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let file = program.database("nb")?;
     add(&program, "first")?;
@@ -123,7 +123,7 @@ fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
 #[test]
 fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
     for (durable, at_beginning) in [("always", true), ("always", false), ("asked", true)] {
-        let mut program = Program::new()?.set("OVN_IC_DB_DURABLE", durable);
+        let mut program = Node::new()?.set("OVN_IC_DB_DURABLE", durable);
         program.start()?;
         for name in ["first", "second", "third"] {
             add(&program, name)?;
@@ -163,7 +163,7 @@ fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
         damaged.push(make_hole(&node.database("nb")?, "second", false)?);
         node.launch()?;
     }
-    wait_for("the finding", DEADLINE, || {
+    wait_for("the finding", || {
         let (_, shown) = cluster.run(0, "status")?;
         Ok((shown.contains("damaged") && shown.contains("ovn-ic-db repair")).then_some(()))
     })?;

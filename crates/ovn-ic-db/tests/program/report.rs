@@ -8,15 +8,15 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 
-use crate::program::Program;
 use crate::secrets::{body, holds_nothing_of};
 use crate::status::unwrapped;
 use crate::view_commands::{SOUTHBOUND, command, run};
+use test_harness::node::Node;
 
 const LOG: &str = "log/ovsdb-server-ic-nb.log";
 
 /// Returns the report on the standard output. The command has a setting that the server has not.
-fn report(program: &Program, flags: &str) -> Result<String> {
+fn report(program: &Node, flags: &str) -> Result<String> {
     let directory = program.path("run").display().to_string();
     let mut command = command(&directory, format!("report {flags}").trim());
     let output = command.env("TS_NUM", "77").env("PIN", "hunter2").output()?;
@@ -46,7 +46,7 @@ fn check(report: &str, expected: &[(&str, &str)]) -> Result<()> {
 
 #[test]
 fn report_has_the_settings_of_the_running_server() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("OVN_IC_DB_PROBE_INTERVAL", "47")
         .set("OVN_IC_DB_NB_PORT", "1")
         .set("ENABLE_TLS", "hunter2");
@@ -81,7 +81,7 @@ fn report_has_the_settings_of_the_running_server() -> Result<()> {
 
 #[test]
 fn report_says_why_a_hung_or_dead_server_has_not_answered() -> Result<()> {
-    let mut program = Program::new()?.set("OVN_IC_DB_PROBE_INTERVAL", "47");
+    let mut program = Node::new()?.set("OVN_IC_DB_PROBE_INTERVAL", "47");
     program.start()?;
     program.wait("the log", |program| {
         let log = fs::read_to_string(program.path(LOG))?;
@@ -117,7 +117,7 @@ fn report_says_why_a_hung_or_dead_server_has_not_answered() -> Result<()> {
 fn report_is_bounded_and_has_no_key() -> Result<()> {
     let key = rcgen::KeyPair::generate()?.serialize_pem();
     // The server does not read this variable outside a pod.
-    let mut program = Program::new()?.set("KUBERNETES_SERVICE_HOST", &key);
+    let mut program = Node::new()?.set("KUBERNETES_SERVICE_HOST", &key);
     program.start()?;
     for name in [&key, "a\u{1b}[2J\u{9b}"] {
         let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}});
@@ -141,7 +141,7 @@ fn report_is_bounded_and_has_no_key() -> Result<()> {
 
 #[test]
 fn file_is_private_and_replaces_only_a_report() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let file = program.path("report.txt");
     fs::write(&file, "")?;

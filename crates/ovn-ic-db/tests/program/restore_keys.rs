@@ -5,12 +5,12 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 const NB: &str = "OVN_IC_Northbound";
 const SB: &str = "OVN_IC_Southbound";
 
-fn run(program: &Program, words: &[&str]) -> Result<String> {
+fn run(program: &Node, words: &[&str]) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
         .args(words)
         .arg(program.path("backup"))
@@ -20,7 +20,7 @@ fn run(program: &Program, words: &[&str]) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?)
 }
 
-fn write(program: &Program, db: &str, operations: &[Value]) -> Result<()> {
+fn write(program: &Node, db: &str, operations: &[Value]) -> Result<()> {
     let name = if db == "nb" { NB } else { SB };
     let results = json!(program.client(db)?.transact(name, operations)?).to_string();
     ensure!(!results.contains("error"), "{results}");
@@ -38,7 +38,7 @@ fn clear(table: &str) -> Value {
 }
 
 /// Replaces the zone, the datapath and the ports by new rows, as after a zone has registered again.
-fn register(program: &Program, datapath: i64, ports: &[(&str, i64)]) -> Result<()> {
+fn register(program: &Node, datapath: i64, ports: &[(&str, i64)]) -> Result<()> {
     let mut operations = ["Port_Binding", "Datapath_Binding", "Availability_Zone"]
         .map(clear)
         .to_vec();
@@ -55,7 +55,7 @@ fn register(program: &Program, datapath: i64, ports: &[(&str, i64)]) -> Result<(
     write(program, "sb", &operations)
 }
 
-fn list(program: &Program, db: &str, table: &str, columns: &str) -> Result<String> {
+fn list(program: &Node, db: &str, table: &str, columns: &str) -> Result<String> {
     let columns = format!("--columns={columns}");
     let text = program.ctl(db, &["-f", "csv", "--no-headings", &columns, "list", table])?;
     let mut lines: Vec<&str> = text.lines().collect();
@@ -66,7 +66,7 @@ fn list(program: &Program, db: &str, table: &str, columns: &str) -> Result<Strin
 #[test]
 fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
     for upgrade in ["true", "false"] {
-        let mut program = Program::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", upgrade);
+        let mut program = Node::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", upgrade);
         program.start()?;
         program.ctl("sb", &["init"])?;
         register(&program, 16_711_681, &[("a", 1), ("b", 2), ("gone", 3)])?;
@@ -105,7 +105,7 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
 
 #[test]
 fn live_counters_are_kept() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let count = |value: i64, zones: &[(&str, i64)]| {
         let global = insert(

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use test_harness::client::Client;
 
 use crate::guard::{add_zone, expect, with_withheld_route};
-use crate::program::{Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
 const ZERO: &str = "00000000-0000-0000-0000-000000000000";
@@ -20,7 +21,7 @@ struct Zone(Value);
 
 impl Zone {
     /// Checks whether the server resumes, and the prefixes of the routes that it sends. Returns all rows.
-    fn expect(&mut self, program: &Program, resumes: bool, prefixes: &[&str]) -> Result<Value> {
+    fn expect(&mut self, program: &Node, resumes: bool, prefixes: &[&str]) -> Result<Value> {
         let mut client = Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?;
         let params = json!([SOUTHBOUND, 0, {"Route": [{}], "Connection": [{}]}, self.0]);
         let reply = client.call("monitor_cond_since", params)?;
@@ -35,7 +36,7 @@ impl Zone {
     }
 }
 
-fn kill_and_start(program: &mut Program) -> Result<()> {
+fn kill_and_start(program: &mut Node) -> Result<()> {
     program.signal(Signal::KILL)?;
     program.end()?;
     program.start()
@@ -43,7 +44,7 @@ fn kill_and_start(program: &mut Program) -> Result<()> {
 
 #[test]
 fn zone_resumes_after_kill_compaction_and_other_writers() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let path = program.database("sb")?.display().to_string();
     let mut zone = Zone(json!(ZERO));
@@ -103,7 +104,7 @@ fn zone_resumes_after_kill_compaction_and_other_writers() -> Result<()> {
 
 #[test]
 fn zone_that_has_seen_the_status_of_a_connection_row_resumes() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let target = format!("punix:{}", program.path("row.sock").display());
     program.ctl("sb", &["set-connection", &target])?;

@@ -6,10 +6,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use crate::interconnection::{ovn_ic_from, register, view};
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Returns how it is known of each zone that it is connected.
-fn evidence(program: &Program) -> Result<Value> {
+fn evidence(program: &Node) -> Result<Value> {
     let view = view(program)?;
     let zones = view["zones"].as_array().context("zones")?.iter();
     Ok(zones.map(|zone| zone["evidence"].clone()).collect())
@@ -17,7 +17,7 @@ fn evidence(program: &Program) -> Result<Value> {
 
 #[test]
 fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     // The sessions come first, so that the zones are never without them.
     let mut daemons = [
@@ -66,7 +66,7 @@ fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
 
 #[test]
 fn rejected_write_is_reported_with_zone_value_and_holder() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut first = ovn_ic_from("127.0.0.2", &program)?;
     let mut second = ovn_ic_from("127.0.0.3", &program)?;

@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use crate::cluster_commands::Cluster;
-use crate::program::{Program, old_database};
 use crate::takeover::{served_schemas, zone};
+use test_harness::node::{Node, old_database};
 
 const SETTING: &str = "OVN_IC_DB_SCHEMA";
 const LATEST: [&str; 2] = ["1.4.0", "2.7.0"];
@@ -20,19 +20,19 @@ const INCUS_CKSUM: &str = "14941316 10505";
 const INCUS_SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch",
     "row":{"name":"web","external_ids":["map",[["incus-managed","true"]]]}}"#;
 
-fn wait_for_schemas(program: &mut Program, expected: [&str; 2]) -> Result<()> {
+fn wait_for_schemas(program: &mut Node, expected: [&str; 2]) -> Result<()> {
     program.wait(&format!("schemas {expected:?}"), |program| {
         let schemas = served_schemas(program).ok();
         Ok(schemas.filter(|schemas| *schemas == expected).map(drop))
     })
 }
 
-fn southbound_cksum(program: &Program) -> Result<Value> {
+fn southbound_cksum(program: &Node) -> Result<Value> {
     let mut client = program.client("sb")?;
     Ok(client.call("get_schema", json!(["OVN_IC_Southbound"]))?["cksum"].take())
 }
 
-fn wait_for_cksum(program: &mut Program, expected: &str) -> Result<()> {
+fn wait_for_cksum(program: &mut Node, expected: &str) -> Result<()> {
     program.wait(&format!("the checksum {expected}"), |program| {
         Ok(southbound_cksum(program)
             .ok()
@@ -42,7 +42,7 @@ fn wait_for_cksum(program: &mut Program, expected: &str) -> Result<()> {
 }
 
 /// Returns all that `doctor` prints, in one line.
-fn doctor(program: &Program) -> Result<String> {
+fn doctor(program: &Node) -> Result<String> {
     let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
         .arg("doctor")
         .env_clear()
@@ -53,14 +53,14 @@ fn doctor(program: &Program) -> Result<String> {
 }
 
 /// Waits until `doctor` prints these words. Returns all that it prints, in one line.
-fn wait_for_doctor(program: &mut Program, words: &str) -> Result<String> {
+fn wait_for_doctor(program: &mut Node, words: &str) -> Result<String> {
     program.wait(words, |program| {
         let shown = doctor(program)?;
         Ok(shown.contains(words).then_some(shown))
     })
 }
 
-fn insert(program: &Program, db: &str, table: &str, row: &Value) -> Result<()> {
+fn insert(program: &Node, db: &str, table: &str, row: &Value) -> Result<()> {
     let name = match db {
         "nb" => "OVN_IC_Northbound",
         _ => "OVN_IC_Southbound",
@@ -71,7 +71,7 @@ fn insert(program: &Program, db: &str, table: &str, row: &Value) -> Result<()> {
     Ok(())
 }
 
-fn backups(program: &Program) -> Result<Vec<String>> {
+fn backups(program: &Node) -> Result<Vec<String>> {
     let entries = fs::read_dir(program.path("db"))?;
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
     Ok(names.filter(|name| name.contains(".backup")).collect())
@@ -84,11 +84,11 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
         ("\"v25.03.1\"\r", OF_25_03),
         ("26.03", ["1.3.0", "2.4.0"]),
     ] {
-        let mut program = Program::new()?.set(SETTING, release);
+        let mut program = Node::new()?.set(SETTING, release);
         program.start()?;
         assert_eq!(served_schemas(&program)?, schemas);
     }
-    let (status, said) = Program::new()?.set(SETTING, "25.06").run_to_end()?;
+    let (status, said) = Node::new()?.set(SETTING, "25.06").run_to_end()?;
     ensure!(
         status == 2 && said.contains("25.09, 26.03, latest, incus"),
         "{status}: {said}"
@@ -98,7 +98,7 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
 
 #[test]
 fn conversion_downwards_may_lose_only_counters() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
     let row = json!({"name": "az1", "nb_ic_cfg": 7});
@@ -142,7 +142,7 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
 
 #[test]
 fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
     program.stop()?;
@@ -159,7 +159,7 @@ fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
 
 #[test]
 fn failed_conversion_upwards_is_a_finding() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     old_database(&program.database("sb")?, "sb", &zone("stt"))?;
     program.start()?;
     let shown = wait_for_doctor(&mut program, "The southbound cannot be converted")?;
@@ -172,8 +172,8 @@ fn rows_of_incus_select_its_schema() -> Result<()> {
     let alone: &[(&str, &str)] = &[];
     let cluster = [("NODE_IPS", "127.21.9.8"), ("LOCAL_IP", "127.21.9.8")];
     for variables in [alone, &cluster] {
-        let set = |program: Program, (name, value): &(&str, &str)| program.set(name, value);
-        let mut program = variables.iter().fold(Program::new()?, set);
+        let set = |program: Node, (name, value): &(&str, &str)| program.set(name, value);
+        let mut program = variables.iter().fold(Node::new()?, set);
         old_database(&program.database("nb")?, "nb", INCUS_SWITCH)?;
         old_database(&program.database("sb")?, "sb", &zone("geneve"))?;
         // The cluster is created with the old schemas, so that its leader converts them.
@@ -210,7 +210,7 @@ fn rows_of_incus_select_its_schema() -> Result<()> {
 
 #[test]
 fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for (name, digit) in [("a", 1), ("b", 2)] {
         let uuid = format!("00000000-0000-4000-8000-00000000000{digit}");

@@ -6,9 +6,10 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::program::{Program, tool};
 use crate::status::unwrapped;
 use crate::tls::{create_pki, with_tls};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 /// Returns the Base64 text between the first and the last line of a PEM file.
 pub fn body(pem: &str) -> String {
@@ -83,7 +84,7 @@ fn key_in_unsupported_format_is_not_printed() -> Result<()> {
             if name == "cert" && variable != "OVN_IC_DB_PRIVATE_KEY" {
                 continue;
             }
-            let mut program = with_tls(Program::new()?, &keys).set(variable, &path);
+            let mut program = with_tls(Node::new()?, &keys).set(variable, &path);
             let (status, said) = program.run_to_end()?;
             ensure!(status == 1 && said.contains(&format!("{path}: ")), "{said}");
             ensure!(
@@ -94,7 +95,7 @@ fn key_in_unsupported_format_is_not_printed() -> Result<()> {
         }
     }
     let swapped = keys.join("key").display().to_string();
-    let mut program = with_tls(Program::new()?, &keys).set("OVN_IC_DB_CERTIFICATE", &swapped);
+    let mut program = with_tls(Node::new()?, &keys).set("OVN_IC_DB_CERTIFICATE", &swapped);
     let (_, said) = program.run_to_end()?;
     ensure!(
         said.contains("it contains a private key; check whether"),
@@ -118,7 +119,7 @@ fn key_given_as_an_argument_is_not_printed() -> Result<()> {
             "TS_CIDR",
             "OVN_IC_DB_SB_RAFT_PORT",
         ] {
-            let mut program = with_tls(Program::new()?, &keys).set(variable, text);
+            let mut program = with_tls(Node::new()?, &keys).set(variable, text);
             let (status, said) = program.run_to_end()?;
             ensure!(
                 status == 2 && said.contains(&format!("{variable}=(PEM text): ")),
@@ -149,7 +150,7 @@ fn key_given_as_an_argument_is_not_printed() -> Result<()> {
                 "none.db",
             ],
         ] {
-            let program = Program::new()?.set("OVS_RUNDIR", &keys.display().to_string());
+            let program = Node::new()?.set("OVS_RUNDIR", &keys.display().to_string());
             let (status, said) = program.arguments(arguments).run_to_end()?;
             ensure!(status != 0, "{arguments:?}: {said}");
             holds_nothing_of(&said, &secret).with_context(|| arguments[0].to_owned())?;
@@ -163,7 +164,7 @@ fn key_given_as_an_argument_is_not_printed() -> Result<()> {
         &["ovsdb-server", &line],
         &["ovsdb-server", &format!("--config-file={line}")],
     ] {
-        let program = Program::new()?.set("OVS_RUNDIR", &keys.display().to_string());
+        let program = Node::new()?.set("OVS_RUNDIR", &keys.display().to_string());
         let (_, said) = program.arguments(arguments).run_to_end()?;
         ensure!(said.contains(&line), "{said}");
         holds_nothing_of(&said, &secret)?;
@@ -177,7 +178,7 @@ fn unusable_renewed_key_is_not_logged() -> Result<()> {
     let keys = directory.path().join("pki");
     create_pki(&keys)?;
     let pem = fs::read_to_string(keys.join("key"))?;
-    let mut program = with_tls(Program::new()?, &keys);
+    let mut program = with_tls(Node::new()?, &keys);
     program.start()?;
     fs::write(keys.join("key"), pem.replace('\n', ""))?;
     program.wait("the cause", |program| {
@@ -216,7 +217,7 @@ fn ca_bundles_are_read_completely() -> Result<()> {
         format!("{}{own}", second.trim_end()),
     ] {
         fs::write(keys.join("cacert"), bundle)?;
-        let mut program = with_tls(Program::new()?, &keys);
+        let mut program = with_tls(Node::new()?, &keys);
         program.start()?;
         let said = program.wait_for_output("TLS is on")?;
         let line = said

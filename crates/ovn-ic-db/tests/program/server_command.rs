@@ -7,11 +7,14 @@ use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{free_port, require, wait_for};
 use serde_json::json;
+use test_harness::client::Client;
+use test_harness::ports::free_port;
+use test_harness::programs::require;
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, OLD_SCHEMAS, Program, tool};
+use test_harness::node::{Node, OLD_SCHEMAS};
+use test_harness::programs::tool;
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 
@@ -70,7 +73,7 @@ fn databases_of_any_schema_are_served_together() -> Result<()> {
         &a,
         &b,
     ];
-    let mut program = Program::new()?.arguments(&arguments);
+    let mut program = Node::new()?.arguments(&arguments);
     program.launch()?;
     let mut client = program.wait("an answer", |_| {
         let Ok(mut client) = Client::tcp(([127, 0, 0, 1], port).into()) else {
@@ -242,7 +245,7 @@ fn detach_returns_when_databases_are_served() -> Result<()> {
     let working = fs::read_link(format!("/proc/{}/cwd", pid.as_raw_nonzero()));
     let names = client.call("list_dbs", json!([]));
     let exit = Client::unix(&directory.path().join("a.ctl"))?.call("exit", json!([]));
-    wait_for("its end", DEADLINE, || {
+    wait_for("its end", || {
         Ok((!directory.path().join("a.pid").exists()).then_some(()))
     })?;
     assert_eq!(names?, json!(["OVN_IC_Northbound", "_Server"]));

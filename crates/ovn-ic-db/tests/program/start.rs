@@ -4,14 +4,16 @@ use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use anyhow::Result;
-use ovn_ic_db_tests::client::Client;
 use serde_json::json;
+use test_harness::client::Client;
 
-use crate::program::{DEADLINE, Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
+use test_harness::wait::DEADLINE;
 
 #[test]
 fn first_start_creates_both_databases() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for (db, name) in [("nb", "OVN_IC_Northbound"), ("sb", "OVN_IC_Southbound")] {
         let port = program.port(db)?;
@@ -74,7 +76,7 @@ fn first_start_creates_both_databases() -> Result<()> {
 
 #[test]
 fn only_configured_addresses_accept_clients() -> Result<()> {
-    let mut program = Program::new()?.set("OVN_IC_DB_LISTEN", "127.0.0.2,127.0.0.3");
+    let mut program = Node::new()?.set("OVN_IC_DB_LISTEN", "127.0.0.2,127.0.0.3");
     program.start()?;
     let remotes = program.control("nb", &["ovsdb-server/list-remotes"])?;
     let port = program.port("nb")?;
@@ -90,7 +92,7 @@ fn only_configured_addresses_accept_clients() -> Result<()> {
 
 #[test]
 fn databases_have_separate_locks() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut clients = [program.client("nb")?, program.client("sb")?];
     for client in &mut clients {
@@ -103,7 +105,7 @@ fn databases_have_separate_locks() -> Result<()> {
 #[test]
 fn sockets_are_open_before_databases_are_loaded() -> Result<()> {
     const ROWS: usize = 300_000;
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.large_file(ROWS)?;
     program.launch()?;
     let mut control = program.wait("the control socket", |program| {

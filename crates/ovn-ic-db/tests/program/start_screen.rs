@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::http::get;
-use ovn_ic_db_tests::process::require;
+use test_harness::http::get;
+use test_harness::programs::require;
 
-use crate::program::{Program, tool};
+use test_harness::node::Node;
+use test_harness::programs::tool;
 
 /// A part of the start screen's last line.
 const SCREEN_END: &str = "Ctrl-C stops it.";
@@ -15,23 +16,23 @@ const SCREEN_END: &str = "Ctrl-C stops it.";
 const LOG_START: &str = "starts as process";
 
 /// Returns a program whose output goes through a terminal.
-fn on_terminal() -> Result<Program> {
+fn on_terminal() -> Result<Node> {
     // The server ends with `script`, also if a test fails: SIGHUP would only reopen its logs.
     let line = r#"exec "$0" -qefc "exec setpriv --pdeathsig KILL ${*@Q}" /dev/null"#;
     let mut words = ["bash", "-c", line].map(OsString::from).to_vec();
     words.push(require("script", "bsdutils")?.into());
-    Ok(Program::new()?.within(&words))
+    Ok(Node::new()?.within(&words))
 }
 
 /// Starts the program, stops it by its control socket, and returns all its output.
-fn output_of(program: &mut Program) -> Result<String> {
+fn output_of(program: &mut Node) -> Result<String> {
     program.start()?;
     program.control("nb", &["exit"])?;
     ensure!(program.end()?.success(), "{}", program.said());
     Ok(program.said())
 }
 
-fn check_log_file(program: &Program) -> Result<()> {
+fn check_log_file(program: &Node) -> Result<()> {
     let log = fs::read_to_string(program.path("log/ovsdb-server-ic-nb.log"))?;
     ensure!(log.contains(LOG_START), "{log}");
     Ok(())
@@ -69,7 +70,7 @@ fn terminal_shows_one_screen_with_working_addresses() -> Result<()> {
 #[test]
 fn log_is_printed_without_terminal_or_on_request() -> Result<()> {
     for mut program in [
-        Program::new()?,
+        Node::new()?,
         on_terminal()?.set("OVN_IC_DB_LOG_LEVEL", "info"),
         on_terminal()?.set("OVN_IC_DB_LOG_FORMAT", "json"),
     ] {
@@ -83,7 +84,7 @@ fn log_is_printed_without_terminal_or_on_request() -> Result<()> {
 #[test]
 fn quiet_prints_only_warnings() -> Result<()> {
     for program in [
-        Program::new()?.set("OVN_IC_DB_QUIET", "true"),
+        Node::new()?.set("OVN_IC_DB_QUIET", "true"),
         on_terminal()?.arguments(&["--quiet", "--nb-port=0", "--sb-port=0"]),
     ] {
         let mut program = program.set("OVN_IC_DB_MISSPELLED", "1");

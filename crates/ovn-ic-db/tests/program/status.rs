@@ -9,12 +9,15 @@ use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source, free_port};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::ports::free_port;
+use test_harness::programs::Program;
+use test_harness::server::{Options, Server, Source};
 
-use crate::program::{OLD_SCHEMAS, Program, tool};
+use test_harness::node::{Node, OLD_SCHEMAS};
+use test_harness::programs::tool;
 
 /// Runs the command. Without `run_directory`, it finds no local server.
 fn status(arguments: &[&str], run_directory: Option<&Path>) -> Result<Output> {
@@ -52,10 +55,10 @@ fn parsed(output: &Output) -> Result<(Option<i32>, Value)> {
 /// Starts an `ovsdb-server` with the oldest schema.
 fn start_ovsdb_server(db: &str) -> Result<Server> {
     let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema").into());
-    Server::start(Which::OvsdbServer, &schema, &Options::default())
+    Server::start(Program::OvsdbServer, &schema, &Options::default())
 }
 
-fn report(program: &Program, db: &str, database: &str) -> Result<Value> {
+fn report(program: &Node, db: &str, database: &str) -> Result<Value> {
     program
         .client(db)?
         .call("ovn_ic_db.status", json!([database]))
@@ -63,7 +66,7 @@ fn report(program: &Program, db: &str, database: &str) -> Result<Value> {
 
 #[test]
 fn report_contains_process_rows_file_and_sessions() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let mut watcher = program.client("nb")?;
@@ -126,7 +129,7 @@ fn report_contains_process_rows_file_and_sessions() -> Result<()> {
 /// Each database reports only its own warnings.
 #[test]
 fn last_warning_is_reported() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut nonsense = std::os::unix::net::UnixStream::connect(program.socket("nb"))?;
     nonsense.write_all(b"GET / HTTP/1.1")?;
@@ -148,7 +151,7 @@ fn last_warning_is_reported() -> Result<()> {
 
 #[test]
 fn client_that_does_not_read_has_a_backlog() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let mut silent = program.client("nb")?;
     // More data than the socket buffers hold.
@@ -165,7 +168,7 @@ fn client_that_does_not_read_has_a_backlog() -> Result<()> {
 
 #[test]
 fn status_of_an_ovn_ic_db_server() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "one"])?;
     let run = program.path("run");
@@ -317,7 +320,7 @@ Interconnection  1 zone, 1 gateway, 1 port, 2,000 routes
 /// Uses the newest schema with ovn-ic-db, and the oldest one with `ovsdb-server`.
 #[test]
 fn interconnection_is_shown_for_all_servers() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     furnish(&mut program.client("nb")?, &mut program.client("sb")?)?;
     let ovn_ic_db_remotes = ["nb", "sb"].map(|db| format!("unix:{}", program.socket(db).display()));
@@ -394,8 +397,11 @@ fn status_of_ovsdb_server_clusters() -> Result<()> {
         ];
         tool("ovsdb-tool", arguments)?;
         for path in [founder, other] {
-            let server =
-                Server::start(Which::OvsdbServer, &Source::File(path), &Options::default())?;
+            let server = Server::start(
+                Program::OvsdbServer,
+                &Source::File(path),
+                &Options::default(),
+            )?;
             remotes.push(format!("unix:{}", server.socket().display()));
             servers.push(server);
         }
@@ -422,7 +428,7 @@ fn status_of_ovsdb_server_clusters() -> Result<()> {
 
 #[test]
 fn silent_server_delays_status_only_until_the_timeout() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let silent = TcpListener::bind("127.0.0.1:0")?;
     let silent = format!("tcp:{}", silent.local_addr()?);

@@ -2,10 +2,10 @@
 
 use anyhow::Result;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 /// Returns the name, subnet and vendor of each transit switch, sorted by name.
-fn switches(program: &Program) -> Result<Vec<(String, String, String)>> {
+fn switches(program: &Node) -> Result<Vec<(String, String, String)>> {
     let text = program.ctl(
         "nb",
         &[
@@ -65,7 +65,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
             ("ts", "169.254.100.0/24", "kube-ovn"),
         ),
     ] {
-        let program = Program::new()?.unset("TS_NAME");
+        let program = Node::new()?.unset("TS_NAME");
         let mut program = set
             .iter()
             .fold(program, |program, (name, value)| program.set(name, value));
@@ -77,7 +77,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
             "{said}"
         );
     }
-    let mut program = Program::new()?.set("TS_NAME", "");
+    let mut program = Node::new()?.set("TS_NAME", "");
     program.start()?;
     assert_eq!(switches(&program)?, []);
     Ok(())
@@ -85,7 +85,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
 
 #[test]
 fn existing_switch_keeps_its_subnet_unless_configured() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl(
         "nb",
@@ -113,7 +113,7 @@ fn existing_switch_keeps_its_subnet_unless_configured() -> Result<()> {
 /// Kube-OVN's controllers ignore switches without the vendor mark, which containers up to v1.15.2 did not set.
 #[test]
 fn generated_switches_are_marked_at_start() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     for (name, subnet) in [
         ("ts", Some("169.254.100.0/24")),
@@ -146,7 +146,7 @@ fn generated_switches_are_marked_at_start() -> Result<()> {
 
 #[test]
 fn configured_number_of_switches_is_maintained() -> Result<()> {
-    let mut program = Program::new()?
+    let mut program = Node::new()?
         .set("TS_NUM", "2")
         .set("POD_IPS", "10.0.0.1,fd00::1")
         .set("OVN_LEADER_PROBE_INTERVAL", "1");

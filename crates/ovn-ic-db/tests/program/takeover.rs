@@ -5,7 +5,8 @@ use std::fs;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use crate::program::{OLD_SCHEMAS, Program, old_database, tool};
+use test_harness::node::{Node, OLD_SCHEMAS, old_database};
+use test_harness::programs::tool;
 
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old","external_ids":["map",[["a","b"]]]}}"#;
 
@@ -31,7 +32,7 @@ fn text(path: &std::path::Path) -> Result<&str> {
 
 #[test]
 fn old_schemas_are_converted_after_a_backup() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let (nb, sb) = (program.database("nb")?, program.database("sb")?);
     old_database(&nb, "nb", SWITCH)?;
     old_database(&sb, "sb", &zone("geneve"))?;
@@ -93,7 +94,7 @@ fn old_schemas_are_converted_after_a_backup() -> Result<()> {
 
 #[test]
 fn inconvertible_database_is_served_unchanged() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let sb = program.database("sb")?;
     old_database(&sb, "sb", &zone("stt"))?;
     let before = fs::read(&sb)?;
@@ -138,7 +139,7 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
 
 #[test]
 fn newer_schema_is_served_unchanged() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     let nb = program.database("nb")?;
     let old = fs::read_to_string(format!("{OLD_SCHEMAS}/ovn-ic-nb.ovsschema"))?;
     let mut schema: Value = serde_json::from_str(&old)?;
@@ -164,16 +165,16 @@ fn newer_schema_is_served_unchanged() -> Result<()> {
 
 #[test]
 fn ovsdb_server_can_use_our_files() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     program.ctl("nb", &["ts-add", "ours"])?;
     program.stop()?;
     let nb = program.database("nb")?;
-    let source = ovn_ic_db_tests::process::Source::File(nb);
-    let mut server = ovn_ic_db_tests::process::Server::start(
-        ovn_ic_db_tests::process::Program::OvsdbServer,
+    let source = test_harness::server::Source::File(nb);
+    let mut server = test_harness::server::Server::start(
+        test_harness::programs::Program::OvsdbServer,
         &source,
-        &ovn_ic_db_tests::process::Options::default(),
+        &test_harness::server::Options::default(),
     )?;
     let database = format!("--db=unix:{}", server.socket().display());
     assert!(tool("ovn-ic-nbctl", [&database, "show"])?.contains("ours"));
@@ -189,7 +190,7 @@ fn ovsdb_server_can_use_our_files() -> Result<()> {
 }
 
 /// Returns the schema versions of both databases.
-pub fn served_schemas(program: &Program) -> Result<[String; 2]> {
+pub fn served_schemas(program: &Node) -> Result<[String; 2]> {
     let version = |db: &str, name: &str| -> Result<String> {
         let schema = program.client(db)?.call("get_schema", json!([name]))?;
         Ok(schema["version"].as_str().unwrap_or_default().to_owned())
@@ -206,7 +207,7 @@ fn schema_upgrade_can_be_disabled() -> Result<()> {
     let alone: &[(&str, &str)] = &[];
     let cluster = [("NODE_IPS", "127.21.9.7"), ("LOCAL_IP", "127.21.9.7")];
     for variables in [alone, &cluster] {
-        let program = Program::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
+        let program = Node::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
         let mut program = variables
             .iter()
             .fold(program, |program, (name, value)| program.set(name, value));

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::process::require;
+use test_harness::programs::require;
 
-use crate::program::Program;
+use test_harness::node::Node;
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 /// The beginning of escape sequences for colours.
@@ -35,7 +35,7 @@ fn in_pipe(line: &str) -> Result<String> {
 
 #[test]
 fn colours_are_only_used_on_terminals() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let line = format!(
         "{OURS} status --all --run-dir {}",

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::keys::Authority;
-use ovn_ic_db_tests::process::free_port;
+use test_harness::keys::Authority;
+use test_harness::ports::free_port;
 
-use crate::program::{OLD_SCHEMAS, Program, tool};
+use test_harness::node::{Node, OLD_SCHEMAS};
+use test_harness::programs::tool;
 
 fn pki(arguments: &[&str]) -> Result<Output> {
     let mut command = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
@@ -24,7 +25,7 @@ pub fn create_pki(directory: &Path) -> Result<()> {
 }
 
 /// Turns TLS on, with the files of a directory.
-pub fn with_tls(program: Program, directory: &Path) -> Program {
+pub fn with_tls(program: Node, directory: &Path) -> Node {
     let at = |name: &str| directory.join(name).display().to_string();
     program
         .set("ENABLE_SSL", "true")
@@ -99,7 +100,7 @@ fn own_certificate_of_another_ca_is_a_warning() -> Result<()> {
     create_pki(&own)?;
     Authority::new(&other)?.issue("other")?.put(&other)?;
     fs::copy(other.join("cacert"), own.join("cacert"))?;
-    let mut program = with_tls(Program::new()?, &own);
+    let mut program = with_tls(Node::new()?, &own);
     program.start()?;
     program.wait_for_output("reject this program's certificate")?;
     program.stop()
@@ -161,7 +162,7 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
         ),
     ];
     for ([key, certificate, authorities], words) in cases {
-        let mut program = Program::new()?
+        let mut program = Node::new()?
             .set("ENABLE_SSL", "true")
             .set("OVN_IC_DB_PRIVATE_KEY", &key.display().to_string())
             .set("OVN_IC_DB_CERTIFICATE", &certificate.display().to_string())
@@ -175,13 +176,13 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
         ensure!(!program.path("db").exists() && !program.path("run").exists());
     }
     // The default paths.
-    let (status, said) = Program::new()?.set("ENABLE_SSL", "true").run_to_end()?;
+    let (status, said) = Node::new()?.set("ENABLE_SSL", "true").run_to_end()?;
     ensure!(status == 1 && said.contains("/var/run/tls/key: "), "{said}");
     Ok(())
 }
 
 /// Creates the file of a cluster's first member with Debian's schema.
-fn cluster_file(program: &Program, db: &str, scheme: &str) -> Result<()> {
+fn cluster_file(program: &Node, db: &str, scheme: &str) -> Result<()> {
     let file = program.database(db)?.display().to_string();
     let schema = format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema");
     let address = format!("{scheme}:127.0.0.1:{}", free_port()?);
@@ -195,7 +196,7 @@ fn clusters_keep_the_scheme_of_their_addresses() -> Result<()> {
     let keys = keys.path().join("pki");
     create_pki(&keys)?;
     for scheme in ["tcp", "ssl"] {
-        let mut program = with_tls(Program::new()?, &keys);
+        let mut program = with_tls(Node::new()?, &keys);
         cluster_file(&program, "nb", scheme)?;
         cluster_file(&program, "sb", scheme)?;
         program.start()?;
@@ -212,7 +213,7 @@ fn clusters_keep_the_scheme_of_their_addresses() -> Result<()> {
         );
         program.stop()?;
     }
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     cluster_file(&program, "nb", "ssl")?;
     let before = fs::read(program.database("nb")?)?;
     let (status, said) = program.run_to_end()?;

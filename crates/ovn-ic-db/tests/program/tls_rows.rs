@@ -7,12 +7,13 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::free_port;
 use serde_json::json;
+use test_harness::client::Client;
+use test_harness::ports::free_port;
 
-use crate::program::{Program, old_database, tool};
 use crate::tls::create_pki;
+use test_harness::node::{Node, old_database};
+use test_harness::programs::tool;
 
 const NODES: [&str; 2] = ["127.21.31.1", "127.21.31.2"];
 
@@ -40,10 +41,10 @@ fn ctl_with_tls(keys: &Path, host: &str, port: u16, line: &str) -> Result<String
 
 /// Returns a server on the file of an `ovsdb-server` whose northbound rows ask for TLS, and its two ports. The row
 /// `SSL` names files in `keys`, relative to the working directory. `PORT` in `connection` is replaced.
-fn moved(connection: &str) -> Result<(Program, u16, u16)> {
+fn moved(connection: &str) -> Result<(Node, u16, u16)> {
     let (nb, sb) = (free_port()?, free_port()?);
     let ports = [format!("--nb-port={nb}"), format!("--sb-port={sb}")];
-    let program = Program::new()?.arguments(&["run", &ports[0], &ports[1]]);
+    let program = Node::new()?.arguments(&["run", &ports[0], &ports[1]]);
     let connection = connection.replace("PORT", &nb.to_string());
     let rows = format!(
         r#"{{"op":"insert","table":"SSL","uuid-name":"s",
@@ -121,8 +122,8 @@ fn members_serve_no_plain_client_and_reach_each_other() -> Result<()> {
         ("ENABLE_BIND_LOCAL_IP", "true".to_owned()),
         ("NODE_IPS", NODES.join(",")),
     ];
-    let node = |address| -> Result<Program> {
-        let program = Program::new()?.arguments(&["run"]).set("LOCAL_IP", address);
+    let node = |address| -> Result<Node> {
+        let program = Node::new()?.arguments(&["run"]).set("LOCAL_IP", address);
         let variables = variables.iter();
         Ok(variables.fold(program, |program, (name, value)| program.set(name, value)))
     };
@@ -144,7 +145,7 @@ fn members_serve_no_plain_client_and_reach_each_other() -> Result<()> {
     first.stop()?;
 
     let mut nodes = [first.set("NODE_IPS", &NODES.join(",")), node(NODES[1])?];
-    let command = |program: &Program, own: &str, line: &str| -> Result<String> {
+    let command = |program: &Node, own: &str, line: &str| -> Result<String> {
         let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
             .args(line.split(' '))
             .env_clear()

@@ -6,13 +6,15 @@ use std::ops::{Deref, DerefMut};
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::ovn_ic::MockOvnIc;
-use ovn_ic_db_tests::process::{Options, Program as Which, Server, Source, require, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::ovn_ic::MockOvnIc;
+use test_harness::programs::{Program, require};
+use test_harness::server::{Options, Server, Source};
+use test_harness::wait::wait_for;
 
-use crate::program::{DEADLINE, OLD_SCHEMAS, Program};
+use test_harness::node::{Node, OLD_SCHEMAS};
 
 const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 pub const SOUTHBOUND: &str = "OVN_IC_Southbound";
@@ -29,7 +31,7 @@ pub fn command(run_directory: &str, line: &str) -> Command {
 }
 
 /// Runs a command for a server. Returns its exit status and everything that it prints.
-pub fn run(program: &Program, line: &str) -> Result<(i32, String)> {
+pub fn run(program: &Node, line: &str) -> Result<(i32, String)> {
     said(command(&program.path("run").display().to_string(), line).output()?)
 }
 
@@ -87,27 +89,27 @@ fn insert_zone(client: &mut Client, name: &str, number: u8) -> Result<()> {
 
 /// A server whose zones stay connected, however long a test takes.
 pub struct WithZones {
-    program: Program,
+    program: Node,
     _daemons: [MockOvnIc; 2],
 }
 
 impl Deref for WithZones {
-    type Target = Program;
+    type Target = Node;
 
-    fn deref(&self) -> &Program {
+    fn deref(&self) -> &Node {
         &self.program
     }
 }
 
 impl DerefMut for WithZones {
-    fn deref_mut(&mut self) -> &mut Program {
+    fn deref_mut(&mut self) -> &mut Node {
         &mut self.program
     }
 }
 
 /// Starts a server with the zones az1 and az2 on the transit switch ts.
 pub fn with_two_zones() -> Result<WithZones> {
-    let mut program = Program::new()?.set("TS_NAME", "ts");
+    let mut program = Node::new()?.set("TS_NAME", "ts");
     program.start()?;
     let daemon = |name, number| {
         let mut daemon = MockOvnIc::new(program.client("nb")?, program.client("sb")?)?;
@@ -274,7 +276,7 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
 fn zones_of_ovsdb_servers_are_shown_and_removed() -> Result<()> {
     let start = |db: &str| {
         let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema").into());
-        Server::start(Which::OvsdbServer, &schema, &Options::default())
+        Server::start(Program::OvsdbServer, &schema, &Options::default())
     };
     let (northbound, southbound) = (start("nb")?, start("sb")?);
     insert_zone(&mut southbound.client()?, "az1", 1)?;
@@ -370,11 +372,7 @@ fn status_is_watched_until_a_signal() -> Result<()> {
         let bytes = std::fs::read(&output).unwrap_or_default();
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     };
-    let wait = |zone: &'static str| {
-        wait_for(zone, DEADLINE, || {
-            Ok(watched()?.contains(zone).then_some(()))
-        })
-    };
+    let wait = |zone: &'static str| wait_for(zone, || Ok(watched()?.contains(zone).then_some(())));
     let outcome = wait("az1").and_then(|()| {
         insert_zone(&mut program.client("sb")?, "az3", 3)?;
         wait("az3")

@@ -1,12 +1,12 @@
 //! `status`, `status --all` and the JSON member `troubles` name the same conflicts of subnets.
 
 use anyhow::{Result, ensure};
-use ovn_ic_db_tests::client::Client;
-use ovn_ic_db_tests::process::wait_for;
 use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::wait::wait_for;
 
 use super::{parsed, start_ovsdb_server, status, text};
-use crate::program::{DEADLINE, Program};
+use test_harness::node::Node;
 
 const EQUAL: &str = "az1 and az2 both advertise";
 const NESTED: &str = "Subnets of az1 and az2 overlap";
@@ -54,7 +54,7 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
         let troubles = json[2]["interconnection"]["troubles"].to_string();
         assert_eq!(conflict_in(&troubles), expected, "{troubles}");
         // A server reports a conflict only after it has lasted.
-        wait_for("the conflict in status", DEADLINE, || {
+        wait_for("the conflict in status", || {
             Ok((finding(&[])? == expected).then_some(()))
         })?;
         assert_eq!(finding(&["--all"])?, expected, "{prefixes:?}");
@@ -69,7 +69,7 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
 
 #[test]
 fn all_outputs_agree_for_ovn_ic_db() -> Result<()> {
-    let mut program = Program::new()?;
+    let mut program = Node::new()?;
     program.start()?;
     let remotes = ["nb", "sb"].map(|db| format!("unix:{}", program.socket(db).display()));
     check(program.client("sb")?, remotes)

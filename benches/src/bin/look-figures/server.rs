@@ -1,0 +1,119 @@
+//! The server, the looks at it, and what they cost it.
+
+use std::collections::HashMap;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use test_harness::client::Client;
+use test_harness::http::get;
+use test_harness::programs::{Program, executable};
+use test_harness::wait::DEADLINE;
+use test_harness::world::interconnect::Standalone;
+use test_harness::world::{Interconnect, Side};
+
+/// The kinds of looks: commands, and paths of the HTTP address.
+pub const LOOKS: [&str; 7] = [
+    "status",
+    "/api/v1/interconnection",
+    "/",
+    "/api/v1/events",
+    "/metrics",
+    "trace az0 az1",
+    "/api/v1/trace?from=az0&to=az1",
+];
+
+/// A standalone server, which ends when this is dropped.
+pub struct MeasuredServer {
+    server: Standalone,
+    /// The directory of the process in `/proc`.
+    process: PathBuf,
+    _files: TempDir,
+}
+
+impl MeasuredServer {
+    pub fn start() -> Result<MeasuredServer> {
+        let files = tempfile::tempdir()?;
+        let server = Standalone::start(Program::OvnIcDb, files.path())?;
+        let side = Side::Southbound;
+        let status = Client::unix(&server.socket(side))?
+            .call("ovn_ic_db.status", json!([side.database()]))?;
+        let process = format!("/proc/{}", status["process"]["id"]).into();
+        Ok(MeasuredServer {
+            server,
+            process,
+            _files: files,
+        })
+    }
+
+    pub fn client(&self, side: Side) -> Result<Client> {
+        let remote = self.server.remotes(side);
+        Ok(Client::tcp(remote.trim_start_matches("tcp:").parse()?)?)
+    }
+
+    /// Returns the first sentence of `status`.
+    pub fn verdict(&self) -> Result<Value> {
+        let answer = get(self.server.http(), "/api/v1/interconnection")?;
+        Ok(serde_json::from_str::<Value>(&answer.body)?["verdict"]["text"].take())
+    }
+
+    /// Requests a path. Returns the connection after the status of the response.
+    pub fn request(&self, path: &str) -> Result<TcpStream> {
+        let mut stream = TcpStream::connect(self.server.http())?;
+        stream.set_read_timeout(Some(DEADLINE))?;
+        stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes())?;
+        let mut status = [0; 12];
+        stream.read_exact(&mut status)?;
+        ensure!(status.ends_with(b"200"), "{path} is not served");
+        Ok(stream)
+    }
+
+    /// Makes one of the [`LOOKS`].
+    pub fn look(&self, look: &str) -> Result<()> {
+        if look.starts_with('/') {
+            io::copy(&mut self.request(look)?, &mut io::sink())?;
+            return Ok(());
+        }
+        let [northbound, southbound] = Side::BOTH.map(|side| self.server.remotes(side));
+        let status = Command::new(executable(Program::OvnIcDb)?)
+            .args(look.split(' '))
+            .args(["--nb", &northbound, "--sb", &southbound])
+            .stdout(Stdio::null())
+            .status()?;
+        ensure!(status.success(), "{look}: {status}");
+        Ok(())
+    }
+
+    /// Returns the processor time that the server uses during a step, in milliseconds.
+    pub fn cost(&self, step: impl FnOnce() -> Result<()>) -> Result<f64> {
+        let before = self.thread_times()?;
+        step()?;
+        let after = self.thread_times()?.into_iter();
+        let used = after.map(|(thread, time)| time - before.get(&thread).unwrap_or(&0.0));
+        Ok(used.sum::<f64>() / 1e6)
+    }
+
+    /// Returns the nanoseconds that each thread has run. The time of the process only has steps of 10 ms.
+    fn thread_times(&self) -> Result<HashMap<PathBuf, f64>> {
+        let threads = fs::read_dir(self.process.join("task"))?.flatten();
+        let times = threads.filter_map(|thread| {
+            let text = fs::read_to_string(thread.path().join("schedstat")).ok()?;
+            Some((thread.path(), text.split(' ').next()?.parse().ok()?))
+        });
+        let times: HashMap<_, _> = times.collect();
+        ensure!(!times.is_empty(), "the kernel has no schedstat");
+        Ok(times)
+    }
+
+    /// Returns the resident memory with its unit.
+    pub fn memory(&self) -> Result<String> {
+        let status = fs::read_to_string(self.process.join("status"))?;
+        let size = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        Ok(size.context("no VmRSS")?.trim().to_owned())
+    }
+}

@@ -1,0 +1,503 @@
+//! A cluster of several nodes: starts the nodes, causes faults, waits for states, and keeps the files of a failed test.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::network::{Network, Wiring};
+use super::node::{Kind, Manner, Node, Site, Variables};
+use super::status::{Status, announced, troubles};
+use crate::client::Client;
+use crate::keys::Authority;
+use crate::programs::require;
+use crate::wait::wait_for;
+use crate::world::interconnect::Side;
+
+/// Timeout for every wait of a test. It leaves time for elections and reconnections on a busy machine.
+pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Options of a new cluster.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The kind of each node at the start. The first node creates the cluster.
+    pub kinds: Vec<Kind>,
+    /// Number of nodes that can be added later ([`Cluster::add_node`]).
+    pub spare: usize,
+    /// The network between the nodes.
+    pub wiring: Wiring,
+    /// Whether the members use TLS (`ssl:` addresses), with keys of `ovs-pki`.
+    pub tls: bool,
+    /// Additional environment variables for each ovn-ic-db node.
+    pub variables: Variables,
+}
+
+impl Options {
+    /// Returns the options for three nodes of one kind.
+    #[must_use]
+    pub fn three(kind: Kind, wiring: Wiring) -> Self {
+        Self {
+            kinds: vec![kind; 3],
+            spare: 0,
+            wiring,
+            tls: false,
+            variables: Variables::default(),
+        }
+    }
+}
+
+/// A cluster of nodes, numbered from 0, with the spare nodes at the end. When it is dropped, the nodes are killed. The
+/// files are kept unless [`Cluster::discard`] was called.
+#[derive(Debug)]
+pub struct Cluster {
+    nodes: Vec<Node>,
+    site: Site,
+    network: Network,
+    dir: Option<TempDir>,
+}
+
+/// Starts a cluster, runs a test with it, kills the nodes, and checks their files with `ovsdb-tool`. After an error or
+/// a panic the files and logs are kept, and the error contains their path.
+///
+/// Only one cluster runs at a time in a process, as elections fail on a busy machine.
+///
+/// # Errors
+/// If the test fails, or the cluster does not start.
+pub fn run<T>(options: &Options, test: impl FnOnce(&mut Cluster) -> Result<T>) -> Result<T> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut cluster = Cluster::new(options)?;
+    let outcome = cluster
+        .found(&options.kinds)
+        .and_then(|()| test(&mut cluster))
+        .and_then(|value| cluster.check_files().map(|()| value));
+    match outcome {
+        Ok(value) => {
+            cluster.discard()?;
+            Ok(value)
+        }
+        Err(error) => {
+            let report = cluster.report();
+            Err(error.context(report))
+        }
+    }
+}
+
+impl Cluster {
+    /// Creates the nodes without files, and does not start them.
+    ///
+    /// # Errors
+    /// If the network or the directories cannot be created.
+    pub fn new(options: &Options) -> Result<Self> {
+        let (count, all) = (options.kinds.len(), options.kinds.len() + options.spare);
+        let network = Network::make(options.wiring, all)?;
+        let dir = tempfile::Builder::new().prefix("cluster-").tempdir()?;
+        let nodes = (0..all).map(|number| {
+            let place = dir.path().join(number.to_string());
+            let variables = options.variables.clone();
+            Node::new(number, place, network.at_node(number), variables)
+        });
+        let keys = dir.path().join("tls");
+        if options.tls {
+            Authority::new(&keys)?.issue("node")?.put(&keys)?;
+        }
+        Ok(Self {
+            nodes: nodes.collect::<Result<_>>()?,
+            site: Site {
+                addresses: (0..count).map(|number| network.address(number)).collect(),
+                ports: network.ports(),
+                tls: options.tls.then_some(keys),
+            },
+            network,
+            dir: Some(dir),
+        })
+    }
+
+    /// Adds a spare node to the addresses that all later started nodes receive, and returns its number.
+    ///
+    /// # Errors
+    /// If no spare node is left ([`Options::spare`]).
+    pub fn add_node(&mut self) -> Result<usize> {
+        let number = self.site.addresses.len();
+        ensure!(number < self.nodes.len(), "no spare node is left");
+        self.site.addresses.push(self.network.address(number));
+        Ok(number)
+    }
+
+    /// Starts every node, and waits until all are members. The first node creates the cluster.
+    ///
+    /// # Errors
+    /// If a node does not start or does not become a member in time.
+    pub fn found(&mut self, kinds: &[Kind]) -> Result<()> {
+        for (number, kind) in kinds.iter().enumerate() {
+            let manner = match number {
+                0 => Manner::Found,
+                _ => Manner::Join(0),
+            };
+            self.nodes[number].start(*kind, &self.site, manner)?;
+        }
+        self.wait_until_whole().context("a new cluster")
+    }
+
+    /// Returns the number of nodes without the spare ones.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        self.site.addresses.len()
+    }
+
+    /// Returns a node.
+    ///
+    /// # Panics
+    /// If there is no node with this number.
+    #[must_use]
+    pub fn node(&self, number: usize) -> &Node {
+        &self.nodes[number]
+    }
+
+    /// Returns a node for changes and faults.
+    ///
+    /// # Panics
+    /// If there is no node with this number.
+    pub fn node_mut(&mut self, number: usize) -> &mut Node {
+        &mut self.nodes[number]
+    }
+
+    /// Starts a node with its files, as the kind that it had last.
+    ///
+    /// # Errors
+    /// If the node does not start.
+    pub fn start(&mut self, number: usize) -> Result<()> {
+        let kind = self.nodes[number].kind();
+        self.start_as(number, kind)
+    }
+
+    /// Starts a node as this kind, with its files. A node without files joins the cluster.
+    ///
+    /// # Errors
+    /// If the node does not start.
+    pub fn start_as(&mut self, number: usize, kind: Kind) -> Result<()> {
+        let other = (0..self.size()).find(|other| *other != number);
+        let manner = Manner::Join(other.unwrap_or(number));
+        self.nodes[number].start(kind, &self.site, manner)
+    }
+
+    /// Starts an ovn-ic-db node without files. It creates a new cluster or joins one.
+    ///
+    /// # Errors
+    /// If the node does not start.
+    pub fn start_in(&mut self, number: usize, manner: Manner) -> Result<()> {
+        self.nodes[number].start(Kind::OvnIcDb, &self.site, manner)
+    }
+
+    /// Returns the HTTP address of an ovn-ic-db node.
+    #[must_use]
+    pub fn http(&self, number: usize) -> SocketAddr {
+        self.site.http(number)
+    }
+
+    /// Returns the directory of `key`, `cert` and `cacert`, or `None` in a cluster without TLS.
+    #[must_use]
+    pub fn keys(&self) -> Option<&Path> {
+        self.site.tls.as_deref()
+    }
+
+    /// Returns the port for the other members of a database. It is the same on all nodes.
+    #[must_use]
+    pub fn raft_port(&self, side: Side) -> u16 {
+        match side {
+            Side::Northbound => self.site.ports.northbound_raft,
+            Side::Southbound => self.site.ports.southbound_raft,
+        }
+    }
+
+    /// Returns the network.
+    #[must_use]
+    pub fn network(&self) -> &Network {
+        &self.network
+    }
+
+    /// Returns the numbers of the nodes that run and are not frozen.
+    #[must_use]
+    pub fn working(&self) -> Vec<usize> {
+        (0..self.nodes.len())
+            .filter(|number| self.nodes[*number].works())
+            .collect()
+    }
+
+    /// Returns the sockets of all nodes, including the spare ones, for clients of one database. They are in the order
+    /// of the nodes.
+    #[must_use]
+    pub fn sockets(&self, side: Side) -> Vec<PathBuf> {
+        self.nodes.iter().map(|node| node.socket(side)).collect()
+    }
+
+    /// Returns the value of `--db` for clients in the network: the TCP addresses of all nodes, including the spare
+    /// ones, with commas.
+    #[must_use]
+    pub fn remotes(&self, side: Side) -> String {
+        let port = match side {
+            Side::Northbound => self.site.ports.northbound,
+            Side::Southbound => self.site.ports.southbound,
+        };
+        let all = (0..self.nodes.len()).map(|number| self.network.address(number));
+        let remotes: Vec<String> = all
+            .map(|ip| format!("tcp:{}", SocketAddr::new(ip, port)))
+            .collect();
+        remotes.join(",")
+    }
+
+    /// Returns a member's `cluster/status`.
+    ///
+    /// # Errors
+    /// If the member does not reply in time.
+    pub fn status(&self, number: usize, side: Side) -> Result<Status> {
+        Status::ask(&self.nodes[number].control_socket(side), side)
+    }
+
+    /// Connects to a member, as soon as it accepts clients. The session stays open when the schema is converted.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn client(&self, number: usize, side: Side) -> Result<Client> {
+        let connect = || -> Result<Client> {
+            let mut client = Client::unix(&self.nodes[number].socket(side))?;
+            client.call("set_db_change_aware", json!([true]))?;
+            Ok(client)
+        };
+        let what = format!("a session with node {number}");
+        wait_for(&what, || Ok(connect().ok()))
+    }
+
+    /// Doubles the election timer of 1000 ms several times. This is for tests that freeze a majority and need the
+    /// leader to stay. Returns the new timer in milliseconds.
+    ///
+    /// # Errors
+    /// If the members do not adopt it in time.
+    pub fn lengthen_election_timer(&self, side: Side, doublings: u32) -> Result<u64> {
+        let database = side.database();
+        let mut timer = 1000;
+        for _ in 0..doublings {
+            timer *= 2;
+            let line = format!("Election timer: {timer}\n");
+            let has_timer = |number: &usize| {
+                let status = self.nodes[*number].control(side, "cluster/status", &[database]);
+                status.is_ok_and(|status| status.contains(&line))
+            };
+            wait_for(&line, || {
+                let leader = &self.nodes[self.wait_for_leader(side, |_| true)?];
+                // The command fails while the change is pending, and does nothing after it.
+                let arguments = [database, &timer.to_string()];
+                let _ = leader.control(side, "cluster/change-election-timer", &arguments);
+                Ok(self.working().iter().all(has_timer).then_some(()))
+            })?;
+        }
+        Ok(timer)
+    }
+
+    /// Returns the health issues that an ovn-ic-db node reports.
+    ///
+    /// # Errors
+    /// If the node does not reply in time.
+    pub fn troubles(&self, number: usize, side: Side) -> Result<Vec<String>> {
+        troubles(&self.nodes[number].socket(side), side)
+    }
+
+    /// Returns the working node that reports itself as the leader, or `None`. Of two such nodes, returns the one with
+    /// the higher term.
+    #[must_use]
+    pub fn leader(&self, side: Side) -> Option<usize> {
+        let leading = self.working().into_iter().filter_map(|number| {
+            let status = self.status(number, side).ok()?;
+            (status.role == "leader").then_some((status.term, number))
+        });
+        leading.max().map(|(_, number)| number)
+    }
+
+    /// Waits until a working node that `fits` is the leader, and returns it.
+    ///
+    /// # Errors
+    /// If there is no such leader in time.
+    pub fn wait_for_leader(&self, side: Side, fits: impl Fn(usize) -> bool) -> Result<usize> {
+        let what = format!("a leader of {}", side.database());
+        wait_for(&what, || {
+            Ok(self.leader(side).filter(|number| fits(*number)))
+        })
+    }
+
+    /// Waits until every working node is a connected member and follows the same leader, for both databases.
+    ///
+    /// # Errors
+    /// If that takes too long. The error names the missing condition.
+    pub fn wait_until_whole(&mut self) -> Result<()> {
+        let mut last = String::new();
+        let start = Instant::now();
+        wait_for("a complete cluster", || {
+            for node in &mut self.nodes {
+                node.check_alive()?;
+            }
+            match Side::BOTH
+                .iter()
+                .try_for_each(|side| self.check_complete(*side))
+            {
+                Ok(()) => Ok(Some(())),
+                Err(error) => {
+                    last = format!("after {:?}: {error:#}", start.elapsed());
+                    Ok(None)
+                }
+            }
+        })
+        .with_context(|| last.clone())
+    }
+
+    fn check_complete(&self, side: Side) -> Result<()> {
+        let mut leaders = Vec::new();
+        let mut terms = Vec::new();
+        let working = self.working();
+        for number in &working {
+            let status = self.status(*number, side)?;
+            let row = announced(&self.nodes[*number].socket(side), side)?;
+            ensure!(
+                status.status == "cluster member" && row.connected && status.leader != "unknown",
+                "{} at node {number}: {row:?} {status:?}",
+                side.database()
+            );
+            ensure!(
+                status.servers.len() >= working.len(),
+                "node {number} knows {} servers",
+                status.servers.len()
+            );
+            if status.role == "leader" {
+                leaders.push(*number);
+            }
+            terms.push(status.term);
+        }
+        terms.dedup();
+        ensure!(
+            leaders.len() == 1 && terms.len() == 1,
+            "{}: leaders {leaders:?}, terms {terms:?}",
+            side.database()
+        );
+        Ok(())
+    }
+
+    /// Waits until every working node has applied the entries that the leaders have applied now.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_until_even(&self) -> Result<()> {
+        for side in Side::BOTH {
+            let index = |number: usize| {
+                let row = announced(&self.nodes[number].socket(side), side);
+                row.ok().and_then(|row| row.index)
+            };
+            let leader = self.wait_for_leader(side, |_| true)?;
+            let goal = wait_for("the leader's index", || Ok(index(leader)))?;
+            for number in self.working() {
+                wait_for("a follower's index", || {
+                    Ok((index(number) >= Some(goal)).then_some(()))
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits until every working node has exactly `count` servers in its configuration, for both databases.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_for_servers(&self, count: usize) -> Result<()> {
+        let mut working = self.working().into_iter();
+        working.try_for_each(|number| self.wait_for_servers_at(number, count))
+    }
+
+    /// Waits until one node has exactly `count` servers in its configuration, for both databases.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_for_servers_at(&self, number: usize, count: usize) -> Result<()> {
+        let what = format!("{count} servers in the configuration of node {number}");
+        wait_for(&what, || {
+            let right = Side::BOTH.iter().all(|side| {
+                let status = self.status(number, *side);
+                status.is_ok_and(|status| status.servers.len() == count)
+            });
+            Ok(right.then_some(()))
+        })
+    }
+
+    /// Kills all nodes, and compares their files with `ovsdb-tool check-cluster`.
+    ///
+    /// # Errors
+    /// If the files contain errors. The error contains the tool's output.
+    pub fn check_files(&mut self) -> Result<()> {
+        for node in &mut self.nodes {
+            node.kill9();
+        }
+        for side in Side::BOTH {
+            let files = self.nodes.iter().map(|node| node.file(side));
+            let output = Command::new(require("ovsdb-tool", "openvswitch-common")?)
+                .arg("check-cluster")
+                .args(files.filter(|file| file.exists()))
+                .output()?;
+            ensure!(
+                output.status.success(),
+                "ovsdb-tool check-cluster: {}{}",
+                String::from_utf8_lossy(&output.stderr),
+                String::from_utf8_lossy(&output.stdout)
+            );
+        }
+        Ok(())
+    }
+
+    /// Returns the end of each node's logs, and the path of all files.
+    #[must_use]
+    pub fn report(&self) -> String {
+        let mut text = String::new();
+        for (number, node) in self.nodes.iter().enumerate() {
+            let logs = fs::read_dir(node.folder().join("log"));
+            for file in logs.into_iter().flatten().flatten() {
+                let content = fs::read(file.path()).unwrap_or_default();
+                let from = content.len().saturating_sub(1500);
+                let end = String::from_utf8_lossy(&content[from..]);
+                if !end.trim().is_empty() {
+                    let name = file.file_name();
+                    text += &format!("--- node {number}, end of {}:\n{end}\n", name.display());
+                }
+            }
+        }
+        let dir = self.dir.as_ref().map(TempDir::path);
+        format!("{text}all files are kept in {dir:?}")
+    }
+
+    /// Kills all nodes and removes their files.
+    ///
+    /// # Errors
+    /// If a file cannot be removed.
+    pub fn discard(mut self) -> Result<()> {
+        for node in &mut self.nodes {
+            node.kill9();
+        }
+        if let Some(dir) = self.dir.take() {
+            dir.close()?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        if let Some(dir) = self.dir.take() {
+            for node in &mut self.nodes {
+                // A drop cannot return an error.
+                node.kill9();
+            }
+            eprintln!("the cluster's files are kept in {}", dir.keep().display());
+        }
+    }
+}

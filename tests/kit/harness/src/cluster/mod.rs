@@ -1,0 +1,32 @@
+//! A cluster of real servers for tests with faults. Clients write and monitor during the faults, and a checker verifies
+//! their history afterwards.
+//!
+//! [`run`] starts a [`Cluster`] of Debian's `ovsdb-server`, of ovn-ic-db, or of both, and keeps its files when the test
+//! fails. A [`workload`] of raw clients and `ovn-ic-nbctl` runs during the faults. [`check`] compares its [`history`]
+//! with the data of all members.
+
+pub mod check;
+pub mod contents;
+pub mod ctl_writer;
+pub mod diary;
+pub mod far_sites;
+pub mod figures;
+pub mod harness;
+pub mod history;
+pub mod network;
+pub mod node;
+mod programs;
+pub mod rows;
+pub mod session;
+pub mod status;
+pub mod storm;
+pub mod stranger;
+pub mod watcher;
+pub mod workload;
+pub mod writer;
+
+pub use harness::{Cluster, Options, run};
+pub use network::Wiring;
+pub use node::{Kind, Manner, Node, Site, Variables};
+pub use session::Aim;
+pub use workload::{Plan, Workload, under_workload};

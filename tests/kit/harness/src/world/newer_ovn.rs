@@ -1,0 +1,38 @@
+//! OVN 25.03 of Debian 13, which `tests/kit/setup/unpack-newer-ovsdb.sh` unpacks beside the installed release.
+
+use std::path::PathBuf;
+
+use anyhow::{Result, ensure};
+
+use super::ctl::Ctl;
+use crate::programs::newer_ovsdb_server;
+
+/// Returns the path of a program, or of another unpacked file.
+///
+/// # Errors
+/// If it is missing. The error says how to get it.
+pub fn path(name: &str) -> Result<PathBuf> {
+    let path = newer_ovsdb_server()?.with_file_name(name);
+    ensure!(
+        path.exists(),
+        "{} is missing: run tests/kit/setup/unpack-newer-ovsdb.sh",
+        path.display()
+    );
+    Ok(path)
+}
+
+/// Returns a tool such as `ovn-nbctl` for the database at `remotes`.
+///
+/// # Errors
+/// See [`path`].
+pub fn ctl(name: &str, remotes: &str) -> Result<Ctl> {
+    Ok(Ctl::at(path(name)?, remotes))
+}
+
+/// Returns the directory of the schemas.
+///
+/// # Errors
+/// See [`path`].
+pub fn schemas() -> Result<PathBuf> {
+    path("root/usr/share/ovn")
+}

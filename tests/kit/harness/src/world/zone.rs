@@ -1,0 +1,258 @@
+//! One availability zone: its two databases, `ovn-northd` and `ovn-ic`.
+
+use std::ffi::OsString;
+use std::fs;
+use std::path::Path;
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::ctl::Ctl;
+use super::database::{Database, Row, entry, text};
+use super::interconnect::{Side, debian_schema, ovsdb_server};
+use super::newer_ovn;
+use crate::container::docker::run;
+use crate::daemon::Daemon;
+use crate::programs::require;
+
+/// A zone and its programs.
+#[derive(Debug)]
+pub struct Zone {
+    /// The number of the zone, 1 or 2. It is part of the zone's names: `azN` is the zone, `gwN` its gateway and `lrN`
+    /// its router. The subnet is 192.168.N.0/24, the tunnel address 10.0.0.N, and the address on the transit switch
+    /// `ts` 169.254.100.N.
+    pub number: u8,
+    /// `ovn-nbctl` for the northbound database.
+    pub nbctl: Ctl,
+    /// `ovn-sbctl` for the southbound database.
+    pub sbctl: Ctl,
+    /// The northbound database.
+    pub nb: Database,
+    /// The southbound database.
+    pub sb: Database,
+    daemons: Vec<Daemon>,
+}
+
+impl Zone {
+    /// Starts a zone with its files in `dir`. It has a gateway chassis, a router with one subnet, and automatic
+    /// routes. `remotes` returns the value of `--db` for the interconnection databases.
+    ///
+    /// # Errors
+    /// If a program is missing or does not start.
+    pub fn start(number: u8, dir: &Path, remotes: &dyn Fn(Side) -> String) -> Result<Self> {
+        fs::create_dir_all(dir)?;
+        let own = |stem: &str| format!("unix:{}", dir.join(stem).display());
+        let (nb, sb) = (own("nb.sock"), own("sb.sock"));
+        let client = |program: &str, package: &str, more: Vec<String>| -> Result<Daemon> {
+            let file = |end: &str| dir.join(format!("{program}{end}")).display().to_string();
+            let mut arguments = vec![
+                format!("--ovnnb-db={nb}"),
+                format!("--ovnsb-db={sb}"),
+                format!("--unixctl={}", file(".ctl")),
+                format!("--pidfile={}", file(".pid")),
+                format!("--log-file={}", file(".log")),
+                "-vconsole:off".to_owned(),
+            ];
+            arguments.extend(more);
+            Ok(Daemon::new(
+                require(program, package)?,
+                arguments.into_iter().map(OsString::from).collect(),
+                file(".out").into(),
+            ))
+        };
+        let interconnection = vec![
+            format!("--ic-nb-db={}", remotes(Side::Northbound)),
+            format!("--ic-sb-db={}", remotes(Side::Southbound)),
+        ];
+        let daemons = vec![
+            ovsdb_server(dir, "nb", &debian_schema("ovn-nb.ovsschema")?, None)?,
+            ovsdb_server(dir, "sb", &debian_schema("ovn-sb.ovsschema")?, None)?,
+            client("ovn-northd", "ovn-central", Vec::new())?,
+            client("ovn-ic", "ovn-ic", interconnection)?,
+        ];
+        let mut zone = Self {
+            number,
+            nbctl: Ctl::new("ovn-nbctl", "ovn-common", &nb)?,
+            sbctl: Ctl::new("ovn-sbctl", "ovn-common", &sb)?,
+            nb: Database::new(dir.join("nb.sock"), "OVN_Northbound"),
+            sb: Database::new(dir.join("sb.sock"), "OVN_Southbound"),
+            daemons,
+        };
+        zone.start_again()?;
+        zone.create_rows()?;
+        Ok(zone)
+    }
+
+    /// Starts the programs, also again after [`Zone::kill`].
+    ///
+    /// # Errors
+    /// If a program does not start.
+    pub fn start_again(&mut self) -> Result<()> {
+        let (databases, clients) = self.daemons.split_at_mut(2);
+        for daemon in databases {
+            daemon.start()?;
+        }
+        self.nb.wait_until_served("NB_Global")?;
+        self.sb.wait_until_served("SB_Global")?;
+        for daemon in clients {
+            daemon.start()?;
+        }
+        self.check_alive()
+    }
+
+    /// Stops the zone, converts its databases to OVN 25.03, and starts that release's programs.
+    ///
+    /// # Errors
+    /// If a conversion fails, or a program does not start.
+    pub fn upgrade(&mut self) -> Result<()> {
+        self.kill()?;
+        for (stem, database, ctl) in [
+            ("nb", &self.nb, &mut self.nbctl),
+            ("sb", &self.sb, &mut self.sbctl),
+        ] {
+            let socket = database.socket();
+            let schema = newer_ovn::schemas()?.join(format!("ovn-{stem}.ovsschema"));
+            let [file, schema] =
+                [socket.with_extension("db"), schema].map(|path| path.display().to_string());
+            run(
+                "ovsdb-tool",
+                "openvswitch-common",
+                &["convert", &file, &schema],
+            )?;
+            *ctl = newer_ovn::ctl(
+                &format!("ovn-{stem}ctl"),
+                &format!("unix:{}", socket.display()),
+            )?;
+        }
+        if let [.., northd, ic] = self.daemons.as_mut_slice() {
+            northd.set_executable(newer_ovn::path("ovn-northd")?);
+            ic.set_executable(newer_ovn::path("ovn-ic")?);
+        }
+        self.start_again()
+    }
+
+    fn create_rows(&self) -> Result<()> {
+        let n = self.number;
+        self.sbctl.run("init")?;
+        self.sbctl.run(&format!(
+            "chassis-add gw{n} geneve 10.0.0.{n} -- set Chassis gw{n} hostname=host{n} \
+             other_config:is-interconn=true"
+        ))?;
+        self.nbctl.run("init")?;
+        self.nbctl.run(&format!(
+            "set NB_Global . name=az{n} options:ic-route-adv=true options:ic-route-learn=true \
+             -- lr-add lr{n} -- ls-add ls{n} \
+             -- lrp-add lr{n} lr{n}-ls{n} 02:00:00:00:01:0{n} 192.168.{n}.1/24 \
+             -- lsp-add ls{n} ls{n}-lr{n} -- lsp-set-type ls{n}-lr{n} router \
+             -- lsp-set-addresses ls{n}-lr{n} router \
+             -- lsp-set-options ls{n}-lr{n} router-port=lr{n}-ls{n} \
+             -- lrp-add lr{n} lr{n}-ts 02:00:00:00:00:0{n} 169.254.100.{n}/24 \
+             -- lrp-set-gateway-chassis lr{n}-ts gw{n} 1"
+        ))?;
+        Ok(())
+    }
+
+    /// Waits for the switch `ts` in the northbound database, and connects the router to it. Binds the router's port to
+    /// the gateway chassis, as `ovn-controller` would.
+    ///
+    /// # Errors
+    /// If the switch does not appear.
+    pub fn attach(&mut self) -> Result<()> {
+        let n = self.number;
+        self.wait_switch("ts", true)?;
+        self.nbctl.run(&format!(
+            "lsp-add ts ts-lr{n} -- lsp-set-type ts-lr{n} router \
+             -- lsp-set-addresses ts-lr{n} router \
+             -- lsp-set-options ts-lr{n} router-port=lr{n}-ts"
+        ))?;
+        let port = format!("cr-lr{n}-ts");
+        self.sb.wait_for(
+            "the router port's binding",
+            "Port_Binding",
+            json!([["logical_port", "==", port]]),
+            |rows| !rows.is_empty(),
+        )?;
+        self.sbctl
+            .run(&format!("--may-exist lsp-bind {port} gw{n}"))?;
+        Ok(())
+    }
+
+    /// Waits until the northbound database has a switch, or no longer has it if `there` is false.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_switch(&mut self, name: &str, there: bool) -> Result<Vec<Row>> {
+        self.nb.wait_for(
+            &format!("switch {name}: {there}"),
+            "Logical_Switch",
+            json!([["name", "==", name]]),
+            |rows| rows.is_empty() != there,
+        )
+    }
+
+    /// Waits until the router has learned a route to `prefix` over the transit switch, or no longer has it if `there`
+    /// is false.
+    ///
+    /// OVN 23.03 advertises a connected subnet with the port's own address: 192.168.1.1/24, not 192.168.1.0/24.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_learned(&mut self, prefix: &str, there: bool) -> Result<()> {
+        self.nb.wait_for(
+            &format!("az{} learned {prefix}: {there}", self.number),
+            "Logical_Router_Static_Route",
+            json!([["ip_prefix", "==", prefix]]),
+            |rows| {
+                let learned = |row: &Row| entry(row, "external_ids", "ic-learned-route").is_some();
+                rows.iter().any(learned) == there
+            },
+        )?;
+        Ok(())
+    }
+
+    /// Returns the sorted prefixes of all learned routes.
+    ///
+    /// # Errors
+    /// If the database does not reply.
+    pub fn learned(&mut self) -> Result<Vec<String>> {
+        let rows = self.nb.select("Logical_Router_Static_Route", json!([]))?;
+        let mut prefixes: Vec<String> = rows
+            .iter()
+            .filter(|row| entry(row, "external_ids", "ic-learned-route").is_some())
+            .map(|row| text(row, "ip_prefix").to_owned())
+            .collect();
+        prefixes.sort();
+        Ok(prefixes)
+    }
+
+    /// Waits until the other zone's port is a remote port in this zone, or no longer is one if `there` is false.
+    ///
+    /// # Errors
+    /// If that takes too long.
+    pub fn wait_remote_port(&mut self, port: &str, there: bool) -> Result<()> {
+        self.sb.wait_for(
+            &format!("remote port {port} in az{}: {there}", self.number),
+            "Port_Binding",
+            json!([["logical_port", "==", port], ["type", "==", "remote"]]),
+            |rows| rows.is_empty() != there,
+        )?;
+        Ok(())
+    }
+
+    /// Checks that all started programs still run.
+    ///
+    /// # Errors
+    /// If a program has ended by itself.
+    pub fn check_alive(&mut self) -> Result<()> {
+        self.daemons.iter_mut().try_for_each(Daemon::check_alive)
+    }
+
+    /// Kills all programs of the zone.
+    ///
+    /// # Errors
+    /// If waiting for the end of a program fails.
+    pub fn kill(&mut self) -> Result<()> {
+        self.daemons.iter_mut().rev().for_each(Daemon::kill9);
+        Ok(())
+    }
+}

@@ -1,0 +1,119 @@
+//! The manual as a whole: its length, its links, and that a test types each of its procedures.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use test_harness::manual::{anchor, root, sections, steps};
+
+/// Limit of words in the tutorials, the tasks and the page for troubleshooting, as `wc -w` counts them.
+const MAX_WORDS: usize = 12_000;
+/// The same limit for these pages together with the reference.
+const MAX_WORDS_WITH_REFERENCE: usize = 28_000;
+
+/// Returns the text files in a directory of the repository, and with `recursive` those below it.
+fn texts(directory: &Path, recursive: bool) -> Result<Vec<(PathBuf, String)>> {
+    let mut all = Vec::new();
+    for entry in fs::read_dir(root().join(directory))? {
+        let path = entry?.path();
+        if !path.is_dir() {
+            all.extend(fs::read_to_string(&path).ok().map(|text| (path, text)));
+        } else if recursive {
+            all.extend(texts(&path, true)?);
+        }
+    }
+    Ok(all)
+}
+
+/// Checks that a link such as `../a.md#b` leads from a page to a file and a heading.
+fn check_link(page: &Path, link: &str) -> Result<()> {
+    let (file, wanted) = link.split_once('#').unwrap_or((link, ""));
+    let target = match file {
+        "" => page.to_owned(),
+        _ => page.with_file_name(file),
+    };
+    ensure!(target.exists(), "no such file");
+    if !wanted.is_empty() {
+        let text = fs::read_to_string(target)?;
+        let mut headings = text.lines().filter(|line| line.starts_with('#'));
+        let is_there = headings.any(|it| anchor(it.trim_start_matches(['#', ' '])) == wanted);
+        ensure!(is_there, "no such heading");
+    }
+    Ok(())
+}
+
+#[test]
+fn manual_stays_short() -> Result<()> {
+    for (recursive, limit) in [(false, MAX_WORDS), (true, MAX_WORDS_WITH_REFERENCE)] {
+        let pages = texts(Path::new("docs/user"), recursive)?;
+        let words = pages.iter().map(|(_, it)| it.split_whitespace().count());
+        let words: usize = words.sum();
+        ensure!(words <= limit, "{words} words are more than {limit}");
+    }
+    Ok(())
+}
+
+#[test]
+fn links_of_all_pages_lead_to_files_and_headings() -> Result<()> {
+    let mut broken = Vec::new();
+    let pages = [texts(Path::new("docs"), true)?, texts(&root(), false)?].concat();
+    for (page, text) in &pages {
+        if page.extension().is_none_or(|extension| extension != "md") {
+            continue;
+        }
+        for rest in text.split("](").skip(1) {
+            let (link, _) = rest.split_once(')').context("a link without an end")?;
+            if let (false, Err(error)) = (link.starts_with("https://"), check_link(page, link)) {
+                broken.push(format!("{}: {link}: {error}", page.display()));
+            }
+        }
+    }
+    ensure!(broken.is_empty(), "{broken:#?}");
+    Ok(())
+}
+
+#[test]
+fn pages_that_messages_alerts_and_comments_name_exist() -> Result<()> {
+    let (mut broken, mut count) = (Vec::new(), 0);
+    for directory in ["crates", "docker", "packaging", "tests"] {
+        for (file, text) in texts(Path::new(directory), true)? {
+            let words = text.split(|it: char| !it.is_alphanumeric() && !"/-_.#".contains(it));
+            let links = words.filter_map(|word| Some(&word[word.find("docs/")?..]));
+            for link in links.filter(|link| link.contains(".md")) {
+                count += 1;
+                if let Err(error) = check_link(&root().join("any"), link.trim_end_matches('.')) {
+                    broken.push(format!("{}: {link}: {error}", file.display()));
+                }
+            }
+        }
+    }
+    ensure!(count > 0 && broken.is_empty(), "{broken:#?}");
+    Ok(())
+}
+
+#[test]
+fn each_procedure_is_followed_by_a_test() -> Result<()> {
+    let tests = texts(Path::new("tests/system"), true)?;
+    for (page, _) in texts(Path::new("docs/user"), false)? {
+        let name = page.file_name().and_then(|name| name.to_str());
+        for section in sections(name.context("UTF-8")?)? {
+            let quoted = format!("{:?}", section.link);
+            let mut others = tests.iter().filter(|(it, _)| !it.ends_with(file!()));
+            ensure!(
+                others.any(|(_, test)| test.contains(&quoted)),
+                "no test follows {quoted}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn readme_starts_the_server_as_the_tutorial_does() -> Result<()> {
+    let words = |text: &str| Vec::from_iter(text.split_whitespace()).join(" ");
+    let readme = words(&fs::read_to_string(root().join("README.md"))?);
+    for step in steps("kube-ovn.md#start-the-server")? {
+        ensure!(readme.contains(&words(&step.command)), "{}", step.command);
+    }
+    Ok(())
+}

@@ -1,0 +1,164 @@
+//! Plays a fixed set of stories, and the stories of former faults.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
+
+use ovsdb_simulation::mixtures::{MIXTURES, Mixture};
+use ovsdb_simulation::run::play;
+use ovsdb_simulation::seeds::{describe, play_seeds};
+use ovsdb_simulation::story::Story;
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_simulate");
+
+/// Number of seeds for most mixtures. `make simulate` plays others.
+const SEEDS: u64 = 30;
+/// The duration of the stories, in milliseconds. Later steps are removed, unless fewer than [`MIN_STEPS`] would remain.
+const LENGTH: u64 = 6_000;
+const MIN_STEPS: usize = 60;
+
+#[test]
+fn cluster_recovers_from_elections() {
+    check_seeds("elections");
+}
+
+#[test]
+fn cluster_recovers_from_disk_faults() {
+    check_seeds("disks");
+}
+
+#[test]
+fn cluster_recovers_from_partitions() {
+    check_seeds("partitions");
+}
+
+#[test]
+fn cluster_recovers_from_membership_changes() {
+    check_seeds("members");
+}
+
+#[test]
+fn cluster_recovers_from_replaced_connections() {
+    check_seeds("connections");
+}
+
+#[test]
+fn transactions_of_closed_connections_do_not_return() {
+    let tally = check_range("clients", 0..16);
+    for event in [
+        "transactions that a tool gave up",
+        "connections closed at a paused member",
+        "sessions handed over",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
+fn cluster_recovers_without_new_writes() {
+    let tally = check_range("quiet", 0..24);
+    let event = "leaders replaced while their disk hangs";
+    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+}
+
+#[test]
+fn leader_with_full_queue_keeps_the_order_of_sessions() {
+    check_range("floods", 0..12);
+}
+
+#[test]
+fn cluster_recovers_from_schema_conversions() {
+    check_seeds("conversions");
+}
+
+#[test]
+fn guard_keeps_changing_rules_under_faults() {
+    let tally = check_range("guard", 0..20);
+    for event in [
+        "transactions that the guard has refused",
+        "transactions that the guard has allowed",
+        "monitors of zones that have resumed",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
+fn new_cluster_recovers_from_faults() {
+    check_seeds("bootstrap");
+}
+
+#[test]
+fn second_cluster_gives_way_or_waits_for_an_administrator() {
+    let tally = check_range("two-clusters", 0..24);
+    for event in [
+        "files renamed to .gave-way",
+        "files renamed to .gave-way by an administrator",
+        "crashes during or after a rename",
+        "stories that end as one cluster",
+        "stories that end as one cluster after cluster/join-other",
+    ] {
+        assert!(tally.contains_key(event), "no {event}: {tally:?}");
+    }
+}
+
+#[test]
+fn cluster_with_ovsdb_server_recovers() {
+    check_seeds("legacy");
+}
+
+#[test]
+fn cluster_with_slow_links_keeps_its_leader_and_repeats_nothing() {
+    check_seeds("far");
+}
+
+fn story(mixture: &Mixture, seed: u64) -> Story {
+    let mut story = mixture.story(seed);
+    let early = story.steps.partition_point(|step| step.at < LENGTH);
+    story.steps.truncate(early.max(MIN_STEPS));
+    story
+}
+
+fn check_seeds(name: &str) {
+    check_range(name, 0..SEEDS);
+}
+
+/// Returns the tally of the stories.
+fn check_range(name: &str, seeds: Range<u64>) -> BTreeMap<String, u64> {
+    let program = Path::new(PROGRAM);
+    let mixture = Mixture::find(name).unwrap();
+    let story_of = |seed| story(mixture, seed);
+    let results = play_seeds(program, story_of, seeds, 1, 1).unwrap();
+    if let Some(failure) = results.failures.first() {
+        panic!("{name}, {}", describe(program, failure));
+    }
+    results.tally
+}
+
+#[test]
+fn same_seed_has_same_trace() {
+    for mixture in MIXTURES {
+        let story = story(mixture, 1);
+        let hashes: Vec<u64> = (0..2)
+            .map(|_| play(Path::new(PROGRAM), &story, false).unwrap().hash)
+            .collect();
+        assert!(
+            hashes.iter().all(|hash| *hash == hashes[0]),
+            "{}",
+            mixture.name
+        );
+    }
+}
+
+/// Each file is named after the fault that its story caused.
+#[test]
+fn former_faults_do_not_recur() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("stories");
+    for file in std::fs::read_dir(directory).unwrap() {
+        let path = file.unwrap().path();
+        let story: Story = serde_json::from_str(&std::fs::read_to_string(&path).unwrap()).unwrap();
+        let outcome = play(Path::new(PROGRAM), &story, false).unwrap();
+        let (faults, trace) = (&outcome.faults, &outcome.trace);
+        assert!(faults.is_empty(), "{}: {faults:?}\n{trace}", path.display());
+    }
+}

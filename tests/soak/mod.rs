@@ -1,0 +1,1 @@
+//! The tests of `make soak`. They take long, or need an earlier release or Kubernetes, so each is marked `#[ignore]`.

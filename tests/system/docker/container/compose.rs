@@ -1,0 +1,105 @@
+//! The compose files, with one node and with three.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use test_harness::container::Sandbox;
+use test_harness::container::compose::Composed;
+use test_harness::container::docker::run;
+use test_harness::wait::wait_for;
+use test_harness::world::ctl::Ctl;
+
+const HEALTH: [&str; 2] = ["ovn-ic-db", "health"];
+
+/// Checks the configuration that compose prints: every variable is documented, and no service has privileges.
+fn check_config(composed: &Composed) -> Result<()> {
+    let config: Value = serde_saphyr::from_str(&composed.run(&["config"])?)?;
+    let known = include_str!("../../../../docs/user/reference/settings.md");
+    let services = config["services"].as_object().context("services")?;
+    for (name, service) in services {
+        let variables = service["environment"].as_object().context("environment")?;
+        for variable in variables.keys() {
+            let known = known.contains(&format!("| `{variable}`"))
+                || known.contains(&format!(", `{variable}`"));
+            ensure!(known, "{name}: {variable}");
+        }
+        ensure!(service["cap_drop"][0] == "ALL", "{name}: {service}");
+        ensure!(service["read_only"] == true, "{name}: {service}");
+        ensure!(service["privileged"].is_null() && service["cap_add"].is_null());
+    }
+    Ok(())
+}
+
+#[test]
+fn single_node_uses_host_network_and_directories() -> Result<()> {
+    let sandbox = Sandbox::new()?;
+    let host = sandbox.folder().join("host");
+    for folder in ["etc/ovn", "var/run/ovn", "var/log/ovn"] {
+        fs::create_dir_all(host.join(folder))?;
+    }
+    let composed = Composed::new(&sandbox, "one", &host)?;
+    check_config(&composed)?;
+    composed.up()?;
+    let container = composed.container("one")?;
+    container.wait_for(&HEALTH)?;
+    let zones = Ctl::new("ovn-ic-nbctl", "ovn-ic", "tcp:127.0.0.1:6645")?;
+    ensure!(zones.run("ts-list")?.contains("(ts)"));
+    ensure!(host.join("etc/ovn/ovn_ic_sb_db.db").is_file());
+    ensure!(host.join("var/run/ovn/ovn_ic_sb_db.pid").is_file());
+    let (_, status) = container.stop()?;
+    ensure!(status == 0, "{}", container.logs()?);
+    Ok(())
+}
+
+/// The file at the top level only adds the build, so what the next test shows holds for it too.
+#[test]
+fn top_level_file_has_the_nodes_of_profile_three() -> Result<()> {
+    let read = |name: &str| -> Result<Value> {
+        let path = test_harness::repository().join(name);
+        let file = format!("--file={}", path.display());
+        let line = [&file, "--profile=three", "config"];
+        let mut config: Value =
+            serde_saphyr::from_str(&run("docker-compose", "docker-compose", &line)?)?;
+        let services = config["services"].as_object_mut().context("services")?;
+        services.remove("one");
+        for service in services.values_mut().filter_map(Value::as_object_mut) {
+            for key in ["profiles", "build", "pull_policy", "depends_on"] {
+                service.remove(key);
+            }
+        }
+        let subnet = &config["networks"]["nodes"]["ipam"];
+        Ok(json!([config["services"], subnet]))
+    };
+    let (top, three) = (read("compose.yaml")?, read("docker/compose.yaml")?);
+    ensure!(top == three, "{top:#}\n{three:#}");
+    Ok(())
+}
+
+#[test]
+fn three_nodes_tolerate_one_failure() -> Result<()> {
+    let sandbox = Sandbox::new()?;
+    let composed = Composed::new(&sandbox, "three", sandbox.folder())?;
+    check_config(&composed)?;
+    composed.up()?;
+    let nodes = ["node1", "node2", "node3"].map(|service| composed.container(service));
+    let nodes = nodes.into_iter().collect::<Result<Vec<_>>>()?;
+    for node in &nodes {
+        node.wait_for(&HEALTH)?;
+    }
+    let subnet = composed.subnet();
+    let remotes = [11, 12, 13].map(|last| format!("tcp:{subnet}.{last}:6645"));
+    let zones = Ctl::new("ovn-ic-nbctl", "ovn-ic", &remotes.join(","))?;
+    zones.run("ts-add one")?;
+    nodes[0].kill()?;
+    zones.run("ts-add two")?;
+    // The node restarts with its volume.
+    nodes[0].start()?;
+    nodes[0].wait_for(&HEALTH)?;
+    let own = Ctl::new("ovn-ic-nbctl", "ovn-ic", &remotes[0])?;
+    wait_for("all switches at the restarted node", || {
+        let list = own.run("--no-leader-only ts-list")?;
+        let all = ["(ts)", "(one)", "(two)"];
+        Ok(all.iter().all(|name| list.contains(name)).then_some(()))
+    })
+}

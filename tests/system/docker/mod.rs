@@ -1,0 +1,5 @@
+//! Tests that also need Docker.
+
+pub mod container;
+pub mod operations;
+pub mod package;

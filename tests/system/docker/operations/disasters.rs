@@ -1,0 +1,106 @@
+//! Nodes that are lost: one, most, all.
+
+use anyhow::{Context, Result};
+use test_harness::container::writers::{Writers, wait_for_names};
+use test_harness::manual::Site;
+use test_harness::wait::wait_for;
+use test_harness::world::interconnect::Side;
+use test_harness::world::zone::Zone;
+
+use crate::docker::operations::three_nodes;
+
+fn add_switch(site: &Site, machine: char, name: &str) -> Result<()> {
+    let line = ["ovn-ic-nbctl", "--no-leader-only", "--timeout=20", "ts-add"];
+    let container = site.container(machine);
+    container.exec(&[&line[..], &[name]].concat()).map(drop)
+}
+
+/// Waits until each of these machines knows as many members as they are.
+fn wait_for_members(site: &Site, machines: &str) -> Result<()> {
+    for machine in machines.chars() {
+        wait_for("the members", || {
+            let counted = Side::BOTH.iter().all(|side| {
+                let status = site.place(machine).status(*side);
+                status.is_ok_and(|status| status.servers.len() == machines.len())
+            });
+            Ok(counted.then_some(()))
+        })
+        .with_context(|| machine.to_string())?;
+    }
+    Ok(())
+}
+
+/// Waits until all of these machines have these switches, and the zone.
+fn check(site: &Site, machines: &str, switches: &[&str]) -> Result<()> {
+    for machine in machines.chars() {
+        let place = site.place(machine);
+        wait_for_names(place, Side::Northbound, "Transit_Switch", |there| {
+            there == switches
+        })?;
+        wait_for_names(place, Side::Southbound, "Availability_Zone", |zones| {
+            zones == ["az1"]
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn one_node_is_replaced_under_writers() -> Result<()> {
+    let site = three_nodes()?;
+    let writers = Writers::start(&site.places("ABC"), &site.remotes("ABCD", Side::Northbound))?;
+    writers.wait_until_all_write()?;
+    site.lose('C')?;
+    writers.wait_until_all_write()?;
+    site.follow("nodes.md#replace-a-node-at-the-same-address")?;
+    wait_for_members(&site, "ABC")?;
+    writers.wait_until_all_write()?;
+    site.lose('C')?;
+    site.follow("nodes.md#replace-a-node-at-another-address")?;
+    site.follow("nodes.md#end-the-warning")?;
+    wait_for_members(&site, "ABD")?;
+    writers.wait_until_all_write()?;
+    let acknowledged = writers.finish(&site.places("ABD"))?;
+    println!("{acknowledged} acknowledged writes, and all of them are there");
+    Ok(())
+}
+
+#[test]
+fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
+    let site = three_nodes()?;
+    let folder = tempfile::tempdir()?;
+    let remotes = |side| site.remotes("ABC", side);
+    let mut zone = Zone::start(1, folder.path(), &remotes)?;
+    zone.wait_switch("ts", true)?;
+    for name in ["one", "two"] {
+        add_switch(&site, 'A', name)?;
+        zone.wait_switch(name, true)?;
+    }
+
+    site.lose('B')?;
+    site.lose('C')?;
+    let survivor = site.container('A');
+    wait_for("a survivor that says that nobody leads", || {
+        let health = survivor.exec(&["ovn-ic-db", "health"]);
+        Ok(health.is_err().then_some(()))
+    })?;
+    site.follow("lost-majority.md#one-node-is-left")?;
+    wait_for_members(&site, "ABC")?;
+    check(&site, "ABC", &["one", "ts", "two"])?;
+    add_switch(&site, 'C', "three")?;
+    zone.wait_switch("three", true)?;
+
+    site.follow("backup.md#back-up-now")?;
+    add_switch(&site, 'C', "later")?;
+    zone.wait_switch("later", true)?;
+    for machine in "ABC".chars() {
+        site.lose(machine)?;
+    }
+    site.follow("lost-majority.md#all-nodes-are-lost")?;
+    wait_for_members(&site, "ABC")?;
+    // The zone has seen a later state of a cluster that is no more, and follows this one.
+    zone.wait_switch("later", false)?;
+    add_switch(&site, 'B', "four")?;
+    zone.wait_switch("four", true)?;
+    site.follow("lost-majority.md#check")?;
+    check(&site, "ABC", &["four", "one", "three", "ts", "two"])
+}

@@ -1,0 +1,99 @@
+//! From the old deployment to ours and back.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use test_harness::container::writers::{Writers, wait_for_names};
+use test_harness::manual::{Old, Site};
+use test_harness::world::interconnect::Side;
+
+use crate::docker::operations::prepared_hosts;
+
+/// Makes a switch and a zone at one of the machines.
+fn write(site: &Site, machine: char, name: &str) -> Result<()> {
+    let container = site.container(machine);
+    let patience = "--timeout=20";
+    container.exec(&["ovn-ic-nbctl", "--no-leader-only", patience, "ts-add", name])?;
+    let row = format!("name={name}");
+    let create = ["create", "Availability_Zone", &row];
+    let fixed = ["ovn-ic-sbctl", "--no-leader-only", patience];
+    container.exec(&[&fixed[..], &create].concat())?;
+    Ok(())
+}
+
+/// Waits until these and no other zones are there, and at least these switches.
+fn check(site: &Site, machines: &str, expected: &[&str]) -> Result<()> {
+    for place in site.places(machines) {
+        wait_for_names(&place, Side::Northbound, "Transit_Switch", |switches| {
+            expected
+                .iter()
+                .all(|name| switches.iter().any(|switch| switch == name))
+        })?;
+        wait_for_names(&place, Side::Southbound, "Availability_Zone", |zones| {
+            zones == expected
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+fn one_node_there_and_back() -> Result<()> {
+    let mut site = prepared_hosts()?;
+    site.start_old(Old::Alone)?;
+    write(&site, 'A', "before")?;
+    site.follow_on("A", "upgrade.md#replace-the-old-container")?;
+    check(&site, "A", &["before"])?;
+    write(&site, 'A', "meanwhile")?;
+    site.follow_on("A", "upgrade.md#go-back-to-the-old-container")?;
+    check(&site, "A", &["before", "meanwhile"])?;
+    site.follow_on("A", "upgrade.md#go-back-to-the-copy")?;
+    check(&site, "A", &["before"])
+}
+
+#[test]
+fn three_nodes_at_once_there_and_back() -> Result<()> {
+    let mut site = prepared_hosts()?;
+    site.start_old(Old::ClusterWithTls)?;
+    write(&site, 'B', "before")?;
+    site.follow("upgrade.md#all-nodes-at-once")?;
+    check(&site, "ABC", &["before"])?;
+    for machine in "ABC".chars() {
+        let settings = fs::read_to_string(site.place(machine).path().join("etc/ovn-ic-db.env"))?;
+        for line in [
+            "ENABLE_SSL=true",
+            "OVN_IC_DB_RAFT_TLS=false",
+            "OVN_DBDIR=/etc/ovn",
+            "OVN_LEADER_PROBE_INTERVAL=7",
+        ] {
+            ensure!(
+                settings.lines().any(|one| one == line),
+                "{line}: {settings}"
+            );
+        }
+        let hosts = site.hosts("ABC");
+        let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
+        let said = site.container(machine).exec(&status)?;
+        ensure!(said.contains("leader ssl:"), "{said}");
+    }
+    write(&site, 'C', "meanwhile")?;
+    site.follow("upgrade.md#go-back-to-the-old-container")?;
+    check(&site, "ABC", &["before", "meanwhile"])?;
+    site.follow("upgrade.md#go-back-to-the-copy")?;
+    check(&site, "ABC", &["before"])
+}
+
+#[test]
+fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
+    let mut site = prepared_hosts()?;
+    site.start_old(Old::Cluster)?;
+    let places = site.places("ABC");
+    let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
+    writers.wait_until_all_write()?;
+    site.follow("upgrade.md#replace-the-old-container")?;
+    writers.wait_until_all_write()?;
+    site.follow("upgrade.md#go-back-to-the-old-container")?;
+    writers.wait_until_all_write()?;
+    let acknowledged = writers.finish(&places)?;
+    println!("{acknowledged} acknowledged writes, and all of them are there");
+    Ok(())
+}

@@ -1,0 +1,104 @@
+//! A single node: the tutorials' first steps, the jobs of `cron`, and what `ovn-ic-db-node` refuses.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use test_harness::container::writers::names;
+use test_harness::manual::Site;
+use test_harness::wait::wait_for;
+use test_harness::world::interconnect::Side;
+
+use crate::docker::operations::prepared_hosts;
+
+/// Runs a line on A, which must have this exit status and print this text.
+fn expect(site: &Site, line: &str, status: i32, text: &str) -> Result<()> {
+    let (actual, said) = site.run('A', line)?;
+    ensure!(
+        actual == Some(status) && said.contains(text),
+        "{line}: {actual:?}: {said}"
+    );
+    Ok(())
+}
+
+fn switches(site: &Site) -> Result<Vec<String>> {
+    names(site.place('A'), Side::Northbound, "Transit_Switch")
+}
+
+#[test]
+fn tutorial_container_is_taken_over_and_watched_by_cron() -> Result<()> {
+    let site = prepared_hosts()?;
+    site.follow("kube-ovn.md#start-the-server")?;
+    let container = site.container('A');
+    container.exec(&["ovn-ic-nbctl", "ts-add", "kept"])?;
+    site.follow("install.md#start-one-node")?;
+    ensure!(switches(&site)? == ["kept", "ts"]);
+
+    ensure!(site.run_cron_job('A', "backup.md")?.is_empty());
+    let check = "ovn-ic-db check /var/backups/ovn-ic-db/*day";
+    expect(&site, check, 0, "ok: standalone OVN_IC_Southbound")?;
+
+    wait_for("a job that mails nothing", || {
+        Ok(site
+            .run_cron_job('A', "alerts.md")?
+            .is_empty()
+            .then_some(()))
+    })?;
+    let broken = "external_ids:guard.zone.az1=nonsense";
+    container.exec(&["ovn-ic-sbctl", "set", "IC_SB_Global", ".", broken])?;
+    wait_for("a mail about the critical finding", || {
+        let mail = site.run_cron_job('A', "alerts.md")?;
+        Ok(mail.contains("critical").then_some(()))
+    })?;
+    expect(&site, "ovn-ic-db status", 0, "critical")?;
+
+    site.follow("troubleshooting.md#report-a-bug")?;
+    let report = "cat /var/backups/ovn-ic-db-report.txt";
+    expect(&site, report, 0, "OVN_IC_DB_HTTP=127.0.0.1:6649")?;
+    expect(&site, "ovn-ic-db-node stop", 0, "")?;
+    ensure!(!site.run_cron_job('A', "alerts.md")?.is_empty());
+    Ok(())
+}
+
+#[test]
+fn host_with_an_old_c_library_serves_incus() -> Result<()> {
+    let site = prepared_hosts()?;
+    fs::write(site.place('A').path().join("old-libc"), "")?;
+    site.follow("incus.md#start-the-server")?;
+    ensure!(switches(&site)?.is_empty());
+    site.follow("backup.md#back-up-now")
+}
+
+#[test]
+fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
+    let site = prepared_hosts()?;
+    let run = "docker run --name=ovn-ic-db -d --network=host -e TS_NUM=2";
+    let start = "ovn-ic-db-node start";
+
+    // The databases of this container are not on the host.
+    expect(&site, &format!("{run} ovn-ic-db:latest"), 0, "")?;
+    expect(&site, start, 1, "does not use the host's /etc/ovn")?;
+    let remove = "docker rm --force ovn-ic-db && rm -f /etc/ovn/ovn-ic-db.env";
+    expect(&site, remove, 0, "")?;
+
+    let run = format!("{run} -v /etc/ovn:/etc/ovn ovn-ic-db:latest");
+    expect(&site, &format!("{run} ovn-ic-db --nb-port=1234"), 0, "")?;
+    expect(&site, start, 1, "has flags")?;
+    expect(&site, remove, 0, "")?;
+
+    expect(&site, &run, 0, "")?;
+    expect(&site, start, 0, "healthy")?;
+    expect(&site, "ovn-ic-db-node set", 0, "TS_NUM=2")?;
+    expect(&site, "ovn-ic-db-node set node_ips=x", 1, "in capitals")?;
+    expect(&site, "ovn-ic-db-node copy-to 192.168.65.4", 1, "LOCAL_IP")?;
+    expect(&site, "ovn-ic-db-node start no-such:image", 1, "no image")?;
+    expect(&site, "ovn-ic-db health", 0, "healthy")?;
+
+    expect(&site, "ovn-ic-db-node set TS_NUM=many", 0, "")?;
+    expect(&site, start, 1, "TS_NUM")?;
+    expect(&site, "ovn-ic-db-node unset TS_NUM", 0, "")?;
+    expect(&site, "ovn-ic-db-node unset TS_NUM", 1, "is not set")?;
+    expect(&site, "ovn-ic-db-node set ENABLE_TLS=true", 0, "")?;
+    expect(&site, start, 0, "the setting is named ENABLE_SSL")?;
+    ensure!(switches(&site)? == ["ts", "ts1"]);
+    Ok(())
+}

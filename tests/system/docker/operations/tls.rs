@@ -1,0 +1,71 @@
+//! TLS on a cluster that serves.
+
+use anyhow::{Result, ensure};
+use test_harness::container::writers::Writers;
+use test_harness::wait::wait_for;
+use test_harness::world::interconnect::Side;
+
+use crate::docker::operations::{prepared_hosts, three_nodes};
+
+#[test]
+fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
+    let site = three_nodes()?;
+    let places = site.places("ABC");
+    let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
+    writers.wait_until_all_write()?;
+    site.follow("tls.md#create-the-keys")?;
+    site.follow("tls.md#turn-tls-on")?;
+    site.follow("tls.md#check")?;
+    writers.wait_until_all_write()?;
+    site.follow("tls.md#add-a-zone-later")?;
+    site.follow("tls.md#renew-the-certificates")?;
+    site.follow("tls.md#check")?;
+    // The second time must not take what is left of the first.
+    for _ in 0..2 {
+        site.follow("tls.md#replace-the-ca")?;
+        writers.wait_until_all_write()?;
+    }
+    wait_for("a writer that is listed without TLS", || {
+        let hosts = site.hosts("ABC");
+        let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
+        let said = site.container('A').exec(&status)?;
+        let mut lines = said.lines().map(str::trim_start);
+        Ok(lines.any(|line| line.starts_with("tcp:")).then_some(()))
+    })?;
+    let acknowledged = writers.finish(&places)?;
+    println!("{acknowledged} acknowledged writes, and all of them are there");
+    site.follow("tls.md#reject-plain-connections")?;
+
+    // A node that comes back empty gets settings and keys of another one.
+    site.lose('C')?;
+    site.follow("nodes.md#replace-a-node-at-the-same-address")?;
+    let hosts = site.hosts("ABC");
+    let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
+    let said = site.container('C').exec(&status)?;
+    ensure!(said.contains("leader ssl:"), "{said}");
+    let refuses = site.container('C').inspect(".Config.Env")?;
+    ensure!(refuses.contains("OVN_IC_DB_PLAINTEXT=refuse"), "{refuses}");
+
+    // The nodes must not look like clients that lack TLS.
+    let log = site.container('A').logs()?;
+    let mut refusals = log.lines().filter(|line| line.contains("TLS required"));
+    let nodes = ["B", "C"].map(|node| format!(":{}:", site.hosts(node)));
+    ensure!(
+        !refusals.any(|line| nodes.iter().any(|node| line.contains(node))),
+        "{log}"
+    );
+    Ok(())
+}
+
+#[test]
+fn new_cluster_uses_tls_between_its_members() -> Result<()> {
+    let site = prepared_hosts()?;
+    site.follow("tls.md#create-the-keys")?;
+    site.follow("tls.md#start-a-new-cluster-with-tls")?;
+    site.follow("tls.md#check")?;
+    let status = site.place('C').status(Side::Southbound)?;
+    let members = status.servers.iter();
+    let with_tls = members.filter(|(_, address)| address.starts_with("ssl:"));
+    ensure!(with_tls.count() == 3, "{status:?}");
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! Installation, upgrade and removal.
+
+use anyhow::{Result, ensure};
+use test_harness::container::debian_host::DebianHost;
+
+use crate::docker::package::{TIMER, check_served, create_switch};
+
+fn life_of_the_package(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.copy_package("0.0.2")?;
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(
+        output.contains("systemctl enable --now ovn-ic-db"),
+        "{output}"
+    );
+    host.run(
+        "cd /usr/share && ls man/man1/ovn-ic-db-run.1.gz bash-completion/completions/ovn-ic-db \
+         zsh/vendor-completions/_ovn-ic-db fish/vendor_completions.d/ovn-ic-db.fish",
+    )?;
+    for work in [
+        "jemalloc/COPYING",
+        "aws-lc/LICENSE",
+        "schemas of OVN",
+        "^tokio ",
+    ] {
+        host.run(&format!(
+            "zgrep '{work}' /usr/share/doc/ovn-ic-db-server/NOTICES.gz"
+        ))?;
+    }
+    host.run("systemctl enable --now ovn-ic-db")?;
+    host.run(&format!("! systemctl is-enabled {TIMER}"))?;
+    host.run(&format!("systemctl enable --now {TIMER}"))?;
+    let status = host.run("ovn-ic-db status")?;
+    for part in ["No zone is registered yet", "ic-db-host", "--ic-nb-db"] {
+        ensure!(status.contains(part), "{part} is missing in:\n{status}");
+    }
+    create_switch(host)?;
+    check_served(host)?;
+    let user =
+        host.run("stat --format=%U /proc/$(systemctl show --property=MainPID --value ovn-ic-db)")?;
+    ensure!(user.trim() == "ovn-ic-db", "{user}");
+    let exposure = host.run("systemd-analyze security ovn-ic-db --threshold=25 --no-pager")?;
+    ensure!(exposure.contains("OK"), "{exposure}");
+
+    // A server that crashes is started again.
+    host.run("systemctl kill --signal=KILL ovn-ic-db")?;
+    host.wait_for("ovn-ic-db health")?;
+    check_served(host)?;
+
+    // The service starts with the machine, and creates the directories that are gone.
+    host.run("rm -r /var/log/ovn")?;
+    host.reboot()?;
+    check_served(host)?;
+
+    host.run("echo OVN_IC_DB_LOG_LEVEL=debug >> /etc/default/ovn-ic-db")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    check_served(host)?;
+    host.run("grep debug /etc/default/ovn-ic-db")?;
+    host.run(&format!("systemctl is-active {TIMER}"))?;
+
+    host.run("logrotate --force /etc/logrotate.conf")?;
+    host.run("test -e /var/log/ovn/ovsdb-server-ic-nb.log.1")?;
+    host.wait_for("grep 'opened log file' /var/log/ovn/ovsdb-server-ic-nb.log")?;
+
+    host.run("sed -i 's/rotate 8/rotate 52/' /etc/logrotate.d/ic-db")?;
+    host.apt("remove ovn-ic-db-server")?;
+    host.run(&format!("! systemctl is-active ovn-ic-db {TIMER}"))?;
+    host.run("! logrotate --debug /etc/logrotate.conf 2>&1 | grep ovsdb-server-ic")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    check_served(host)?;
+    host.run("grep 'rotate 52' /etc/logrotate.d/ic-db")?;
+    host.run(&format!("systemctl is-active {TIMER}"))?;
+
+    let output = host.apt("purge ovn-ic-db-server")?;
+    ensure!(output.contains("The databases stay"), "{output}");
+    host.run("test ! -e /etc/default/ovn-ic-db")?;
+    host.run("! find /etc/logrotate.d /etc/systemd -name '*ic-db*' | grep .")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    host.run("systemctl start ovn-ic-db")?;
+    check_served(host)?;
+
+    host.run(
+        "echo ovn-ic-db-server ovn-ic-db-server/remove-databases boolean true | debconf-set-selections",
+    )?;
+    host.apt("purge ovn-ic-db-server")?;
+    host.run("test ! -e /etc/ovn -a ! -e /var/log/ovn")?;
+    Ok(())
+}
+
+/// Types the commands of `ovn-ic-db-node` that differ from those with Docker.
+fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.copy_package("0.0.2")?;
+    host.apt("install /opt/0.0.2.deb")?;
+    host.run("ovn-ic-db-node start | grep '^healthy'")?;
+    create_switch(host)?;
+    host.run("ovn-ic-db-node set TS_NUM=many && ! ovn-ic-db-node start")?;
+    host.run("ovn-ic-db-node set TS_NUM=1 && ovn-ic-db-node start /opt/0.0.1.deb")?;
+    host.run("dpkg-query --show ovn-ic-db-server | grep 0.0.1")?;
+    host.run(r#"[ "$(ovn-ic-db-node set)" = TS_NUM=1 ]"#)?;
+    check_served(host)?;
+
+    host.run("ovn-ic-db backup /var/backups/ovn-ic-db/manual && ovn-ic-db-node set-aside")?;
+    host.run("! systemctl is-enabled ovn-ic-db && ! ls /etc/ovn/*.db && ls /etc/ovn/aside-*/*.db")?;
+    // The second node of a list waits for the first one, and that must not hold up the command.
+    host.run("ovn-ic-db-node set NODE_IPS=127.0.0.2,127.0.0.1,127.0.0.3 LOCAL_IP=127.0.0.1")?;
+    host.run("timeout 60 ovn-ic-db-node start --no-wait && ! ovn-ic-db health")?;
+    host.run("ovn-ic-db-node set-aside && cp /var/backups/ovn-ic-db/manual/*.db /etc/ovn")?;
+    host.run("ovn-ic-db-node set NODE_IPS=127.0.0.1,127.0.0.2,127.0.0.3 && ovn-ic-db-node start")?;
+    check_served(host)
+}
+
+#[test]
+fn manual_works_with_the_package() -> Result<()> {
+    DebianHost::test("bookworm", steps_of_the_manual)
+}
+
+#[test]
+fn debian_12_installs_upgrades_and_removes() -> Result<()> {
+    DebianHost::test("bookworm", life_of_the_package)
+}
+
+#[test]
+fn debian_13_installs_upgrades_and_removes() -> Result<()> {
+    DebianHost::test("trixie", life_of_the_package)
+}

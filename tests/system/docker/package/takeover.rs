@@ -1,0 +1,81 @@
+//! The change from Debian's package `ovn-ic-db`, and back.
+
+use anyhow::{Result, ensure};
+use test_harness::container::debian_host::DebianHost;
+
+use crate::docker::package::{SWITCH, check_served};
+
+fn takeover_from_debian(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
+    host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
+    let before = host.run("sha256sum /var/lib/ovn/*.db")?;
+
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(output.contains("copied to /etc/ovn"), "{output}");
+    check_served(host)?;
+    ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
+    // Both packages rotate logs in the same directory.
+    host.run("logrotate --force /etc/logrotate.conf")?;
+    // Removing the last settings of the old package does not disable the service.
+    host.apt("purge ovn-ic-db")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
+    check_served(host)?;
+
+    host.apt("install ovn-ic-db")?;
+    host.run("! test -e /usr/bin/ovn-ic-db")?;
+    let switches = host.wait_for("ovn-ic-nbctl ts-list")?;
+    ensure!(switches.contains(SWITCH), "{switches}");
+    host.run("test ! -e /etc/logrotate.d/ic-db")?;
+
+    // There and back once more: this package does not choose between the two databases.
+    host.run("ovn-ic-nbctl ts-add later")?;
+    let output = host.apt("install /opt/0.0.1.deb")?;
+    ensure!(output.contains("are newer than those"), "{output}");
+    host.run("! systemctl is-active ovn-ic-db")?;
+    host.apt("install ovn-ic-db")?;
+    host.apt("purge ovn-ic-db-server")?;
+    host.run("systemctl is-enabled ovn-ic-db")?;
+    host.wait_for("ovn-ic-nbctl ts-list | grep later")?;
+    Ok(())
+}
+
+/// The keys are where `ovs-pki` keeps them, and only root can read them.
+fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
+    host.copy_package("0.0.1")?;
+    host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
+    let keys = "/var/lib/openvswitch/pki/ic";
+    host.run(&format!(
+        "dpkg-deb --extract /opt/0.0.1.deb /opt/files && umask 077 && /opt/files/usr/bin/ovn-ic-db pki {keys}"
+    ))?;
+    let rows = format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:6645");
+    host.wait_for(&format!("ovn-ic-nbctl {rows} -- ts-add {SWITCH}"))?;
+
+    host.apt("install /opt/0.0.1.deb")?;
+    let with_tls = "ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p key -c cert -C cacert ts-list";
+    host.run(&format!("cd {keys} && {with_tls} | grep {SWITCH}"))?;
+    host.run("ovn-ic-db health && ! ovn-ic-nbctl --timeout=5 --db=tcp:127.0.0.1:6645 ts-list")?;
+
+    host.run(&format!("rm {keys}/key && ! systemctl restart ovn-ic-db"))?;
+    host.wait_for(&format!(
+        "journalctl --unit=ovn-ic-db | grep '{keys}/key.*OVN_IC_DB_PLAINTEXT=allow'"
+    ))?;
+    host.run("sed -i 's/^#OVN_IC_DB_PLAINTEXT/OVN_IC_DB_PLAINTEXT/' /etc/default/ovn-ic-db")?;
+    host.run("systemctl restart ovn-ic-db")?;
+    check_served(host)
+}
+
+#[test]
+fn debian_12_keeps_a_port_with_tls_only() -> Result<()> {
+    DebianHost::test("bookworm", takeover_with_tls_only)
+}
+
+#[test]
+fn debian_12_replaces_ovn_ic_db() -> Result<()> {
+    DebianHost::test("bookworm", takeover_from_debian)
+}
+
+#[test]
+fn debian_13_replaces_ovn_ic_db() -> Result<()> {
+    DebianHost::test("trixie", takeover_from_debian)
+}

@@ -1,0 +1,1 @@
+//! Tests that also need namespaces. User namespaces are enough.

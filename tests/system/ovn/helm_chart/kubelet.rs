@@ -1,0 +1,229 @@
+//! A stand-in for the kubelets of all hosts. It runs the server of each scheduled pod as a process in the host's network
+//! namespace, with the pod's command, variables, token and readiness probe. The tests in `container` run the images.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use anyhow::{Context, Result, bail};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use test_harness::cluster::network::Namespaces;
+use test_harness::process::Process;
+use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
+
+use crate::ovn::helm_chart::control_plane::{API_ADDRESS, ControlPlane, NAMESPACE, POLL_INTERVAL};
+
+/// The image with the program of the earlier version.
+pub const EARLIER_IMAGE: &str = "ovn-ic-db:earlier";
+/// An image that no host has.
+pub const MISSING_IMAGE: &str = "ovn-ic-db:mistyped";
+
+#[derive(Default)]
+pub struct Kubelet {
+    state: Mutex<State>,
+    stopped: AtomicBool,
+}
+
+#[derive(Default)]
+struct State {
+    /// The servers by the names of their pods.
+    servers: BTreeMap<String, Server>,
+    /// For each server that was told to stop, the number of those that went on serving.
+    left_serving: Vec<usize>,
+}
+
+struct Server {
+    process: Process,
+    /// Whether the process has been ready. A probe that fails later may just have met an election.
+    has_served: bool,
+    terminated: bool,
+}
+
+impl Kubelet {
+    /// Runs the pods until [`Kubelet::stop`].
+    pub fn run(&self, plane: &ControlPlane) {
+        while !self.stopped.load(Ordering::Relaxed) {
+            for pod in plane.pods().unwrap_or_default() {
+                // A pod may be deleted at any time. The next round tries the others again.
+                if let Err(error) = self.state().sync(plane, &Pod(&pod)) {
+                    eprintln!("kubelet: {error:#}");
+                }
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    pub fn stop(&self) {
+        self.stopped.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns, for each server that was told to stop since the last call, the number of those that went on serving.
+    pub fn take_left_serving(&self) -> Vec<usize> {
+        std::mem::take(&mut self.state().left_serving)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn sync(&mut self, plane: &ControlPlane, pod: &Pod) -> Result<()> {
+        if pod.host().is_none() {
+            return Ok(());
+        }
+        let has_exited = |server: &mut Server| !matches!(server.process.child.try_wait(), Ok(None));
+        self.servers.retain(|_, server| !has_exited(server));
+        if pod.is_deleted() {
+            return self.terminate(plane, pod);
+        }
+        let mut ready = false;
+        if let Some(server) = self.servers.get_mut(pod.name()) {
+            let probe = &pod.container()["readinessProbe"]["exec"]["command"];
+            ready = pod.command(plane, probe)?.output()?.status.success();
+            server.has_served |= ready;
+        } else if pod.image() != MISSING_IMAGE {
+            self.servers
+                .insert(pod.name().to_owned(), pod.start(plane)?);
+        }
+        let phase = match self.servers.contains_key(pod.name()) {
+            true => "Running",
+            false => "Pending",
+        };
+        if ready != pod.is_ready() || pod.0["status"]["phase"] != phase {
+            let ready = json!({"type": "Ready", "status": if ready { "True" } else { "False" }});
+            let status = json!({"status": {"phase": phase, "conditions": [ready]}});
+            plane.request("PATCH", &format!("{}/status", pod.path()), &status)?;
+        }
+        Ok(())
+    }
+
+    /// Stops the server of a deleted pod, and removes the pod once the server has exited.
+    fn terminate(&mut self, plane: &ControlPlane, pod: &Pod) -> Result<()> {
+        let Some(server) = self.servers.get_mut(pod.name()) else {
+            let options = json!({"gracePeriodSeconds": 0});
+            return plane.request("DELETE", &pod.path(), &options).map(drop);
+        };
+        if !std::mem::replace(&mut server.terminated, true) {
+            kill_process(Pid::from_child(&server.process.child), Signal::TERM)?;
+            let serves = |server: &&Server| server.has_served && !server.terminated;
+            self.left_serving
+                .push(self.servers.values().filter(serves).count());
+        }
+        Ok(())
+    }
+}
+
+/// A pod as the API has it.
+pub struct Pod<'a>(pub &'a Value);
+
+impl Pod<'_> {
+    pub fn name(&self) -> &str {
+        self.0["metadata"]["name"].as_str().unwrap_or_default()
+    }
+
+    /// Returns the number of the host, or `None` until the pod is scheduled.
+    pub fn host(&self) -> Option<usize> {
+        let name = self.0["spec"]["nodeName"].as_str()?;
+        name.strip_prefix("host")?.parse().ok()
+    }
+
+    pub fn image(&self) -> &str {
+        self.container()["image"].as_str().unwrap_or_default()
+    }
+
+    pub fn is_ready(&self) -> bool {
+        let mut conditions = self.0["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        !self.0["metadata"]["deletionTimestamp"].is_null()
+    }
+
+    /// Returns the directory of the service account.
+    pub fn account(&self, plane: &ControlPlane) -> PathBuf {
+        plane.path(self.name())
+    }
+
+    fn path(&self) -> String {
+        format!("{NAMESPACE}/pods/{}", self.name())
+    }
+
+    fn container(&self) -> &Value {
+        &self.0["spec"]["containers"][0]
+    }
+
+    fn start(&self, plane: &ControlPlane) -> Result<Server> {
+        let name = self.0["spec"]["serviceAccountName"].as_str();
+        let name = name.context("no service account")?;
+        let pod = json!({"apiVersion": "v1", "kind": "Pod", "name": self.name()});
+        let path = format!("{NAMESPACE}/serviceaccounts/{name}/token");
+        let reply = plane.request("POST", &path, &json!({"spec": {"boundObjectRef": pod}}))?;
+        let token = reply["status"]["token"].as_str().context("no token")?;
+        let account = self.account(plane);
+        fs::create_dir_all(&account)?;
+        fs::write(account.join("token"), token)?;
+        fs::copy(plane.path("ca.crt"), account.join("ca.crt"))?;
+        let command = self.command(plane, &self.container()["command"])?;
+        Ok(Server {
+            process: Process::spawn_logged(command, &plane.path(&format!("{}.log", self.name())))?,
+            has_served: false,
+            terminated: false,
+        })
+    }
+
+    /// Returns a command of the container.
+    pub fn command(&self, plane: &ControlPlane, words: &Value) -> Result<Command> {
+        let words: Vec<String> = serde_json::from_value(words.clone())?;
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let arguments = match words.as_slice() {
+            ["ovn-ic-db", arguments @ ..] => arguments,
+            ["/kube-ovn/start-ic-db.sh"] => &["run"],
+            _ => bail!("unknown command {words:?}"),
+        };
+        let program = match self.image() {
+            EARLIER_IMAGE => earlier_ovn_ic_db()?,
+            _ => executable(Program::OvnIcDb)?,
+        };
+        let host = self.host().context("no host")?;
+        let mut command = plane.at_host(host);
+        command.arg(program).args(arguments);
+        for name in ["OVN_DBDIR", "OVN_RUNDIR", "OVN_LOGDIR"] {
+            let dir = plane.path(&format!("host{host}/{name}"));
+            fs::create_dir_all(&dir)?;
+            command.env(name, dir);
+        }
+        command.env("KUBERNETES_SERVICE_HOST", API_ADDRESS);
+        command.env("KUBERNETES_SERVICE_PORT", "6443");
+        command.env("OVN_IC_DB_SERVICE_ACCOUNT", self.account(plane));
+        command.envs(self.variables(&Namespaces::address(host).to_string())?);
+        Ok(command)
+    }
+
+    fn variables(&self, address: &str) -> Result<Vec<(&str, String)>> {
+        let mut variables: Vec<(&str, String)> = Vec::new();
+        for variable in self.container()["env"].as_array().context("no variables")? {
+            let value = match variable["valueFrom"]["fieldRef"]["fieldPath"].as_str() {
+                Some("status.podIP" | "status.podIPs") => address,
+                Some("metadata.name") => self.name(),
+                Some("metadata.namespace") => "kube-system",
+                Some(other) => bail!("unknown field {other}"),
+                None => variable["value"].as_str().unwrap_or_default(),
+            };
+            let mut value = value.to_owned();
+            for (name, earlier) in &variables {
+                value = value.replace(&format!("$({name})"), earlier);
+            }
+            variables.push((variable["name"].as_str().context("no name")?, value));
+        }
+        Ok(variables)
+    }
+}

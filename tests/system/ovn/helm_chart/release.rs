@@ -1,0 +1,153 @@
+//! What an administrator does with a release of the chart, and sees of it.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use test_harness::cluster::network::Namespaces;
+use test_harness::programs::require;
+
+use crate::ovn::helm_chart::CHART;
+use crate::ovn::helm_chart::control_plane::{ControlPlane, wait_until};
+use crate::ovn::helm_chart::kubelet::{Kubelet, Pod};
+
+const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/ovn-ic-server";
+
+pub struct Release {
+    // The servers are killed before their directories are removed.
+    pub kubelet: Kubelet,
+    pub plane: ControlPlane,
+}
+
+/// Ends the kubelet's thread, also if the story panics.
+struct StopOnDrop<'a>(&'a Kubelet);
+
+impl Drop for StopOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.stop();
+    }
+}
+
+/// Runs a story in a new Kubernetes cluster with this number of masters.
+pub fn with_masters(hosts: usize, story: impl FnOnce(&Release) -> Result<()>) -> Result<()> {
+    let release = Release {
+        kubelet: Kubelet::default(),
+        plane: ControlPlane::start(hosts)?,
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| release.kubelet.run(&release.plane));
+        let _stop = StopOnDrop(&release.kubelet);
+        story(&release).with_context(|| {
+            let pods = release.plane.run(&["kubectl", "get", "pods", "-o", "wide"]);
+            pods.unwrap_or_default() + &release.plane.logs("ovn-ic-server")
+        })
+    })
+}
+
+/// Returns the flag of Helm that selects these hosts.
+pub fn nodes(hosts: &[usize]) -> String {
+    let address = |host: &usize| Namespaces::address(*host).to_string();
+    let addresses: Vec<String> = hosts.iter().map(address).collect();
+    format!("--set=nodes={{{}}}", addresses.join(","))
+}
+
+impl Release {
+    /// Installs or upgrades the release.
+    pub fn upgrade(&self, flags: &[&str]) -> Result<String> {
+        self.upgrade_to(CHART, flags)
+    }
+
+    pub fn upgrade_to(&self, chart: &str, flags: &[&str]) -> Result<String> {
+        let helm = ["helm", "upgrade", "--install", "ovn-ic-db", chart];
+        self.plane.run(&[&helm, flags].concat())
+    }
+
+    /// Checks that Helm rejects an upgrade, and names the cause.
+    pub fn check_rejected(&self, flags: &[&str], cause: &str) -> Result<()> {
+        let error = self.upgrade(flags).err().context("not rejected")?;
+        ensure!(error.to_string().contains(cause), "{error}");
+        Ok(())
+    }
+
+    /// Waits until all pods are new and ready, and checks that they run on these hosts.
+    pub fn wait_for_rollout(&self, hosts: &[usize]) -> Result<()> {
+        wait_until("the end of the rollout", || {
+            let deployment = self.plane.get(DEPLOYMENT)?;
+            let status = &deployment["status"];
+            let counts = ["replicas", "updatedReplicas", "readyReplicas"];
+            Ok(
+                status["observedGeneration"] == deployment["metadata"]["generation"]
+                    && counts.iter().all(|count| status[count] == hosts.len()),
+            )
+        })?;
+        let pods = self.pods()?;
+        let mut used: Vec<usize> = pods.iter().filter_map(|pod| Pod(pod).host()).collect();
+        used.sort_unstable();
+        ensure!(used == hosts, "the pods run on {used:?}");
+        Ok(())
+    }
+
+    /// Waits until this number of pods is scheduled with an image.
+    pub fn wait_for_pods(&self, count: usize, image: &str) -> Result<()> {
+        wait_until(&format!("{count} pods with {image}"), || {
+            let has_image = |pod: &&Value| Pod(pod).image() == image && Pod(pod).host().is_some();
+            Ok(self.pods()?.iter().filter(has_image).count() == count)
+        })
+    }
+
+    pub fn wait_for_ready_pods(&self, count: usize) -> Result<()> {
+        wait_until(&format!("{count} ready pods"), || {
+            Ok(self.plane.get(DEPLOYMENT)?["status"]["readyReplicas"] == count)
+        })
+    }
+
+    /// Waits until the labels name one leader of each database.
+    pub fn wait_for_leader_labels(&self) -> Result<()> {
+        wait_until("the labels of the leaders", || {
+            let pods = self.pods()?;
+            let has_one = |label: &str| {
+                let leads = |pod: &&Value| pod["metadata"]["labels"][label] == "true";
+                pods.iter().filter(leads).count() == 1
+            };
+            Ok(has_one("ovn-ic-nb-leader") && has_one("ovn-ic-sb-leader"))
+        })
+    }
+
+    /// Checks that this number of servers was stopped since the last check, each while two others served.
+    pub fn check_replaced_with_quorum(&self, count: usize) -> Result<()> {
+        let left = self.kubelet.take_left_serving();
+        ensure!(left == vec![2; count], "left serving: {left:?}");
+        Ok(())
+    }
+
+    /// Returns the pods that are not being deleted.
+    pub fn pods(&self) -> Result<Vec<Value>> {
+        let mut pods = self.plane.pods()?;
+        pods.retain(|pod| !Pod(pod).is_deleted());
+        Ok(pods)
+    }
+
+    /// Writes a row that [`Release::check_row`] looks for.
+    pub fn write_row(&self, hosts: &[usize]) -> Result<()> {
+        self.nbctl(hosts, &["ts-add", "kept"]).map(drop)
+    }
+
+    pub fn check_row(&self, hosts: &[usize]) -> Result<()> {
+        for host in hosts {
+            let switches = self.nbctl(&[*host], &["--no-leader-only", "ts-list"])?;
+            ensure!(switches.contains("(kept)"), "host{host}: {switches}");
+        }
+        Ok(())
+    }
+
+    fn nbctl(&self, hosts: &[usize], arguments: &[&str]) -> Result<String> {
+        let program = require("ovn-ic-nbctl", "ovn-common")?;
+        let remote = |host: &usize| format!("tcp:{}:6645", Namespaces::address(*host));
+        let remotes: Vec<String> = hosts.iter().map(remote).collect();
+        let database = format!("--db={}", remotes.join(","));
+        let fixed = [
+            program.to_str().context("UTF-8")?,
+            "--timeout=60",
+            &database,
+        ];
+        self.plane.run(&[&fixed, arguments].concat())
+    }
+}

@@ -1,0 +1,19 @@
+//! Tests that need installed programs, above all those of Open vSwitch and OVN. They run on loopback, as any user.
+
+pub mod bad_input;
+pub mod cluster;
+pub mod crash;
+pub mod differential;
+pub mod greedy_clients;
+pub mod helm_chart;
+pub mod interconnection;
+pub mod legacy_model;
+pub mod metrics;
+pub mod ovn_ctl;
+pub mod python_idl;
+pub mod roles;
+pub mod schemas;
+pub mod server_command;
+pub mod tls;
+pub mod whole_ovn;
+pub mod world;

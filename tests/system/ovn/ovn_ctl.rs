@@ -1,0 +1,360 @@
+//! Debian's `ovn-ctl` with ovn-ic-db in place of `ovsdb-server`. Its output and its effects must be the same.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, Signal, kill_process};
+use tempfile::TempDir;
+use test_harness::keys::Authority;
+use test_harness::ports::free_port;
+use test_harness::programs::{Program, executable};
+use test_harness::wait::wait_for;
+use test_harness::world::ctl::Ctl;
+
+const SCRIPT: &str = "/usr/share/ovn/scripts/ovn-ctl";
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// Directories and a `PATH` of their own for the script, set by its variables. Dropping it stops the servers that the
+/// script started.
+struct Sandbox {
+    folder: TempDir,
+    path: OsString,
+}
+
+impl Sandbox {
+    /// Creates the directories, with `program` as `ovsdb-server`.
+    fn new(program: Program) -> Result<Self> {
+        ensure!(
+            Path::new(SCRIPT).is_file(),
+            "{SCRIPT} is missing: apt-get install ovn-common"
+        );
+        let folder = tempfile::Builder::new().prefix("ovn-ctl-").tempdir()?;
+        let programs = folder.path().join("bin");
+        fs::create_dir(&programs)?;
+        let executable = fs::canonicalize(executable(program)?)?;
+        symlink(executable, programs.join("ovsdb-server"))?;
+        // The script appends the usual directories.
+        let mut path = programs.into_os_string();
+        path.push(":");
+        path.push(std::env::var_os("PATH").unwrap_or_default());
+        Ok(Self { folder, path })
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    /// Runs the script. Returns its exit status and both of its outputs, without the text that differs in each run.
+    fn run(&self, arguments: &[&str]) -> Result<String> {
+        // The output goes to a file, because the servers keep inherited pipes open.
+        let output = self.path("output");
+        let file = File::create(&output)?;
+        let mut command = Command::new(SCRIPT);
+        for (name, path) in [
+            ("RUNDIR", "run"),
+            ("LOGDIR", "log"),
+            ("DBDIR", "db"),
+            ("SYSCONFDIR", "etc"),
+        ] {
+            command.env(format!("OVN_{name}"), self.path(path));
+            command.env(format!("OVS_{name}"), self.path(path));
+        }
+        let status = command
+            .args(arguments)
+            .env("PATH", &self.path)
+            .stdin(Stdio::null())
+            .stdout(file.try_clone()?)
+            .stderr(file)
+            .status()?;
+        let result = fs::read_to_string(&output)?;
+        let result = result.replace(&self.folder.path().display().to_string(), "FOLDER");
+        // The script's own clients may log connection attempts while the cluster has no leader yet.
+        let is_stable =
+            |line: &&str| !line.contains("|reconnect|") && !line.contains("connection failed");
+        let lines = result
+            .lines()
+            .filter(is_stable)
+            .map(|line| match line.split_once(" (") {
+                // The script prints `Exiting` or `Killing`, depending on its version, and the process ID.
+                Some((doing, _))
+                    if doing.starts_with("Exiting ") || doing.starts_with("Killing ") =>
+                {
+                    format!("Stopping {}", doing.split_at(8).1)
+                }
+                _ => match line.split_once("Z|") {
+                    Some((_, message)) => message.to_owned(),
+                    None => line.to_owned(),
+                },
+            });
+        let result = lines.collect::<Vec<_>>().join("\n");
+        let command = arguments.last().copied().unwrap_or_default();
+        Ok(format!("{command}: {status}\n{result}\n"))
+    }
+
+    fn pid(&self, stem: &str) -> Result<i32> {
+        let text = fs::read_to_string(self.path("run").join(format!("{stem}.pid")))?;
+        text.trim().parse().context("a process id")
+    }
+
+    fn ctl(&self, program: &str, stem: &str) -> Result<Ctl> {
+        let socket = self.path("run").join(format!("{stem}.sock"));
+        Ctl::new(program, "ovn-common", &format!("unix:{}", socket.display()))
+    }
+}
+
+impl Drop for Sandbox {
+    fn drop(&mut self) {
+        for stem in ["ovn_ic_nb_db", "ovn_ic_sb_db", "ovnnb_db"] {
+            // The check of the command line guards against a stale pid file whose ID belongs to another process.
+            if let Ok(pid) = self.pid(stem)
+                && has_directory(pid, self.folder.path())
+                && let Some(pid) = Pid::from_raw(pid)
+            {
+                // The monitor process exits with the server, because it does not restart a server after SIGTERM.
+                let _ = kill_process(pid, Signal::TERM);
+            }
+        }
+    }
+}
+
+fn command_line(pid: i32) -> String {
+    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+    String::from_utf8_lossy(&line).replace('\0', " ")
+}
+
+fn has_directory(pid: i32, folder: &Path) -> bool {
+    command_line(pid).contains(&*folder.to_string_lossy())
+}
+
+/// Returns all processes with the directory in their command line.
+fn processes(folder: &Path) -> Result<Vec<i32>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir("/proc")? {
+        let name = entry?.file_name();
+        if let Some(pid) = name.to_str().and_then(|name| name.parse().ok())
+            && has_directory(pid, folder)
+        {
+            found.push(pid);
+        }
+    }
+    Ok(found)
+}
+
+/// Runs the script and the tools, and returns their output. `demote_ic_nb` fails with both programs, because the script
+/// of OVN 23.03 names no control socket.
+fn run_standalone(program: Program) -> Result<String> {
+    let sandbox = Sandbox::new(program)?;
+    let port = free_port()?;
+    let mut output = String::new();
+    output += &sandbox.run(&["status_ic_ovsdb"])?;
+    output += &sandbox.run(&["start_ic_ovsdb"])?;
+    output += &sandbox.run(&["status_ic_ovsdb"])?;
+    let before = sandbox.pid("ovn_ic_nb_db")?;
+    for stem in ["ovn_ic_nb_db", "ovn_ic_sb_db"] {
+        let name = fs::read_to_string(format!("/proc/{}/comm", sandbox.pid(stem)?))?;
+        output += &format!("{stem} is {name}");
+    }
+    output += &sandbox.run(&["start_ic_ovsdb"])?;
+    ensure!(
+        sandbox.pid("ovn_ic_nb_db")? == before,
+        "started a second time"
+    );
+
+    // The server listens on a remote from the database.
+    let nbctl = sandbox.ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?;
+    nbctl.run("ts-add ts1")?;
+    nbctl.run(&format!("set-connection ptcp:{port}:127.0.0.1"))?;
+    let tcp = Ctl::new(
+        "ovn-ic-nbctl",
+        "ovn-common",
+        &format!("tcp:127.0.0.1:{port}"),
+    )?;
+    wait_for("the remote of the database", || {
+        Ok(tcp.ask(&["show"])?.output.contains("ts1").then_some(()))
+    })?;
+    output += &tcp.run("show")?;
+
+    // A crashed server is restarted with its databases and remotes.
+    let pid = Pid::from_raw(before).context("a process id")?;
+    kill_process(pid, Signal::SEGV)?;
+    wait_for("a restarted process", || {
+        let pid = sandbox.pid("ovn_ic_nb_db").unwrap_or(before);
+        Ok((pid != before && nbctl.ask(&["show"])?.status == 0).then_some(()))
+    })?;
+    output += &nbctl.run("show")?;
+    output += &sandbox.run(&["restart_ic_nb_ovsdb"])?;
+    output += &nbctl.run("show")?;
+    output += &sandbox.run(&["--db-ic-nb-sync-from-addr=127.0.0.1", "demote_ic_nb"])?;
+    output += &sandbox.run(&["promote_ic_nb"])?;
+    output += &sandbox.run(&["stop_ic_ovsdb"])?;
+    output += &sandbox.run(&["status_ic_ovsdb"])?;
+    output += &sandbox.run(&["stop_ic_ovsdb"])?;
+    wait_for("every process' end", || {
+        Ok(processes(sandbox.folder.path())?.is_empty().then_some(()))
+    })?;
+    Ok(output)
+}
+
+#[test]
+fn ovn_ctl_manages_server_as_ovsdb_server() -> Result<()> {
+    compare(run_standalone)
+}
+
+/// Checks that both programs produce the same lines. Reports the first lines that differ.
+fn compare(scenario: impl Fn(Program) -> Result<String>) -> Result<()> {
+    let (expected, found) = (scenario(Program::OvsdbServer)?, scenario(Program::OvnIcDb)?);
+    for (expected, found) in expected.lines().zip(found.lines()) {
+        ensure!(
+            expected == found,
+            "ovsdb-server: {expected}\novn-ic-db: {found}"
+        );
+    }
+    ensure!(expected == found, "{expected}\n---\n{found}");
+    println!("{found}");
+    Ok(())
+}
+
+/// Creates a cluster of two servers, and upgrades its schema by restarting one with a newer schema.
+fn run_cluster(program: Program) -> Result<String> {
+    let (first, second) = (Sandbox::new(program)?, Sandbox::new(program)?);
+    let ports = [free_port()?, free_port()?];
+    let local = ports.map(|port| format!("--db-ic-nb-cluster-local-port={port}"));
+    let address = "--db-ic-nb-cluster-local-addr=127.0.0.1";
+    let remote = format!("--db-ic-nb-cluster-remote-port={}", ports[0]);
+    let start = "start_ic_nb_ovsdb";
+    let mut output = first.run(&[address, &local[0], start])?;
+    let nbctl = first.ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?;
+    output += &nbctl.run("ts-add ts1 -- show")?;
+    let to_first = "--db-ic-nb-cluster-remote-addr=127.0.0.1";
+    output += &second.run(&[address, &local[1], to_first, &remote, start])?;
+    output += &second
+        .ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?
+        .run("--no-leader-only show")?;
+    let schemas = test_harness::repository().join("schemas");
+    let schema = schemas.join("ovn-ic-nb.ovsschema").canonicalize()?;
+    let schema = format!("--db-ic-nb-schema={}", schema.display());
+    output += &first.run(&[address, &local[0], &schema, "restart_ic_nb_ovsdb"])?;
+    output += &nbctl.run("--no-leader-only show")?;
+    output += &second.run(&["stop_ic_nb_ovsdb"])?;
+    output += &first.run(&["stop_ic_nb_ovsdb"])?;
+    Ok(output)
+}
+
+#[test]
+fn ovn_ctl_creates_joins_and_upgrades_cluster() -> Result<()> {
+    compare(run_cluster)
+}
+
+/// Runs the servers and their files as another user. Only the monitor process keeps its user.
+fn run_as_other_user(program: Program) -> Result<String> {
+    let sandbox = Sandbox::new(program)?;
+    fs::set_permissions(sandbox.folder.path(), fs::Permissions::from_mode(0o755))?;
+    let user = "--ovn-user=nobody:nogroup";
+    let mut output = sandbox.run(&[user, "start_ic_ovsdb"])?;
+    output += &sandbox
+        .run(&["status_ic_sb"])?
+        .replace("OVN_IC_Southbound", "active");
+    let pid = sandbox.pid("ovn_ic_sb_db")?;
+    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
+    for name in ["Uid:", "Gid:"] {
+        let line = status.lines().find(|line| line.starts_with(name));
+        output += &format!("{}\n", line.unwrap_or_default());
+    }
+    let sbctl = sandbox.ctl("ovn-ic-sbctl", "ovn_ic_sb_db")?;
+    sbctl.run("create Availability_Zone name=az1")?;
+    output += &sbctl.run("show")?;
+    output += &sandbox.run(&[user, "stop_ic_ovsdb"])?;
+    Ok(output)
+}
+
+#[test]
+fn ovn_ctl_runs_servers_as_other_user() -> Result<()> {
+    compare(run_as_other_user)
+}
+
+/// The server uses the keys that are configured in its database.
+fn run_with_database_keys(program: Program) -> Result<String> {
+    let sandbox = Sandbox::new(program)?;
+    let keys = sandbox.path("keys");
+    Authority::new(&keys)?.issue("server")?.put(&keys)?;
+    let file = |name: &str| keys.join(name).display().to_string();
+    let (key, certificate, authority) = (file("key"), file("cert"), file("cacert"));
+    sandbox.run(&["start_ic_nb_ovsdb"])?;
+    let nbctl = sandbox.ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?;
+    let port = free_port()?;
+    nbctl.run(&format!(
+        "set-ssl {key} {certificate} {authority} -- set-connection pssl:{port}:127.0.0.1 \
+         -- ts-add ts1"
+    ))?;
+    let address = format!("ssl:127.0.0.1:{port}");
+    let client = Ctl::new("ovn-ic-nbctl", "ovn-common", &address)?;
+    let by_tls = ["-p", &key, "-c", &certificate, "-C", &authority, "show"];
+    let mut output = wait_for("the remote with its keys", || {
+        let result = client.ask(&by_tls)?;
+        Ok((result.status == 0).then_some(result.output))
+    })?;
+    output += &sandbox.run(&["stop_ic_nb_ovsdb"])?;
+    Ok(output)
+}
+
+#[test]
+fn ovn_ctl_server_uses_keys_from_database() -> Result<()> {
+    compare(run_with_database_keys)
+}
+
+/// A backup copies the active server and rejects writes. After its promotion it accepts writes, and the other server
+/// becomes its backup. The test uses OVN_Northbound, because the script of OVN 23.03 has correct commands only for that
+/// database.
+fn run_backup(program: Program) -> Result<String> {
+    let sandboxes = [Sandbox::new(program)?, Sandbox::new(program)?];
+    let ports = [free_port()?, free_port()?];
+    let listen = ports.map(|port| format!("--db-nb-port={port}"));
+    let follow = ports.map(|port| format!("--db-nb-sync-from-port={port}"));
+    let (tcp, here) = (
+        "--db-nb-create-insecure-remote=yes",
+        "--db-nb-addr=127.0.0.1",
+    );
+    let (active, start) = ("--db-nb-sync-from-addr=127.0.0.1", "start_nb_ovsdb");
+    let [first, second] = &sandboxes;
+    let mut output = first.run(&[tcp, here, &listen[0], start])?;
+    let nbctls = [
+        first.ctl("ovn-nbctl", "ovnnb_db")?,
+        second.ctl("ovn-nbctl", "ovnnb_db")?,
+    ];
+    nbctls[0].run("ls-add sw1")?;
+    let started = second.run(&[tcp, here, &listen[1], active, &follow[0], start])?;
+    // The script runs `ovn-nbctl init` on a backup too, which is rejected if it comes before the first copy.
+    let lines = started.split_inclusive('\n');
+    output.extend(lines.filter(|line| !line.contains("in read only mode")));
+    let shows = |number: usize, name: &str| {
+        wait_for(name, || {
+            let result = nbctls[number].ask(&["ls-list"])?;
+            Ok(result.output.contains(name).then_some(()))
+        })
+    };
+    shows(1, "sw1")?;
+    let refused = nbctls[1].ask(&["ls-add", "sw2"])?;
+    output += &format!("{} {}", refused.status, refused.error);
+    output += &first.run(&["stop_nb_ovsdb"])?;
+    output += &second.run(&["promote_ovnnb"])?;
+    nbctls[1].run("ls-add sw2")?;
+    shows(1, "sw1")?;
+    output += &first.run(&[tcp, here, &listen[0], start])?;
+    output += &first.run(&[active, &follow[1], "demote_ovnnb"])?;
+    shows(0, "sw2")?;
+    let refused = nbctls[0].ask(&["ls-add", "sw3"])?;
+    output += &format!("{} {}", refused.status, refused.error);
+    output += &first.run(&["stop_nb_ovsdb"])?;
+    output += &second.run(&["stop_nb_ovsdb"])?;
+    Ok(output)
+}
+
+#[test]
+fn ovn_ctl_promotes_and_demotes_backups() -> Result<()> {
+    compare(run_backup)
+}

@@ -1,0 +1,3 @@
+//! Tests that also need root: real packets, network devices, and other users.
+
+pub mod packets;

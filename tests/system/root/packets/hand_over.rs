@@ -1,0 +1,115 @@
+//! Each zone knows one member only, and a different one. Followers hand its sessions over to the leader.
+
+use std::path::Path;
+
+use anyhow::{Result, ensure};
+use test_harness::keys::{Authority, Keys};
+use test_harness::packets::{Options, World, ZONES, eventually, host_address};
+
+use crate::root::packets::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
+
+/// Asks each member for the lock, in a session that begins like that of `ovn-ic`: OVN 23.03 does not take this lock itself.
+/// Then the owner disconnects. Prints the replies, and the number of sessions that have got the lock by that.
+const LOCK_AT_EACH_MEMBER: &str = r#"
+for node in 1 2 3; do
+    exec {socket}<>/dev/tcp/198.51.100.10$node/6646
+    cat <&$socket >lock$node 2>&1 &
+    readers[node]=$!
+    echo '{"id":"schema","method":"get_schema","params":["_Server"]}
+        {"id":"monitor","method":"monitor_cond","params":["_Server",["monid","_Server"],{"Database":[{"columns":["leader"]}]}]}
+        {"id":"lock","method":"lock","params":["ovn_ic_sb"]}' >&$socket
+    exec {socket}>&-
+    await grep '"locked":' lock$node
+    grep -o '"locked":[a-z]*' lock$node
+done
+kill ${readers[1]}
+await grep '"method":"locked"' lock2 lock3
+cat lock2 lock3 | grep -o '"method":"locked"' | wc -l
+kill ${readers[2]} ${readers[3]}"#;
+
+fn check_lock_has_one_owner(world: &World) -> Result<()> {
+    let said = world.run("az1", LOCK_AT_EACH_MEMBER)?;
+    let expected = "\"locked\":true\n\"locked\":false\n\"locked\":false\n1\n";
+    ensure!(said == expected, "{said}");
+    Ok(())
+}
+
+/// Returns the options of three nodes. With keys they use TLS, also between each other.
+fn three_nodes(keys: Option<&Keys>) -> Options {
+    let variables = keys.into_iter().flat_map(|keys| {
+        let path = |path: &Path| path.display().to_string();
+        [
+            ("ENABLE_SSL", "true".to_owned()),
+            ("OVN_IC_DB_PRIVATE_KEY", path(&keys.key)),
+            ("OVN_IC_DB_CERTIFICATE", path(&keys.certificate)),
+            ("OVN_IC_DB_CA_CERT", path(&keys.authority)),
+        ]
+    });
+    Options {
+        nodes: 3,
+        variables: variables.collect(),
+        ..Options::default()
+    }
+}
+
+fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
+    let of_nodes = authority.map(|it| it.issue("node")).transpose()?;
+    World::start(&three_nodes(of_nodes.as_ref()))?.with_logs(|world| {
+        for zone in ZONES {
+            if let Some(authority) = authority {
+                let keys = authority.issue(&format!("az{zone}"))?.options().join(" ");
+                world.run(&format!("az{zone}"), &format!("remember IC_KEYS='{keys}'"))?;
+            }
+            connect_zone(world, zone, &nodes(&[zone]))?;
+        }
+        let mut traffic = Traffic::start(world, guard)?;
+        for node in [1, 2, 3] {
+            make_leader(world, node)?;
+            traffic.check(&format!("db{node} has become the leader"))?;
+        }
+        let method = if authority.is_some() { "ssl" } else { "tcp" };
+        let (zone, member) = (host_address(1), host_address(101));
+        world.run(
+            "db3",
+            &format!("grep '{method}:{zone}:[0-9]*: connected through {member}' *-sb.log"),
+        )?;
+        check_lock_has_one_owner(world)?;
+        // `az3` has no server then, and keeps its routes.
+        world.run("db3", "stop database KILL")?;
+        traffic.learners = "az1";
+        traffic.check("the leader's death")
+    })
+}
+
+#[test]
+fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    play(Guard::Enforcing, Some(&Authority::new(directory.path())?))
+}
+
+#[test]
+#[ignore = "repeats the test above: make soak"]
+fn each_zone_knows_another_member_without_tls_and_the_guard() -> Result<()> {
+    play(Guard::Off, None)
+}
+
+/// Replaces the program of a node by two `ovsdb-server`s, on the same files and ports.
+const START_OVSDB_SERVERS: &str = r#"
+stop database
+for side in nb:6645 sb:6646; do
+    name=ovn_ic_${side%:*}_db
+    daemon $name ovsdb-server --remote=ptcp:${side#*:} --unixctl="$HOME/$name.ctl" $name.db
+done"#;
+
+#[test]
+fn zones_with_all_addresses_find_a_leader_that_is_an_ovsdb_server() -> Result<()> {
+    World::start(&three_nodes(None))?.with_logs(|world| {
+        let mut traffic = Traffic::start(world, Guard::Off)?;
+        world.run("db1", START_OVSDB_SERVERS)?;
+        let transfer = format!("ovn-ic-db cluster transfer-leader {}", host_address(101));
+        eventually(|| world.run("db2", &transfer))?;
+        // The zones try one member after the other, with their pauses.
+        traffic.learn_subnet()?;
+        traffic.check("an ovsdb-server has become the leader")
+    })
+}

@@ -1,0 +1,139 @@
+//! The manual's procedures that change hosts, typed as printed while zones ping each other and exchange subnets.
+
+use anyhow::{Context, Result};
+use test_harness::manual::steps;
+use test_harness::packets::{Options, VIRTUAL_ADDRESS, World, ZONES, eventually};
+
+use crate::root::packets::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
+
+/// Types a section, and checks the zones after each command that does more than edit settings.
+fn follow(world: &World, traffic: &mut Traffic<'_>, link: &str) -> Result<()> {
+    for step in steps(link)? {
+        world.type_in(&step)?;
+        let edits = ["ovn-ic-db-node set ", "ovn-ic-db-node copy-to "];
+        if !edits.iter().any(|edit| step.command.starts_with(edit)) {
+            traffic.check(&format!("{}# {}", step.host, step.command))?;
+        }
+    }
+    Ok(())
+}
+
+/// Starts a world with `nodes` nodes, and empty hosts up to the number `hosts`.
+fn start(nodes: u8, hosts: u8) -> Result<World> {
+    let world = World::start(&Options {
+        nodes,
+        ..Options::default()
+    })?;
+    for host in nodes + 1..=hosts {
+        world.add_host(&format!("db{host}"), 100 + host)?;
+    }
+    Ok(world)
+}
+
+fn wait_for_doctor(world: &World, node: &str, condition: &str) -> Result<()> {
+    let line =
+        format!("ovn-ic-db doctor >doctor.txt || true; cat doctor.txt; {condition} doctor.txt");
+    eventually(|| world.run(node, &line)).map(drop)
+}
+
+fn replace_dead_node(guard: Guard) -> Result<()> {
+    start(3, 4)?.with_logs(|world| {
+        let traffic = &mut Traffic::start(world, guard)?;
+        let lose_disk = "stop database KILL; rm ovn_ic_?b_db.db";
+        make_leader(world, 3)?;
+        world.run("db3", lose_disk)?;
+        traffic.check("the leader's death")?;
+        follow(
+            world,
+            traffic,
+            "nodes.md#replace-a-node-at-the-same-address",
+        )?;
+
+        world.run("db3", lose_disk)?;
+        follow(world, traffic, "nodes.md#replace-a-node-at-another-address")?;
+        // No zone has its address.
+        make_leader(world, 4)?;
+        traffic.check("the new node has become the leader")?;
+        let list = nodes(&[1, 2, 4]).join(",");
+        wait_for_doctor(world, "db1", &format!("grep NODE_IPS={list}"))?;
+        follow(world, traffic, "nodes.md#end-the-warning")?;
+        wait_for_doctor(world, "db1", "not grep NODE_IPS")
+    })
+}
+
+fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
+    start(3, 6)?.with_logs(|world| {
+        if has_virtual_address {
+            world.run(
+                "db1",
+                &format!("ip address add {VIRTUAL_ADDRESS}/32 dev mgmt"),
+            )?;
+            for zone in ZONES {
+                connect_zone(world, zone, &[VIRTUAL_ADDRESS.to_owned()])?;
+            }
+        }
+        let traffic = &mut Traffic::start(world, guard)?;
+        follow(world, traffic, "nodes.md#move-to-three-new-hosts")?;
+        if has_virtual_address {
+            // The address moves from one follower to another. An update in between would make the zones notice it.
+            make_leader(world, 2)?;
+            traffic.check("a transfer of the leadership")?;
+            world.follow("nodes.md#move-the-zones")?;
+            traffic.check("the move of the virtual address")?;
+        } else {
+            for zone in ZONES {
+                connect_zone(world, zone, &nodes(&[4, 5, 6]))?;
+                traffic.check(&format!("az{zone} has got the new addresses"))?;
+            }
+        }
+        follow(world, traffic, "nodes.md#remove-the-old-nodes")?;
+        wait_for_doctor(world, "db4", "not grep NODE_IPS")
+    })
+}
+
+fn grow_from_one_node(guard: Guard) -> Result<()> {
+    start(1, 3)?.with_logs(|world| {
+        let traffic = &mut Traffic::start(world, guard)?;
+        world.follow("nodes.md#grow-from-one-node-to-three")?;
+        println!("{:?} after the one restart", traffic.learn_subnet()?);
+        follow(world, traffic, "nodes.md#start-the-other-two")?;
+        make_leader(world, 2)?;
+        traffic.check("a new node has become the leader")?;
+        for zone in ZONES {
+            connect_zone(world, zone, &nodes(&[1, 2, 3]))?;
+            traffic.check(&format!("az{zone} has got all addresses"))?;
+        }
+        world.run("db1", "stop database KILL")?;
+        traffic.check("the death of the first node")
+    })
+}
+
+#[test]
+fn dead_node_is_replaced_under_the_guard() -> Result<()> {
+    replace_dead_node(Guard::Enforcing)
+}
+
+#[test]
+fn cluster_moves_with_its_virtual_address_under_the_guard() -> Result<()> {
+    move_to_new_hosts(Guard::Enforcing, true)
+}
+
+#[test]
+fn one_node_becomes_three_under_the_guard() -> Result<()> {
+    grow_from_one_node(Guard::Enforcing)
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn hosts_change_without_the_guard() -> Result<()> {
+    replace_dead_node(Guard::Off).context("replace")?;
+    move_to_new_hosts(Guard::Off, true).context("move")?;
+    grow_from_one_node(Guard::Off).context("grow")
+}
+
+#[test]
+#[ignore = "takes minutes: make soak"]
+fn cluster_moves_without_a_virtual_address() -> Result<()> {
+    move_to_new_hosts(Guard::Off, false)?;
+    move_to_new_hosts(Guard::Enforcing, false)
+}

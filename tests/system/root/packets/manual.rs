@@ -1,0 +1,128 @@
+//! The manual's tutorials, and its tasks about zones and the guard, typed as printed.
+
+use anyhow::Result;
+use test_harness::manual::{Step, example, steps};
+use test_harness::packets::{Options, World, eventually};
+
+/// Gives a zone the policies with which Kube-OVN sends all that leaves a subnet to a node.
+const ADD_POLICIES: &str = r#"net=10.$((15 + NUMBER)).0
+    ovn-nbctl lsp-add "net-pod$NUMBER" node -- lsp-set-addresses node "$(mac node) $net.254" \
+        -- lr-policy-add router 31000 "ip4.dst == $net.0/16" allow \
+        -- lr-policy-add router 29000 "ip4.src == $net.0/16" reroute "$net.254""#;
+
+fn wait_until(world: &World, host: &str, line: &str) -> Result<()> {
+    eventually(|| world.run(host, line)).map(drop)
+}
+
+/// Follows a section that is written for one zone in another one.
+fn follow_in(world: &World, link: &str, written: &str, zone: &str) -> Result<()> {
+    steps(link)?.into_iter().try_for_each(|step| {
+        world.type_in(&Step {
+            host: step.host.replace(written, zone),
+            command: step.command.replace(written, zone),
+            ..step
+        })
+    })
+}
+
+fn reset(world: &World, zone: &str) -> Result<()> {
+    follow_in(world, "kube-ovn.md#optional-start-again", "az2", zone)?;
+    // The model's controller must have finished before the next ConfigMap.
+    world.run(zone, "await_round").map(drop)
+}
+
+fn routes_are_set_by_hand(world: &World) -> Result<()> {
+    for zone in ["az1", "az2"] {
+        world.run(zone, ADD_POLICIES)?;
+    }
+    world.follow("kube-ovn.md#optional-set-routes-by-hand")?;
+    // The manual says that a route needs its policy.
+    world.run("az1", "ovn-nbctl lr-policy-del router 29400")?;
+    world.wait_cut_off("pod1", "10.17.0.2")?;
+    for zone in ["az1", "az2"] {
+        reset(world, zone)?;
+        world.run(
+            zone,
+            "ovn-nbctl lr-policy-del router -- lr-route-del router",
+        )?;
+    }
+    Ok(())
+}
+
+fn third_cluster_has_the_default_subnet(world: &World) -> Result<()> {
+    let mut pings = world.start_pings("pod2", "10.16.0.2")?;
+    let join =
+        r#"ovn-nbctl lrp-add router to-twin "$(mac twin)" 10.16.0.1/16; kubectl apply -f az3.yaml"#;
+    world.run("az3", join)?;
+    wait_until(world, "db1", "ovn-ic-db guard | grep -F 198.51.100.3")?;
+    pings.check_none_lost()?;
+    world.run("az3", "ovn-nbctl lrp-del to-twin").map(drop)
+}
+
+#[test]
+fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
+    let options = Options {
+        nodes: 3,
+        variables: vec![("TS_NUM", "1".to_owned())],
+        ..Options::default()
+    };
+    World::start(&options)?.with_logs(|world| {
+        let config_map = example("kube-ovn.md", "yaml")?;
+        for zone in ["az1", "az2", "az3"] {
+            world.run(zone, "start_kube_ovn master")?;
+            reset(world, zone)?;
+            let text = config_map.replace("az1", zone);
+            world.save(zone, &format!("{zone}.yaml"), &text)?;
+        }
+        world.follow("kube-ovn.md#connect-the-clusters")?;
+        world.follow("kube-ovn.md#ping-between-pods")?;
+        routes_are_set_by_hand(world)?;
+        world.follow("kube-ovn.md#connect-the-clusters")?;
+        world.follow("kube-ovn.md#turn-the-guard-on")?;
+        third_cluster_has_the_default_subnet(world)?;
+
+        world.follow("zones.md#add-a-zone")?;
+        world.follow("zones.md#check-the-new-zone")?;
+        world.follow("zones.md#rename-a-zone")?;
+        world.follow("zones.md#rename-with-kube-ovn")?;
+        let mut pings = world.start_pings("pod1", "10.17.0.2")?;
+        world.follow("zones.md#give-a-zone-other-server-addresses")?;
+        pings.check_none_lost()
+    })
+}
+
+#[test]
+fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
+    World::start(&Options::default())?.with_logs(|world| {
+        world.run("db1", "ovn-ic-nbctl ts-del ts")?;
+        for zone in ["az1", "az2", "az3"] {
+            let leave =
+                "await not ovn-nbctl get Logical_Switch ts name; ovn-nbctl lrp-del $HOST-ts";
+            world.run(zone, leave)?;
+        }
+        let forget = "stop ovn-ic; ovn-nbctl clear NB_Global . options
+            ovs-vsctl remove Open_vSwitch . external_ids ovn-is-interconn";
+        world.run("az1", forget)?;
+        world.follow("incus.md#connect-each-zone")?;
+        world.follow("incus.md#with-plain-ovn-connect-the-routers")?;
+        for zone in ["az2", "az3"] {
+            world.run(zone, "join_switch ts 169.254.100.$NUMBER/24")?;
+        }
+        world.follow("incus.md#check")?;
+        wait_until(world, "az1", "recompute; on pod1 ping -c 1 -W 1 10.17.0.2")?;
+        wait_until(world, "db1", "ovn-ic-db trace az1 az3")?;
+
+        let mut pings = world.start_pings("pod1", "10.17.0.2")?;
+        world.follow("guard.md#write-the-rules")?;
+        world.follow("guard.md#admit-other-machines")?;
+        world.follow("guard.md#try-the-rules")?;
+        world.follow("guard.md#enforce-them")?;
+        world.follow("guard.md#check")?;
+        world.follow("zones.md#rename-a-zone")?;
+        world.follow("zones.md#rename-with-incus-or-plain-ovn")?;
+        world.run("az3", "stop ovn-ic")?;
+
+        world.follow("zones.md#remove-a-zone")?;
+        pings.check_none_lost()
+    })
+}

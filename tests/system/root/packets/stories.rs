@@ -1,0 +1,121 @@
+//! What happens to the packets when the database fails, and when routes change.
+
+use anyhow::{Context, Result, ensure};
+use test_harness::packets::{Options, Ovn, World, eventually};
+
+fn play(ovn: Ovn, nodes: u8, stories: &[fn(&World) -> Result<()>]) -> Result<()> {
+    let options = Options {
+        ovn,
+        nodes,
+        ..Options::default()
+    };
+    let world = World::start(&options)?;
+    world.with_logs(|world| stories.iter().try_for_each(|story| story(world)))
+}
+
+fn packets_are_tunnelled(world: &World) -> Result<()> {
+    eventually(|| {
+        world.wait_reaches("pod1", "10.17.0.2")?;
+        let flows = world.run("az1", "ovs-appctl dpctl/dump-flows")?;
+        let is_tunnel = |flow: &str| flow.contains("dst=192.0.2.2") && flow.contains("geneve(");
+        ensure!(flows.lines().any(is_tunnel), "no Geneve to az2:\n{flows}");
+        Ok(())
+    })
+}
+
+fn death_of_the_database_loses_no_ping(world: &World) -> Result<()> {
+    let mut pings = world.start_pings("pod1", "10.17.0.2")?;
+    world.run("db1", "stop database KILL")?;
+    world.run("az2", "add_subnet new 10.30.0.1/16 10.30.0.2")?;
+    world.wait_reaches("pod2", "10.30.0.2")?;
+    ensure!(
+        !world.reaches("pod1", "10.30.0.2")?,
+        "a subnet was learned without the database"
+    );
+    world.run("db1", "start_database")?;
+    world.wait_reaches("pod1", "10.30.0.2")?;
+    pings.check_none_lost()
+}
+
+/// Returns the node that leads the southbound database.
+fn leader(world: &World) -> Result<String> {
+    let is_leader = "ovn-appctl -t $HOME/ovn_ic_sb_db.ctl cluster/status OVN_IC_Southbound | grep '^Role: leader'";
+    eventually(|| {
+        let mut nodes = ["db1", "db2", "db3"].into_iter();
+        let leader = nodes.find(|node| world.run(node, is_leader).is_ok());
+        leader.map(str::to_owned).context("no leader")
+    })
+}
+
+fn changes_of_leader_lose_no_ping(world: &World) -> Result<()> {
+    let mut pings = world.start_pings("pod1", "10.17.0.2")?;
+    let killed = leader(world)?;
+    world.run(&killed, "stop database KILL")?;
+    world.run("az2", "add_subnet new 10.30.0.1/16 10.30.0.2")?;
+    world.wait_reaches("pod1", "10.30.0.2")?;
+    world.run(&killed, "start_database; await ovn-ic-db health")?;
+    // An election on a busy machine may interrupt a transfer.
+    world.run(&killed, "await ovn-ic-db cluster transfer-leader $LOCAL_IP")?;
+    world.run("az3", "add_subnet newer 10.31.0.1/16 10.31.0.2")?;
+    world.wait_reaches("pod1", "10.31.0.2")?;
+    pings.check_none_lost()
+}
+
+fn withdrawn_subnet_is_cut_off(world: &World) -> Result<()> {
+    let mut withdrawn = world.start_pings("pod1", "10.30.0.2")?;
+    let mut other = world.start_pings("pod1", "10.17.0.2")?;
+    world.run("az2", "filter_routes 10.30.0.0/16")?;
+    world.run(
+        "az1",
+        "await not eval 'ovn-nbctl lr-route-list router | grep -F 10.30.'",
+    )?;
+    world.run("az1", "ovn-nbctl --wait=hv sync")?;
+    // The datapath's cached flows follow a moment later.
+    world.wait_cut_off("pod1", "10.30.0.2")?;
+    world.wait_cut_off("pod3", "10.30.0.2")?;
+    world.run("az2", "filter_routes 10.99.0.0/16")?;
+    ensure!(!withdrawn.lost()?.is_empty(), "no loss was counted");
+    other.check_none_lost()
+}
+
+fn manual_routes_work(world: &World) -> Result<()> {
+    world.run("az1", "route_by_hand")?;
+    world.run("az3", "route_by_hand 1")?;
+    world.wait_cut_off("pod1", "10.18.0.2")?;
+    world.run("az1", "route_by_hand 3")?;
+    world.wait_reaches("pod1", "10.18.0.2")?;
+    world.wait_cut_off("pod1", "10.17.0.2")
+}
+
+const ON_ONE_NODE: &[fn(&World) -> Result<()>] = &[
+    packets_are_tunnelled,
+    death_of_the_database_loses_no_ping,
+    withdrawn_subnet_is_cut_off,
+    manual_routes_work,
+];
+
+const ON_THREE_NODES: &[fn(&World) -> Result<()>] = &[
+    changes_of_leader_lose_no_ping,
+    withdrawn_subnet_is_cut_off,
+    manual_routes_work,
+];
+
+#[test]
+fn one_node_with_ovn_23_03() -> Result<()> {
+    play(Ovn::Installed, 1, ON_ONE_NODE)
+}
+
+#[test]
+fn one_node_with_ovn_25_03() -> Result<()> {
+    play(Ovn::Newer, 1, ON_ONE_NODE)
+}
+
+#[test]
+fn three_nodes_with_ovn_23_03() -> Result<()> {
+    play(Ovn::Installed, 3, ON_THREE_NODES)
+}
+
+#[test]
+fn three_nodes_with_ovn_25_03() -> Result<()> {
+    play(Ovn::Newer, 3, ON_THREE_NODES)
+}
