@@ -4,7 +4,8 @@ mod members;
 mod resources;
 
 use std::ffi::OsString;
-use std::fs::{self};
+use std::fs::{self, File};
+use std::io::Write;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
@@ -12,12 +13,13 @@ use std::process::ExitStatus;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use sha1::{Digest, Sha1};
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::ports::free_port;
 use crate::process::{self, Process};
-use crate::programs::{Program, executable, tool};
+use crate::programs::{Program, executable};
 use crate::wait::wait_for;
 
 pub use members::{Members, create_cluster, join_cluster};
@@ -60,12 +62,20 @@ pub struct Server {
     dir: TempDir,
 }
 
-/// Creates an empty standalone database file with `ovsdb-tool create`.
+/// Creates an empty standalone database file, whose only record is the schema. Unlike `ovsdb-tool create`, this needs
+/// no installed program, and does not validate the schema.
 ///
 /// # Errors
-/// If the tool is missing or rejects the schema.
+/// If the schema is not JSON, or the file exists.
 pub fn create_database(file: &Path, schema: &Path) -> Result<()> {
-    tool("ovsdb-tool", ["create".as_ref(), file, schema]).map(drop)
+    let text = fs::read_to_string(schema).with_context(|| schema.display().to_string())?;
+    let record = format!("{}\n", serde_json::from_str::<Value>(&text)?);
+    let mut content = format!("OVSDB JSON {} ", record.len()).into_bytes();
+    for byte in Sha1::digest(&record) {
+        write!(content, "{byte:02x}")?;
+    }
+    write!(content, "\n{record}")?;
+    Ok(File::create_new(file)?.write_all(&content)?)
 }
 
 impl Server {
