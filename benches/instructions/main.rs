@@ -1,6 +1,6 @@
 //! Counts the instructions of each step of a commit with callgrind, and reports how they have changed.
 //!
-//! Unlike times, the counts do not depend on other work of the machine. `REWRITE=1` records the current ones.
+//! Unlike times, the counts do not depend on other work of the machine. `UPDATE_EXPECT=1` records the current ones.
 
 mod workload;
 
@@ -28,7 +28,7 @@ fn main() -> Result<()> {
     }
     ensure!(!cfg!(debug_assertions), "build with --release");
     let path = format!("{}/{}.txt", env!("CARGO_MANIFEST_DIR"), env::consts::ARCH);
-    if env::var_os("REWRITE").is_some() || !Path::new(&path).exists() {
+    if env::var_os("UPDATE_EXPECT").is_some() || !Path::new(&path).exists() {
         let lines = STEPS.map(|(step, functions)| Ok(format!("{step} {}\n", count(functions)?)));
         fs::write(&path, lines.into_iter().collect::<Result<String>>()?)?;
         println!("nothing compared: the counts are now recorded in {path}");

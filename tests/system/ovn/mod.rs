@@ -2,6 +2,7 @@
 
 pub mod bad_input;
 pub mod cluster;
+pub mod control_socket;
 pub mod crash;
 pub mod differential;
 pub mod greedy_clients;
@@ -9,6 +10,7 @@ pub mod helm_chart;
 pub mod interconnection;
 pub mod legacy_model;
 pub mod metrics;
+pub mod node_files;
 pub mod ovn_ctl;
 pub mod python_idl;
 pub mod roles;

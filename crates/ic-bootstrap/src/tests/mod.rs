@@ -1,5 +1,5 @@
 //! Tests of the decisions: by scripts, and by properties of several nodes together.
 
+mod model;
 mod properties;
 mod scripts;
-mod world;

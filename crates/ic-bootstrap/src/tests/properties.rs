@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use super::world::{Disk, Step, Time, World};
+use super::model::{Disk, Model, Step, Time};
 
 /// The first cluster.
 const FIRST: usize = 0;
@@ -55,17 +55,17 @@ fn schedules(max_start: Time, max_pause: Time) -> impl Strategy<Value = Schedule
     )
 }
 
-fn apply(world: &mut World, (starts, pauses): &Schedule) {
-    let count = world.nodes.len();
+fn apply(model: &mut Model, (starts, pauses): &Schedule) {
+    let count = model.nodes.len();
     for (node, start) in starts.iter().enumerate().take(count) {
-        world.plan(*start, Step::Start(node));
+        model.plan(*start, Step::Start(node));
     }
     for (node, at, pause) in pauses {
         let node = node.index(count);
         // A node is stopped after its first start.
         let at = at + starts[node];
-        world.plan(at, Step::Stop(node));
-        world.plan(at + pause, Step::Start(node));
+        model.plan(at, Step::Stop(node));
+        model.plan(at + pause, Step::Start(node));
     }
 }
 
@@ -80,14 +80,14 @@ proptest! {
         seed: u64,
         schedule in schedules(1_000, 20_000),
     ) {
-        let mut world = World::new(&leaders, seed);
+        let mut model = Model::new(&leaders, seed);
         let (starts, pauses) = schedule;
         let starts = starts.into_iter().map(|start| start * max_start / 1_000).collect();
-        apply(&mut world, &(starts, pauses));
-        world.run_until(900_000);
-        prop_assert_eq!(world.quorums.len(), 1);
+        apply(&mut model, &(starts, pauses));
+        model.run_until(900_000);
+        prop_assert_eq!(model.quorums.len(), 1);
         let all = vec![Some(FIRST); leaders.len()];
-        prop_assert_eq!(world.members(), all);
+        prop_assert_eq!(model.members(), all);
     }
 
     /// With any `LEADER_IP` on each node, at most one creates a cluster, if stopped nodes return soon.
@@ -97,13 +97,13 @@ proptest! {
         seed: u64,
         schedule in schedules(5_000, 500),
     ) {
-        let mut world = World::new(&leaders, seed);
-        apply(&mut world, &schedule);
-        world.run_until(120_000);
+        let mut model = Model::new(&leaders, seed);
+        apply(&mut model, &schedule);
+        model.run_until(120_000);
         let expected = usize::from(any_may_create(&leaders));
-        prop_assert_eq!(world.quorums.len(), expected);
+        prop_assert_eq!(model.quorums.len(), expected);
         if expected == 1 {
-            prop_assert_eq!(world.members(), vec![Some(FIRST); leaders.len()]);
+            prop_assert_eq!(model.members(), vec![Some(FIRST); leaders.len()]);
         }
     }
 
@@ -116,16 +116,16 @@ proptest! {
         seed: u64,
         schedule in schedules(5_000, 20_000),
     ) {
-        let mut world = World::new(&leaders, seed);
+        let mut model = Model::new(&leaders, seed);
         let survivor = survivor.index(leaders.len());
-        let cluster = world.create_member_file(survivor, !without_majority);
+        let cluster = model.create_member_file(survivor, !without_majority);
         let (starts, mut pauses) = schedule;
-        world.plan(0, Step::Start(survivor));
+        model.plan(0, Step::Start(survivor));
         pauses.retain(|(node, ..)| node.index(leaders.len()) != survivor);
-        apply(&mut world, &(starts, pauses));
-        world.run_until(120_000);
-        prop_assert_eq!(world.quorums.len(), 1);
-        for (node, member) in world.members().into_iter().enumerate() {
+        apply(&mut model, &(starts, pauses));
+        model.run_until(120_000);
+        prop_assert_eq!(model.quorums.len(), 1);
+        for (node, member) in model.members().into_iter().enumerate() {
             prop_assert_eq!(member, Some(cluster).filter(|_| node == survivor || !without_majority));
         }
     }
@@ -138,16 +138,16 @@ proptest! {
         seed: u64,
         schedule in schedules(5_000, 20_000),
     ) {
-        let mut world = World::new(&leaders, seed);
-        for (node, joining) in world.nodes.iter_mut().zip(joining) {
+        let mut model = Model::new(&leaders, seed);
+        for (node, joining) in model.nodes.iter_mut().zip(joining) {
             if joining {
                 node.disk = Disk::Joining;
             }
         }
-        apply(&mut world, &schedule);
-        world.run_until(300_000);
-        prop_assert_eq!(world.quorums.len(), 1);
-        prop_assert_eq!(world.members(), vec![Some(FIRST); leaders.len()]);
+        apply(&mut model, &schedule);
+        model.run_until(300_000);
+        prop_assert_eq!(model.quorums.len(), 1);
+        prop_assert_eq!(model.members(), vec![Some(FIRST); leaders.len()]);
     }
 
     /// Two nodes never both create a cluster if they are connected to each other, or to a third one that runs.
@@ -158,17 +158,17 @@ proptest! {
         seed: u64,
         starts in prop::collection::vec(0..5_000_u64, 5),
     ) {
-        let mut world = World::new(&leaders, seed);
-        world.partitioned = partitioned.into_iter().filter(|(a, b)| a < b).collect();
-        apply(&mut world, &(starts.clone(), Vec::new()));
-        world.run_until(120_000);
+        let mut model = Model::new(&leaders, seed);
+        model.partitioned = partitioned.into_iter().filter(|(a, b)| a < b).collect();
+        apply(&mut model, &(starts.clone(), Vec::new()));
+        model.run_until(120_000);
         // A node that has just started has not reported yet.
         let runs = |node: usize, at: Time| starts[node] + 1_000 < at;
-        for (index, (a, at)) in world.creators.iter().enumerate() {
-            for (b, before) in &world.creators[..index] {
-                prop_assert!(!world.are_connected(*a, *b), "{a} and {b}");
+        for (index, (a, at)) in model.creators.iter().enumerate() {
+            for (b, before) in &model.creators[..index] {
+                prop_assert!(!model.are_connected(*a, *b), "{a} and {b}");
                 let both_reach = |c: &usize| {
-                    world.are_connected(*a, *c) && world.are_connected(*c, *b)
+                    model.are_connected(*a, *c) && model.are_connected(*c, *b)
                 };
                 let between = (0..leaders.len())
                     .filter(both_reach)

@@ -12,7 +12,7 @@
 //! | `sends A ID`, `evidence A` | another message of a member, and a failed TLS handshake |
 //! | `tick` | time has passed |
 //!
-//! The indented lines after an event are the new decision and, after `reports`, the new report. `REWRITE=1` replaces
+//! The indented lines after an event are the new decision and, after `reports`, the new report. `UPDATE_EXPECT=1` replaces
 //! them by the node's present output.
 
 use std::time::{Duration, Instant};

@@ -113,12 +113,14 @@ mod tests {
         assert!(began.elapsed() >= MIN_INTERVAL * 2);
 
         // A reader that was busy meanwhile has one event waiting, and not one for each update.
-        tokio::time::sleep(MIN_INTERVAL * 2).await;
+        let goal = updates.current() + 3;
+        let mut numbers = updates.number.subscribe();
+        assert!(numbers.wait_for(|number| *number >= goal).await.is_ok());
         changing.abort();
-        tokio::time::sleep(MIN_INTERVAL * 2).await;
         events.next().await;
-        let next = tokio::time::timeout(MIN_INTERVAL, events.next()).await;
-        assert!(next.is_err(), "nothing has changed since then");
+        // The last change can still cause one update.
+        let later = events.take_until(tokio::time::sleep(MIN_INTERVAL * 3));
+        assert!(later.count().await <= 1, "nothing has changed since then");
     }
 
     #[tokio::test]

@@ -1,6 +1,5 @@
-//! Compares whole screens with files. With `UPDATE_TESTDATA=1`, the files are written instead.
+//! Compares whole screens with files. With `UPDATE_EXPECT=1`, the files are written instead.
 
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -188,7 +187,6 @@ fn accepted_findings_are_dimmed() {
 #[test]
 fn screens_are_as_expected() {
     let files = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/terminal");
-    let mut wrong = String::new();
     let narrow = [
         "status-accepted",
         "status-many",
@@ -204,15 +202,9 @@ fn screens_are_as_expected() {
         .map(|(name, screen)| (name.to_owned(), screen));
     for (name, screen) in wide.chain(narrow) {
         let file = files.join(format!("{name}.txt"));
-        let expected = fs::read_to_string(&file).unwrap_or_default();
-        let screen = plain(&screen);
-        if std::env::var_os("UPDATE_TESTDATA").is_some() {
-            fs::write(&file, &screen).expect("a screen is written");
-        } else if screen != expected {
-            wrong += &format!("--- {name}: expected\n{expected}--- {name}: shown\n{screen}");
-        }
+        println!("{}", file.display());
+        expect_test::expect_file![file].assert_eq(&plain(&screen));
     }
-    assert!(wrong.is_empty(), "{wrong}");
 }
 
 /// Commands get the view as JSON, in which texts have no parts.

@@ -119,107 +119,29 @@ async fn next_text(
 mod tests {
     use super::*;
     use ovsdb_server::remote::Remote;
-    use std::path::Path;
-    use std::process::Output;
+    use ovsdb_testkit::wait::DEADLINE;
     use tokio::net::UnixStream;
-    use tokio::sync::Notify;
 
-    async fn appctl(path: &Path, args: &[&str]) -> Output {
-        tokio::process::Command::new("ovs-appctl")
-            .args(["-T", "10", "-t"])
-            .arg(path)
-            .args(args)
-            .kill_on_drop(true)
-            .output()
-            .await
-            .expect("ovs-appctl of the Debian package openvswitch-common")
-    }
-
-    struct Running {
-        folder: tempfile::TempDir,
-        server: tokio::task::JoinHandle<io::Result<()>>,
-    }
-
-    impl Running {
-        fn path(&self) -> std::path::PathBuf {
-            self.folder.path().join("c.ctl")
-        }
-    }
-
-    fn start() -> Running {
+    #[tokio::test]
+    async fn invalid_input_closes_only_its_connection() {
         let folder = tempfile::tempdir().unwrap();
-        let listener = Listener::open(&Remote::Unix(folder.path().join("c.ctl"))).unwrap();
-        let stop = Arc::new(Notify::new());
+        let path = folder.path().join("c.ctl");
+        let listener = Listener::open(&Remote::Unix(path.clone())).unwrap();
         let mut commands = Commands::new("program 1.0");
         commands.register("join", Some("WORD..."), 1, 3, |args| async move {
             Ok(args.join("+"))
         });
-        commands.register("hidden", None, 0, 0, |_| async { Err("no".to_owned()) });
-        let at_exit = stop.clone();
-        commands.register("exit", Some("[--cleanup]"), 0, 1, move |_| {
-            at_exit.notify_one();
-            std::future::ready(Ok(String::new()))
-        });
-        let server = tokio::spawn(serve(listener, Arc::new(commands), async move {
-            stop.notified().await
-        }));
-        Running { folder, server }
-    }
-
-    #[tokio::test]
-    async fn ovs_appctl_is_served() {
-        let running = start();
-        let path = running.path();
-        for (args, out) in [
-            (&["version"][..], "program 1.0\n"),
-            (&["join", "a", "b \"c\"\n"], "a+b \"c\"\n"),
-            (
-                &["list-commands"],
-                "The available commands are:\n  exit                    [--cleanup]\n  \
-                 join                    WORD...\n  list-commands           \n  \
-                 set-options             [--format text|json]\n  version                 \n",
-            ),
-        ] {
-            let output = appctl(&path, args).await;
-            assert!(output.status.success(), "{output:?}");
-            assert_eq!(String::from_utf8_lossy(&output.stdout), out);
-        }
-        for (args, error) in [
-            (
-                &["foo"][..],
-                "\"foo\" is not a valid command (use \"list-commands\" to see a list of valid commands)",
-            ),
-            (&["join"], "\"join\" command requires at least 1 arguments"),
-            (
-                &["exit", "a", "b"],
-                "\"exit\" command takes at most 1 arguments",
-            ),
-            (&["hidden"], "no"),
-        ] {
-            let output = appctl(&path, args).await;
-            assert_eq!(output.status.code(), Some(2), "{output:?}");
-            let text = String::from_utf8_lossy(&output.stderr).into_owned();
-            assert!(text.starts_with(&format!("{error}\n")), "{text}");
-        }
-        assert!(appctl(&path, &["exit"]).await.status.success());
-        let ended = tokio::time::timeout(Duration::from_secs(10), running.server).await;
-        ended.expect("ends").expect("no panic").expect("no error");
-        assert!(!path.exists());
-    }
-
-    #[tokio::test]
-    async fn invalid_input_closes_only_its_connection() {
-        let running = start();
-        let mut other = UnixStream::connect(running.path()).await.unwrap();
+        let server = tokio::spawn(serve(listener, Arc::new(commands), std::future::pending()));
+        let mut other = UnixStream::connect(&path).await.unwrap();
         for garbage in [
             b"hello".to_vec(),
             b"{}".to_vec(),
             [b"[\"".to_vec(), vec![b'x'; MAX_CONTROL_REQUEST]].concat(),
         ] {
-            let mut client = UnixStream::connect(running.path()).await.unwrap();
+            let mut client = UnixStream::connect(&path).await.unwrap();
             let _ = client.write_all(&garbage).await;
             let mut byte = [0];
-            let end = tokio::time::timeout(Duration::from_secs(10), client.read(&mut byte)).await;
+            let end = tokio::time::timeout(DEADLINE, client.read(&mut byte)).await;
             assert!(matches!(end.expect("closed"), Ok(0) | Err(_)));
         }
         let two =
@@ -232,6 +154,6 @@ mod tests {
         let mut got = vec![0; expected.len()];
         other.read_exact(&mut got).await.unwrap();
         assert_eq!(String::from_utf8_lossy(&got), expected);
-        running.server.abort();
+        server.abort();
     }
 }

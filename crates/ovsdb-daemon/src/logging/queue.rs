@@ -227,11 +227,10 @@ mod tests {
         }
         assert_eq!(dropped.try_recv().ok(), None, "the queue is full");
         queue.put(output.clone(), "last line\n".to_owned(), true);
-        let begin = Instant::now();
-        for _ in 0..1000 {
-            assert!(!queue.wait(begin + LONG, Duration::from_millis(100)));
+        // Only the first call waits. If each one did, this would hang for hours.
+        for _ in 0..100_000 {
+            assert!(!queue.wait(Instant::now() + LONG, Duration::from_millis(100)));
         }
-        assert!(begin.elapsed() < LONG, "only the first call waits");
         let (mut lines, mut line) = (0u64, String::new());
         let mut numbers = Vec::new();
         while line != "last line\n" {

@@ -10,6 +10,7 @@ use ovsdb::Schema;
 use ovsdb_engine::Version;
 use ovsdb_net::in_memory_stream::InMemoryStream;
 use ovsdb_net::stream::{Connection, Stream};
+use ovsdb_testkit::wait::DEADLINE;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -159,7 +160,7 @@ async fn transaction_ends_at_the_timeout_of_the_wait_that_blocks_it() {
         let requests = [request("waits", "transact", waits), insert(1)];
         let mut replies = client.exchange(&requests).await;
         while replies.len() < 2 {
-            assert!(began.elapsed() < Duration::from_secs(30), "{first:?}");
+            assert!(began.elapsed() < DEADLINE, "{first:?}");
             tokio::time::sleep(Duration::from_millis(10)).await;
             replies.extend(client.exchange(&[]).await);
         }

@@ -1,4 +1,4 @@
-//! Set-ups with what the model says of them, in `testdata/paths`. `UPDATE_TESTDATA=1` records the output.
+//! Set-ups with what the model says of them, in `testdata/paths`. `UPDATE_EXPECT=1` records the output.
 //!
 //! A line is a row (see `rows.rs`), a comment, `new` for empty databases with the switch `ts`, `findings`, or
 //! `trace FROM TO`. Indented lines are the output of the line before them.
@@ -91,10 +91,6 @@ fn set_ups_are_as_expected() {
                 found += &format!("  {line}\n");
             }
         }
-        if std::env::var_os("UPDATE_TESTDATA").is_some() {
-            std::fs::write(&path, &found).expect("a script is written");
-        } else {
-            assert!(found == expected, "{name}:\n{found}");
-        }
+        expect_test::expect_file![path].assert_eq(&found);
     }
 }

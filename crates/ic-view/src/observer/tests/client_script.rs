@@ -2,14 +2,14 @@
 
 use std::fmt::Write as _;
 
+use super::scene::{Client, Scene};
 use super::script::{self, DAY, pass_time, read_time};
-use super::world::{Client, World};
 use crate::clients::{ClientChange, HostFailure, Rejection, Side, Visit};
 use crate::input::Row;
 
 /// Runs a command that [`script::execute`] does not know.
-pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
-    let now = world.now;
+pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
+    let now = scene.now;
     match command {
         // `az2 registers az2 2` writes a zone with the gateway w2, the port .2 and 10.2.0.0/16.
         [name, "registers", zone, number] => {
@@ -19,26 +19,26 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 format!("port ts 169.254.100.{number} at w{number}"),
                 format!("subnets 10.{number}.0.1/16 over ts"),
             ] {
-                run(world, &format!("{name} writes {zone} {rows}"), out);
+                run(scene, &format!("{name} writes {zone} {rows}"), out);
             }
         }
         [zone, "has", "a", "tunnel", "at", address, "on", gateway] => {
-            world.add_tunnel(zone, gateway, address);
+            scene.add_tunnel(zone, gateway, address);
         }
         [name, "claims", zone] => {
-            client(world, name).session.claimed_zone = Some((*zone).to_owned());
+            client(scene, name).session.claimed_zone = Some((*zone).to_owned());
         }
         [name, "is", "in", "the", "rules", "of", zones @ ..] => {
-            client(world, name).session.zones = zones.iter().map(|&it| it.to_owned()).collect();
+            client(scene, name).session.zones = zones.iter().map(|&it| it.to_owned()).collect();
         }
-        [name, "loses", "the", "northbound"] => client(world, name).northbound = None,
-        [name, "loses", "the", "southbound"] => client(world, name).has_southbound = false,
+        [name, "loses", "the", "northbound"] => client(scene, name).northbound = None,
+        [name, "loses", "the", "southbound"] => client(scene, name).has_southbound = false,
         [name, "reaches", "the", "northbound", "from", host] => {
-            client(world, name).northbound = Some((*host).to_owned());
+            client(scene, name).northbound = Some((*host).to_owned());
         }
         [name, "is", "rejected", "with", error @ ..] => {
-            let details = details(world, error);
-            let rejection = &mut client(world, name).session.rejection;
+            let details = details(scene, error);
+            let rejection = &mut client(scene, name).session.rejection;
             let former = rejection.take();
             *rejection = Some(Rejection {
                 error: "constraint violation".to_owned(),
@@ -49,15 +49,15 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             });
         }
         [name, "asks", "for", "the", "lock", end @ ..] => {
-            let client = client(world, name);
+            let client = client(scene, name);
             client.northbound = None;
             client.session.is_for_lock = true;
             client.session.owns_lock = end == ["and", "owns", "it"];
         }
-        [name, "knows", "roll", "calls"] => client(world, name).session.knows_roll_call = true,
+        [name, "knows", "roll", "calls"] => client(scene, name).session.knows_roll_call = true,
         [host, "fails", "at", server, "with", reason @ ..] => {
-            let server = world.server(server);
-            let server = &mut world.servers[server];
+            let server = scene.server(server);
+            let server = &mut scene.servers[server];
             let former = server.failures.extract_if(.., |it| it.host == *host).next();
             server.failures.push(HostFailure {
                 host: (*host).to_owned(),
@@ -94,19 +94,19 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 ..ClientChange::default()
             };
             let datapath = format!("datapath {name}");
-            world.write(
+            scene.write(
                 host,
                 vec![(format!("switch {name}"), row), (datapath, None)],
             );
-            let server = world.server(server);
-            world.servers[server]
+            let server = scene.server(server);
+            scene.servers[server]
                 .observer
                 .client_changes(now, vec![change]);
         }
-        [name, "succeeds"] => client(world, name).session.rejection = None,
+        [name, "succeeds"] => client(scene, name).session.rejection = None,
         [host, verb @ ("leaves" | "stays_at"), server] => {
-            let server = world.server(server);
-            world.servers[server].observer.visits(vec![Visit {
+            let server = scene.server(server);
+            scene.servers[server].observer.visits(vec![Visit {
                 side: Side::Southbound,
                 host: (*host).to_owned(),
                 time: now,
@@ -120,12 +120,12 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             "after",
             reached,
         ] => {
-            world.counters.requested = number.parse().expect("a number");
-            world.counters.reached = reached.parse().expect("a number");
-            world.counters.is_roll_call = *kind == "roll_call";
+            scene.counters.requested = number.parse().expect("a number");
+            scene.counters.reached = reached.parse().expect("a number");
+            scene.counters.is_roll_call = *kind == "roll_call";
         }
         [zone, "counts", step] => {
-            let (zones, step) = (&mut world.counters.zones, step.parse().expect("a number"));
+            let (zones, step) = (&mut scene.counters.zones, step.parse().expect("a number"));
             match zones.iter_mut().find(|(name, _)| name == zone) {
                 Some((_, counter)) => *counter += step,
                 None => zones.push(((*zone).to_owned(), step)),
@@ -143,23 +143,23 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
         ] => {
             let times: u64 = times.trim_end_matches(':').parse().expect("a number");
             let mut runs = 0..;
-            while world.now < DAY + read_time(end) {
+            while scene.now < DAY + read_time(end) {
                 for number in runs.by_ref().take(times as usize) {
                     let number = format!("{}.{}", number / 256, number % 256);
                     for command in commands.split(|word| *word == ";") {
-                        run(world, &command.join(" ").replace('$', &number), out);
+                        run(scene, &command.join(" ").replace('$', &number), out);
                     }
                 }
-                pass_time(world, world.now + read_time(seconds), out);
+                pass_time(scene, scene.now + read_time(seconds), out);
             }
         }
         ["show", "notes"] => {
-            for note in world.servers[0].observer.view(now).notes {
+            for note in scene.servers[0].observer.view(now).notes {
                 writeln!(out, "  {note}").expect("a line");
             }
         }
         ["show", "commands"] => {
-            for finding in world.servers[0].observer.view(now).findings {
+            for finding in scene.servers[0].observer.view(now).findings {
                 for command in finding.commands {
                     let (key, at, line) = (&finding.key, command.at, command.line);
                     writeln!(out, "  {key}: {at}$ {line}").expect("a line");
@@ -170,21 +170,21 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
     }
 }
 
-fn run(world: &mut World, command: &str, out: &mut String) {
-    script::execute(world, &command.split_whitespace().collect::<Vec<_>>(), out);
+fn run(scene: &mut Scene, command: &str, out: &mut String) {
+    script::execute(scene, &command.split_whitespace().collect::<Vec<_>>(), out);
 }
 
-fn client<'a>(world: &'a mut World, name: &str) -> &'a mut Client {
-    world.clients.get_mut(name).expect("a client")
+fn client<'a>(scene: &'a mut Scene, name: &str) -> &'a mut Client {
+    scene.clients.get_mut(name).expect("a client")
 }
 
 /// Returns the details of an error: `duplicate TABLE COLUMN VALUE KEY...`, with the key of the row that has the value, or
 /// any other text.
-fn details(world: &World, error: &[&str]) -> String {
+fn details(scene: &Scene, error: &[&str]) -> String {
     let ["duplicate", table, column, value, key @ ..] = error else {
         return error.join(" ");
     };
-    let second = match world.row_id(&key.join(" ")) {
+    let second = match scene.row_id(&key.join(" ")) {
         Some(id) => format!("{id:032x}, existed in the database before this transaction"),
         None => "2, was inserted by this transaction".to_owned(),
     };

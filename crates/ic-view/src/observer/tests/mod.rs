@@ -1,17 +1,17 @@
 //! Runs the scripts of `testdata/observer/`. Their lines without indentation are what happens; the others are what
-//! servers report then. With `UPDATE_TESTDATA=1`, the files are written instead of compared.
+//! servers report then. With `UPDATE_EXPECT=1`, the files are written instead of compared.
 
 mod client_script;
 mod fingerprints;
 mod joining;
 mod operator;
 mod outages;
+mod scene;
 mod script;
 mod trace;
-mod world;
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
 
 use super::*;
 use crate::input::{DatabaseReport, RaftMember, RaftReport};
@@ -24,19 +24,12 @@ fn scripts_have_the_expected_events_and_views() {
     let mut files: Vec<PathBuf> = files.map(|file| file.expect("a file").path()).collect();
     files.sort();
     assert!(!files.is_empty());
-    let mut wrong = Vec::new();
     for file in files {
         let expected = fs::read_to_string(&file).expect("a script");
         let (actual, _) = script::run(&expected);
-        if env::var_os("UPDATE_TESTDATA").is_some() {
-            fs::write(&file, &actual).expect("a script is written");
-        } else if actual != expected {
-            let lines = expected.lines().zip(actual.lines());
-            let line = lines.take_while(|(a, b)| a == b).count() + 1;
-            wrong.push(format!("{}, line {line}:\n{actual}", file.display()));
-        }
+        println!("{}", file.display());
+        expect_test::expect_file![file].assert_eq(&actual);
     }
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Tests of acceptances, of the events of findings, and of nodes that are not members.
 
-use super::world::World;
+use super::scene::Scene;
 use crate::acceptance::StoredAcceptance;
 use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport, Row};
 use crate::observer::Observer;
@@ -10,34 +10,34 @@ const HOSTS: [&str; 3] = ["a", "b", "c"];
 const DAY: u64 = 86_400_000;
 
 /// Lets seconds pass. Returns the first server's events about findings.
-fn pass(world: &mut World, seconds: u64) -> Vec<String> {
+fn pass(scene: &mut Scene, seconds: u64) -> Vec<String> {
     let mut texts = Vec::new();
     for _ in 0..seconds {
-        world.now += 1000;
-        let events = world.tick().into_iter();
+        scene.now += 1000;
+        let events = scene.tick().into_iter();
         texts.extend(events.map(|event| format!("{}: {}", event.subject, event.what)));
     }
     texts.retain(|text| text.contains(": finding "));
     texts
 }
 
-fn view(world: &World, server: usize) -> View {
-    world.servers[server].observer.view(world.now)
+fn view(scene: &Scene, server: usize) -> View {
+    scene.servers[server].observer.view(scene.now)
 }
 
 /// Returns a cluster with one finding: the certificate of `b` expires.
-fn with_finding() -> World {
-    let mut world = World::new(100 * DAY, &HOSTS);
-    pass(&mut world, 4);
-    world.servers[1].certificate_end = Some(110 * DAY);
+fn with_finding() -> Scene {
+    let mut scene = Scene::new(100 * DAY, &HOSTS);
+    pass(&mut scene, 4);
+    scene.servers[1].certificate_end = Some(110 * DAY);
     let began =
         "b: finding certificate-b began (warning): The certificate of member b expires in 9 d";
-    assert_eq!(pass(&mut world, 4), [began]);
-    world
+    assert_eq!(pass(&mut scene, 4), [began]);
+    scene
 }
 
-fn store(world: &mut World, pairs: Option<Vec<(String, String)>>) {
-    world.write(
+fn store(scene: &mut Scene, pairs: Option<Vec<(String, String)>>) {
+    scene.write(
         "tool",
         vec![("global".to_owned(), pairs.map(Row::Acceptances))],
     );
@@ -45,88 +45,88 @@ fn store(world: &mut World, pairs: Option<Vec<(String, String)>>) {
 
 #[test]
 fn acceptance_holds_at_all_members_for_the_same_finding() {
-    let mut world = with_finding();
-    let finding = view(&world, 0).findings.remove(0);
+    let mut scene = with_finding();
+    let finding = view(&scene, 0).findings.remove(0);
     let stored = StoredAcceptance {
         reason: "renewed on Monday".to_owned(),
         user: "ann".to_owned(),
-        time: world.now,
+        time: scene.now,
         fingerprint: finding.fingerprint,
     };
-    store(&mut world, Some(vec![(finding.key, stored.to_value())]));
+    store(&mut scene, Some(vec![(finding.key, stored.to_value())]));
     let accepted = "b: finding certificate-b accepted by ann: renewed on Monday";
-    assert_eq!(pass(&mut world, 1), [accepted]);
-    let counts = |world: &World, server| {
-        let view = view(world, server);
+    assert_eq!(pass(&mut scene, 1), [accepted]);
+    let counts = |scene: &Scene, server| {
+        let view = view(scene, server);
         let accepted = view.accepted_findings().count();
         (view.findings.len(), accepted, view.accepted.len())
     };
     for server in 0..3 {
-        assert_eq!(counts(&world, server), (0, 1, 1));
+        assert_eq!(counts(&scene, server), (0, 1, 1));
     }
-    let verdict = view(&world, 2).verdict;
+    let verdict = view(&scene, 2).verdict;
     assert_eq!(verdict.severity, None);
     let text = "No findings, apart from 1 that is accepted.";
     assert_eq!(verdict.text.to_string(), text);
 
     // It holds when the finding ends and comes back, and over a restart.
-    world.servers[1].certificate_end = None;
-    assert_eq!(pass(&mut world, 20).len(), 1);
-    assert_eq!(counts(&world, 0), (0, 0, 1));
-    world.restart(0);
-    world.servers[1].certificate_end = Some(110 * DAY);
-    assert_eq!(pass(&mut world, 4).len(), 1);
-    assert_eq!(counts(&world, 0), (0, 1, 1));
+    scene.servers[1].certificate_end = None;
+    assert_eq!(pass(&mut scene, 20).len(), 1);
+    assert_eq!(counts(&scene, 0), (0, 0, 1));
+    scene.restart(0);
+    scene.servers[1].certificate_end = Some(110 * DAY);
+    assert_eq!(pass(&mut scene, 4).len(), 1);
+    assert_eq!(counts(&scene, 0), (0, 1, 1));
 
     // Another certificate has the same key.
-    world.servers[1].certificate_end = Some(111 * DAY);
-    pass(&mut world, 4);
-    assert_eq!(counts(&world, 0), (1, 0, 1));
+    scene.servers[1].certificate_end = Some(111 * DAY);
+    pass(&mut scene, 4);
+    assert_eq!(counts(&scene, 0), (1, 0, 1));
 
-    store(&mut world, None);
+    store(&mut scene, None);
     let revoked = "b: finding certificate-b is not accepted any more";
-    assert_eq!(pass(&mut world, 1), [revoked]);
-    assert_eq!(counts(&world, 0), (1, 0, 0));
+    assert_eq!(pass(&mut scene, 1), [revoked]);
+    assert_eq!(counts(&scene, 0), (1, 0, 0));
 }
 
 #[test]
 fn finding_begins_once_and_ends_once_over_restarts() {
-    let mut world = with_finding();
-    let before = view(&world, 0).events;
-    world.restart(0);
-    assert_eq!(pass(&mut world, 70), [""; 0]);
+    let mut scene = with_finding();
+    let before = view(&scene, 0).events;
+    scene.restart(0);
+    assert_eq!(pass(&mut scene, 70), [""; 0]);
     let texts = |events: &[crate::view::Event]| {
         Vec::from_iter(events.iter().map(|it| (it.number, it.what.to_string())))
     };
-    assert_eq!(texts(&view(&world, 0).events), texts(&before));
+    assert_eq!(texts(&view(&scene, 0).events), texts(&before));
 
     // A short gap is no end.
-    world.servers[1].certificate_end = None;
-    assert_eq!(pass(&mut world, 6), [""; 0]);
-    world.servers[1].certificate_end = Some(110 * DAY);
-    assert_eq!(pass(&mut world, 20), [""; 0]);
+    scene.servers[1].certificate_end = None;
+    assert_eq!(pass(&mut scene, 6), [""; 0]);
+    scene.servers[1].certificate_end = Some(110 * DAY);
+    assert_eq!(pass(&mut scene, 20), [""; 0]);
 
     // It ends while the server does not run.
-    world.servers[1].certificate_end = None;
-    world.restart(0);
-    assert_eq!(pass(&mut world, 59), [""; 0]);
+    scene.servers[1].certificate_end = None;
+    scene.restart(0);
+    assert_eq!(pass(&mut scene, 59), [""; 0]);
     let ended = "b: finding certificate-b ended: The certificate of member b expires in 9 d";
-    assert_eq!(pass(&mut world, 5), [ended]);
-    world.restart(0);
-    assert_eq!(pass(&mut world, 70), [""; 0]);
+    assert_eq!(pass(&mut scene, 5), [ended]);
+    scene.restart(0);
+    assert_eq!(pass(&mut scene, 70), [""; 0]);
 }
 
 #[test]
 fn observer_that_starts_again_keeps_the_events() {
-    let mut world = with_finding();
-    let server = &mut world.servers[0];
-    server.observer.record(world.now, "x", "not logged".into());
+    let mut scene = with_finding();
+    let server = &mut scene.servers[0];
+    server.observer.record(scene.now, "x", "not logged".into());
     let mut observer = Observer::new("a".to_owned());
     observer.take_history_of(&mut server.observer);
     server.observer = observer;
-    assert_eq!(world.tick().len(), 1, "the recorded one is new");
-    assert_eq!(pass(&mut world, 70), [""; 0]);
-    let change = world.servers[0].observer.take_history_change();
+    assert_eq!(scene.tick().len(), 1, "the recorded one is new");
+    assert_eq!(pass(&mut scene, 70), [""; 0]);
+    let change = scene.servers[0].observer.take_history_change();
     assert_eq!((change.events.len(), change.findings.len()), (2, 1));
 }
 

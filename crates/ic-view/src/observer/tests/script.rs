@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::world::World;
+use super::scene::Scene;
 use crate::format::{age, utc};
 use crate::input::{Election, Row};
 use crate::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
@@ -15,7 +15,7 @@ pub const DAY: Timestamp = 1_797_552_000_000;
 pub fn run(script: &str) -> (String, Vec<Finding>) {
     let mut findings = Vec::new();
     let mut out = String::new();
-    let mut world = World::new(DAY, &["192.168.65.3"]);
+    let mut scene = Scene::new(DAY, &["192.168.65.3"]);
     // Comments belong to the next command, which lets time pass first.
     let mut comments = String::new();
     for line in script.lines() {
@@ -26,20 +26,20 @@ pub fn run(script: &str) -> (String, Vec<Finding>) {
         match words.as_slice() {
             [] | ["#", ..] => writeln!(comments, "{line}").expect("a line"),
             ["servers", hosts @ ..] => {
-                world = World::new(DAY, hosts);
+                scene = Scene::new(DAY, hosts);
                 writeln!(comments, "{line}").expect("a line");
             }
             [time, command @ ..] => {
                 let time = DAY + read_time(time);
-                if world.now == DAY {
-                    world.now = time - 1000;
+                if scene.now == DAY {
+                    scene.now = time - 1000;
                 }
-                pass_time(&mut world, time, &mut out);
+                pass_time(&mut scene, time, &mut out);
                 out.push_str(&std::mem::take(&mut comments));
                 writeln!(out, "{line}").expect("a line");
-                execute(&mut world, command, &mut out);
+                execute(&mut scene, command, &mut out);
                 if command == ["show"] {
-                    findings.extend(world.servers[0].observer.view(world.now).findings);
+                    findings.extend(scene.servers[0].observer.view(scene.now).findings);
                 }
             }
         }
@@ -54,17 +54,17 @@ pub fn read_time(text: &str) -> Timestamp {
     parts.fold(0, |time, part| time * 60 + part) * 1000
 }
 
-pub fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
-    while world.now < time {
-        world.now += 1000;
+pub fn pass_time(scene: &mut Scene, time: Timestamp, out: &mut String) {
+    while scene.now < time {
+        scene.now += 1000;
         // Scripts show findings and gateways themselves. Other tests have these events.
         let is_shown = |what: &str| !what.starts_with("finding ") && !what.ends_with(" added");
-        let events = world.tick().into_iter();
+        let events = scene.tick().into_iter();
         for event in events.filter(|event| is_shown(&event.what.to_string())) {
             let clock = utc(event.time).strftime("%H:%M:%S");
             let (subject, what) = (event.subject, event.what);
             write!(out, "  {clock} {subject}: {what}").expect("a line");
-            let now = world.servers[0].step.apply(world.now);
+            let now = scene.servers[0].step.apply(scene.now);
             match now - event.time {
                 0..=3000 => writeln!(out),
                 _ => writeln!(out, " (seen {})", utc(now).strftime("%H:%M:%S")),
@@ -74,11 +74,11 @@ pub fn pass_time(world: &mut World, time: Timestamp, out: &mut String) {
     }
 }
 
-pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
-    let now = world.now;
+pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
+    let now = scene.now;
     match command {
         ["show"] => {
-            let views: Vec<String> = world
+            let views: Vec<String> = scene
                 .servers
                 .iter()
                 .filter(|server| server.is_up && !server.program.ends_with("without-reports"))
@@ -94,12 +94,12 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             }
         }
         ["show", "checks"] => {
-            for check in world.servers[0].observer.view(now).checks {
+            for check in scene.servers[0].observer.view(now).checks {
                 writeln!(out, "  ok  {check}").expect("a line");
             }
         }
         ["show", "zone", name] => {
-            let view = world.servers[0].observer.zone(now, name).expect("a zone");
+            let view = scene.servers[0].observer.zone(now, name).expect("a zone");
             let zone = view.zones.iter().find(|zone| zone.name == *name);
             show_zone(zone.expect("a zone"), out);
         }
@@ -118,7 +118,7 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
             };
             let rows = [("switch", switch), ("datapath", datapath)];
             let rows = rows.map(|(key, row)| (format!("{key} {name}"), Some(row)));
-            world.write("program", rows.into());
+            scene.write("program", rows.into());
         }
         [client, verb @ ("adds" | "deletes"), "a", "datapath"] => {
             let datapath = Row::Datapath {
@@ -128,117 +128,117 @@ pub fn execute(world: &mut World, command: &[&str], out: &mut String) {
                 owner: None,
             };
             let row = Some(datapath).filter(|_| *verb == "adds");
-            world.write(client, vec![("datapath of a router".to_owned(), row)]);
+            scene.write(client, vec![("datapath of a router".to_owned(), row)]);
         }
-        ["databases", "are", "restored"] => world.restore(),
+        ["databases", "are", "restored"] => scene.restore(),
         [client, "renames", zone, "to", name] => {
             let row = Row::Zone {
                 name: (*name).to_owned(),
             };
-            world.write(client, vec![(format!("{zone} zone"), Some(row))]);
-            world.rename(zone, name);
+            scene.write(client, vec![(format!("{zone} zone"), Some(row))]);
+            scene.rename(zone, name);
         }
-        ["server", host, rest @ ..] => change_server(world, host, rest),
+        ["server", host, rest @ ..] => change_server(scene, host, rest),
         ["leader", host] => {
-            let leader = world.server(host);
-            world.leader = Some(leader);
+            let leader = scene.server(host);
+            scene.leader = Some(leader);
         }
         [host, "is", "elected", "in", "term", term] => {
-            let leader = world.server(host);
-            world.leader = Some(leader);
-            world.servers[leader].election = Some(Election {
+            let leader = scene.server(host);
+            scene.leader = Some(leader);
+            scene.servers[leader].election = Some(Election {
                 database: "OVN_IC_Southbound".to_owned(),
                 term: term.parse().expect("a number"),
                 time: now,
             });
         }
         ["no", "leader"] => {
-            world.leader = None;
-            for server in 0..world.servers.len() {
-                world.disconnect_all(server);
+            scene.leader = None;
+            for server in 0..scene.servers.len() {
+                scene.disconnect_all(server);
             }
         }
-        [client, "connects", "from", host] => world.connect(client, host, None),
+        [client, "connects", "from", host] => scene.connect(client, host, None),
         [client, "connects", "from", host, "to", server] => {
-            world.connect(client, host, Some(server));
+            scene.connect(client, host, Some(server));
         }
-        [client, "disconnects"] => world.disconnect(client),
+        [client, "disconnects"] => scene.disconnect(client),
         [client, "writes", zone, row @ ..] => {
-            let rows = rows(world, zone, row, true);
-            world.write(client, rows);
+            let rows = rows(scene, zone, row, true);
+            scene.write(client, rows);
         }
         [client, "removes", zone, row @ ..] => {
-            let rows = rows(world, zone, row, false);
-            world.write(client, rows);
+            let rows = rows(scene, zone, row, false);
+            scene.write(client, rows);
         }
         [one, "and", other, "overwrite", zone, "until", end] => {
             let end = DAY + read_time(end);
-            overwrite(world, [one, other], zone, end, out);
+            overwrite(scene, [one, other], zone, end, out);
         }
-        _ => super::client_script::execute(world, command, out),
+        _ => super::client_script::execute(scene, command, out),
     }
 }
 
-fn change_server(world: &mut World, host: &str, change: &[&str]) {
-    let server = world.server(host);
-    let now = world.now;
+fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
+    let server = scene.server(host);
+    let now = scene.now;
     match change {
-        ["restarts"] => world.restart(server),
+        ["restarts"] => scene.restart(server),
         ["stops"] => {
-            world.servers[server].is_up = false;
-            world.servers[server].silent_since = now;
-            world.disconnect_all(server);
+            scene.servers[server].is_up = false;
+            scene.servers[server].silent_since = now;
+            scene.disconnect_all(server);
         }
         ["starts"] => {
-            world.restart(server);
-            world.servers[server].is_up = true;
+            scene.restart(server);
+            scene.servers[server].is_up = true;
         }
         ["has", "no", "space", "and", "lags", lag] => {
-            let server = &mut world.servers[server];
+            let server = &mut scene.servers[server];
             server.disk_failure = Some("No space left on device".to_owned());
             server.silent_since = now;
             server.lag = lag.parse().expect("a number");
         }
-        ["rejects", "until", end] => world.servers[server].rejects_until = DAY + read_time(end),
-        ["is", "ahead", "by", time] => world.servers[server].clock_ahead = read_time(time),
+        ["rejects", "until", end] => scene.servers[server].rejects_until = DAY + read_time(end),
+        ["is", "ahead", "by", time] => scene.servers[server].clock_ahead = read_time(time),
         ["sets", "its", "clock", "by", hours, "h"] => {
-            let server = &mut world.servers[server];
+            let server = &mut scene.servers[server];
             server.step.0 += hours.parse::<i64>().expect("a number") * 3_600_000;
             server.observer.set_clock_step(server.step);
         }
         ["has", "space"] => {
-            let server = &mut world.servers[server];
+            let server = &mut scene.servers[server];
             server.disk_failure = None;
             server.lag = 0;
         }
         [verb @ ("lags" | "lacks"), lag] => {
-            world.servers[server].lag = lag.parse().expect("a number");
-            world.servers[server].is_busy = *verb == "lags";
+            scene.servers[server].lag = lag.parse().expect("a number");
+            scene.servers[server].is_busy = *verb == "lags";
         }
         ["disk", state @ ("hangs" | "responds")] => {
-            let server = &mut world.servers[server];
+            let server = &mut scene.servers[server];
             server.is_disk_stalled = *state == "hangs";
             server.disk_failure = (server.is_disk_stalled).then(|| "a.db: no progress".to_owned());
         }
         ["file", "is", "replaced"] => {
-            world.servers[server].displacement = Some("a.db: replaced".to_owned());
+            scene.servers[server].displacement = Some("a.db: replaced".to_owned());
         }
         ["file", "is", "restored"] => {
-            world.servers[server].displacement = None;
-            world.servers[server].restorations += 1;
+            scene.servers[server].displacement = None;
+            scene.servers[server].restorations += 1;
         }
         ["has", "a", "certificate", "for", days, "days"] => {
             let days: u64 = days.parse().expect("a number");
-            world.servers[server].certificate_end = Some(now + days * 86_400_000);
+            scene.servers[server].certificate_end = Some(now + days * 86_400_000);
         }
-        ["runs", program] => world.servers[server].program = format!("ovn-ic-db {program}"),
+        ["runs", program] => scene.servers[server].program = format!("ovn-ic-db {program}"),
         _ => panic!("unknown change of a server: {change:?}"),
     }
 }
 
 /// Returns the rows of a command, with keys that are the same for the same row.
-fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(String, Option<Row>)> {
-    let id = world.zone_id(zone);
+fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(String, Option<Row>)> {
+    let id = scene.zone_id(zone);
     let mut rows = match row {
         [] if is_present => vec![(
             format!("{zone} zone"),
@@ -247,7 +247,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
             },
         )],
         [] => {
-            let keys = world.keys(&format!("{zone} "));
+            let keys = scene.keys(&format!("{zone} "));
             return keys.into_iter().map(|key| (key, None)).collect();
         }
         ["gateway", host] => {
@@ -276,7 +276,7 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
         ["subnets", list, "over", switch] => list
             .split(',')
             .map(|prefix| {
-                let port = world.row(&format!("{zone} port {switch}"));
+                let port = scene.row(&format!("{zone} port {switch}"));
                 let next_hop = match port {
                     Some(Row::Port { address, .. }) => address.split([' ', '/']).nth(1),
                     _ => None,
@@ -301,40 +301,40 @@ fn rows(world: &World, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
 }
 
 /// Lets two clients replace each other's gateway, port and subnet ten times a second.
-fn overwrite(world: &mut World, clients: [&str; 2], zone: &str, end: Timestamp, out: &mut String) {
+fn overwrite(scene: &mut Scene, clients: [&str; 2], zone: &str, end: Timestamp, out: &mut String) {
     let parts = |i: usize| {
         let gateway = format!("{}-worker1", clients[i]);
         let address = format!("169.254.100.{}", 42 + i);
         let subnet = format!("10.{}.0.0/16", 17 + i);
         (gateway, address, subnet)
     };
-    while world.now < end {
-        let next = world.now + 1000;
+    while scene.now < end {
+        let next = scene.now + 1000;
         for step in 0..10 {
             let writer = step % 2;
             let (gateway, address, subnet) = parts(writer);
             let (other_gateway, _, other_subnet) = parts(1 - writer);
             let mut changes = Vec::new();
-            changes.extend(rows(world, zone, &["gateway", &other_gateway], false));
+            changes.extend(rows(scene, zone, &["gateway", &other_gateway], false));
             changes.extend(rows(
-                world,
+                scene,
                 zone,
                 &["subnets", &other_subnet, "over", "ts"],
                 false,
             ));
-            changes.extend(rows(world, zone, &["gateway", &gateway], true));
+            changes.extend(rows(scene, zone, &["gateway", &gateway], true));
             changes.extend(rows(
-                world,
+                scene,
                 zone,
                 &["port", "ts", &address, "at", &gateway],
                 true,
             ));
-            changes.extend(rows(world, zone, &["subnets", &subnet, "over", "ts"], true));
-            world.write(clients[writer], changes);
-            world.now += 99;
+            changes.extend(rows(scene, zone, &["subnets", &subnet, "over", "ts"], true));
+            scene.write(clients[writer], changes);
+            scene.now += 99;
         }
-        world.now = next - 1000;
-        pass_time(world, next, out);
+        scene.now = next - 1000;
+        pass_time(scene, next, out);
     }
 }
 

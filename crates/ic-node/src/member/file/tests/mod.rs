@@ -3,8 +3,7 @@
 mod opening;
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -125,18 +124,6 @@ fn framed(record: &str) -> Vec<u8> {
     buffer.as_bytes().to_vec()
 }
 
-fn tool(arguments: &[&str], path: &Path) -> Result<String> {
-    let output = Command::new("ovsdb-tool")
-        .args(arguments)
-        .arg(path)
-        .output()
-        .context("ovsdb-tool")?;
-    let message = String::from_utf8_lossy(&output.stdout).into_owned();
-    let errors = String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(output.status.success(), "{arguments:?}: {message}{errors}");
-    Ok(message.trim().to_owned())
-}
-
 fn text(result: Result<impl std::fmt::Debug>) -> String {
     format!("{:#}", result.expect_err("an error"))
 }
@@ -157,12 +144,8 @@ fn missing_file_becomes_a_new_cluster() -> Result<()> {
     assert_eq!(replayed.entries.last().index, 2);
     // No entry is committed yet, so the limit must not be the commit index.
     assert_eq!(replayed.entries.election_timer_at(u64::MAX), Some(2000));
-    let cluster = replayed.header.identity.cluster_id.context("a cluster")?;
+    assert!(replayed.header.identity.cluster_id.is_some());
     drop(file);
-    assert_eq!(tool(&["check-cluster"], &node.path())?, "");
-    assert_eq!(tool(&["db-cid"], &node.path())?, cluster.to_string());
-    let address = tool(&["db-local-address"], &node.path())?;
-    assert_eq!(address, "tcp:10.0.0.1:6647");
     assert_eq!(node.files()?, ["ovn_ic_nb_db.db"]);
     assert_eq!(node.open()?.state(), LocalFileState::Member);
     Ok(())
@@ -189,8 +172,6 @@ fn standalone_database_becomes_a_cluster_with_backup() -> Result<()> {
     let newest = Schema::from_text(DATABASE.schema().as_bytes())?;
     assert_eq!(schema.version, newest.version);
     assert!(String::from_utf8_lossy(data).contains(r#""name":"kept""#));
-    drop(file);
-    tool(&["check-cluster"], &node.path())?;
     Ok(())
 }
 
@@ -206,7 +187,6 @@ fn missing_file_and_standalone_database_become_a_joining_server() -> Result<()> 
     assert_eq!(file.replayed().header.identity.cluster_id, None);
     let id = file.replayed().header.identity.server_id;
     drop(file);
-    assert_eq!(tool(&["db-sid"], &node.path())?, id.to_string());
     // After a restart, it joins with the same ID.
     assert_eq!(node.open()?.state(), LocalFileState::Joining);
     let again = node.join()?;

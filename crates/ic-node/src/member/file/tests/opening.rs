@@ -62,24 +62,6 @@ fn file_of_another_database_or_node_is_rejected() -> Result<()> {
 }
 
 #[test]
-fn address_in_file_of_ovsdb_server_may_have_brackets() -> Result<()> {
-    for address in ["tcp:10.0.0.1:6647", "tcp:[10.0.0.1]:6647"] {
-        let node = Node::new()?;
-        let path = node.path().display().to_string();
-        let remote = "tcp:[10.0.0.2]:6647";
-        tool(
-            &["join-cluster", &path, DATABASE.database(), address],
-            Path::new(remote),
-        )?;
-        let local_file = node.open()?;
-        assert_eq!(local_file.state(), LocalFileState::Joining);
-        let asked = local_file.remotes();
-        assert_eq!(asked, [ovsdb_net::address::Host::V4([10, 0, 0, 2].into())]);
-    }
-    Ok(())
-}
-
-#[test]
 fn first_line_identifies_clustered_file() -> Result<()> {
     let node = Node::new()?;
     assert!(!is_clustered(&node.path()));

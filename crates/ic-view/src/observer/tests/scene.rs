@@ -15,7 +15,7 @@ use crate::view::{Role, Timestamp};
 const REPORT_INTERVAL: u64 = 2_000;
 
 /// Everything that a script is about.
-pub struct World {
+pub struct Scene {
     pub now: Timestamp,
     pub servers: Vec<Server>,
     pub leader: Option<usize>,
@@ -74,8 +74,8 @@ impl Client {
     }
 }
 
-impl World {
-    pub fn new(now: Timestamp, hosts: &[&str]) -> World {
+impl Scene {
+    pub fn new(now: Timestamp, hosts: &[&str]) -> Scene {
         let servers = hosts.iter().map(|host| Server {
             host: (*host).to_owned(),
             observer: Observer::new((*host).to_owned()),
@@ -96,7 +96,7 @@ impl World {
             silent_since: 0,
             failures: Vec::new(),
         });
-        World {
+        Scene {
             now,
             servers: servers.collect(),
             leader: (hosts.len() > 1).then_some(0),

@@ -63,7 +63,7 @@ pub(super) enum Step {
     AddServer(usize, u64),
 }
 
-pub(super) struct World {
+pub(super) struct Model {
     pub(super) nodes: Vec<Node>,
     /// Whether each cluster has a quorum, without which it adds no server.
     pub(super) quorums: Vec<bool>,
@@ -87,9 +87,9 @@ fn cluster_id(cluster: usize) -> Uuid {
     Uuid::from_u128(cluster as u128 + 1)
 }
 
-impl World {
+impl Model {
     /// Creates nodes that are not started. `leaders` contains the `LEADER_IP` of each.
-    pub(super) fn new(leaders: &[Option<usize>], seed: u64) -> World {
+    pub(super) fn new(leaders: &[Option<usize>], seed: u64) -> Model {
         let node = |(own, leader): (usize, &Option<usize>)| Node {
             settings: ClusterNodes {
                 own: address(own),
@@ -100,7 +100,7 @@ impl World {
             process: Process::None,
             start_number: 0,
         };
-        World {
+        Model {
             nodes: leaders.iter().enumerate().map(node).collect(),
             quorums: Vec::new(),
             partitioned: BTreeSet::new(),
