@@ -31,7 +31,6 @@ jobs:
         run: >-
           .github/in-debian.sh sh -ec '
           rustup component add clippy rustfmt;
-          cargo install cargo-nextest --version 0.9.143 --locked --debug;
           .ci/run'
 
   dist:

@@ -1,24 +1,60 @@
 #!/bin/sh
-# Installs the programs that the tests compare with and drive: Debian's Open vSwitch and OVN, Prometheus and Chromium.
-# Does nothing where they are there already.
+# Installs the Debian packages that the tests need, and those in the arguments. None of their services is started, or
+# enabled for the next boot. With --missing, only prints the packages that are not installed.
 set -eu
-missing=
-for package in binutils chromium chromium-driver docker-compose faketime iproute2 iputils-arping iputils-ping jq mmdebstrap openvswitch-common openvswitch-switch ovn-common ovn-central ovn-host ovn-ic ovn-ic-db procps prometheus python3-openvswitch python3-venv; do
-    dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q 'install ok installed' ||
-        missing="$missing $package"
-done
+packages="binutils chromium chromium-driver docker-compose faketime gpg iproute2 iputils-arping iputils-ping jq mmdebstrap
+    openssl openvswitch-common openvswitch-switch ovn-central ovn-common ovn-host ovn-ic ovn-ic-db procps prometheus
+    python3-openvswitch python3-venv shellcheck"
+
+find_missing() {
+    for package in $packages "$@"; do
+        dpkg-query -W -f '${Status}' "$package" 2>/dev/null | grep -q ' ok installed' || printf ' %s' "$package"
+    done
+}
+
+if [ "${1:-}" = --missing ]; then
+    find_missing
+    exit 0
+fi
+missing=$(find_missing "$@")
 [ -n "$missing" ] || exit 0
 if [ "$(id -u)" != 0 ]; then
     echo "these Debian packages are missing; install them as root:$missing" >&2
     exit 1
 fi
-# The packages would start services of their own, on the ports that are used here.
+
+# Prints the links that enable services of systemd and of SysV init.
+enabled_services() {
+    find /etc/systemd /etc/rc?.d -type l ! -path '/etc/rc?.d/K*' 2>/dev/null | sort
+}
+
 policy=/usr/sbin/policy-rc.d
-if [ ! -e $policy ]; then
-    printf '#!/bin/sh\nexit 101\n' >$policy
-    chmod +x $policy
-    trap 'rm -f $policy' EXIT
-fi
+saved_policy=$policy.before-ovn-ic-db-tests
+enabled_before=$(enabled_services)
+
+restore() {
+    rm -f $policy
+    if [ -e $saved_policy ]; then mv $saved_policy $policy; fi
+    enabled_services | grep -Fxv -e "$enabled_before" | while read -r link; do
+        case $link in
+        /etc/systemd/*) rm -f "$link" ;;
+        *)
+            # An installation can renumber the links of other services.
+            service=${link##*/S??}
+            echo "$enabled_before" | grep -q "/S..$service\$" || mv "$link" "${link%/*}/K01$service"
+            ;;
+        esac
+    done
+    if [ -d /run/systemd/system ]; then systemctl daemon-reload; fi
+}
+
+# Packages ask this program whether they may start a service.
+if [ -e $policy ] && [ ! -e $saved_policy ]; then mv $policy $saved_policy; fi
+trap restore EXIT
+trap 'exit 1' HUP INT TERM
+printf '#!/bin/sh\nexit 101\n' >$policy
+chmod +x $policy
+
 apt-get update -qq
 # shellcheck disable=SC2086
-DEBIAN_FRONTEND=noninteractive apt-get install -y -qq $missing
+DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove $missing

@@ -15,7 +15,9 @@ for program in $programs; do
     [ -x "$place/${program##*/}" ] || missing=yes
 done
 [ -n "$missing" ] || exit 0
+# shellcheck source=/dev/null
 release=$(. /etc/os-release && echo "${VERSION_CODENAME:-stable}")
+# shellcheck disable=SC2016
 own=$(apt-get indextargets --format '$(RELEASE) $(COMPONENT) $(REPO_URI)' 'Created-By: Packages' |
     awk -v release="$release" '($1 == release || $1 == "stable") && $2 == "main" { print $3; exit }')
 mirror=${DEBIAN_MIRROR:-$own}
@@ -23,11 +25,13 @@ mkdir -p "$(dirname "$place")"
 work=$(mktemp -d "$place.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
+# Extracting runs no script of a package, so it needs no chroot.
+if [ "$(id -u)" = 0 ]; then mode=root; else mode=chrootless; fi
 # shellcheck disable=SC2086
-mmdebstrap --quiet --variant=extract --include=openvswitch-switch,ovn-central,ovn-host,ovn-ic,ovn-ic-db \
+mmdebstrap --quiet --mode=$mode --variant=extract --include=openvswitch-switch,ovn-central,ovn-host,ovn-ic,ovn-ic-db \
     trixie "$work/root" $mirror
 # Its own dynamic loader brings its own C library.
-loader=$(cd "$work" && ls root/usr/lib/*/ld-linux*.so.* | head -n 1)
+loader=$(cd "$work" && set -- root/usr/lib/*/ld-linux*.so.* && echo "$1")
 for program in $programs; do
     [ -x "$work/root/usr/$program" ] || { echo "the packages lack /usr/$program" >&2; exit 1; }
     cat >"$work/${program##*/}" <<END
