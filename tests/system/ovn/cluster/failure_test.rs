@@ -25,7 +25,7 @@ fn leader(cluster: &Cluster) -> Result<usize> {
 fn inject(cluster: &Cluster, node: usize, scenario: &str) -> Result<()> {
     let reply = cluster
         .node(node)
-        .control(SIDE, "cluster/failure-test", &[scenario])?;
+        .appctl(SIDE, "cluster/failure-test", &[scenario])?;
     let expected = if scenario == "clear" {
         "test dismissed"
     } else {
@@ -158,7 +158,7 @@ fn injected_silence_and_delays_affect_elections() -> Result<()> {
                 cluster.wait_until_whole()?;
             }
             let node = cluster.node(first);
-            let wrong = node.control(SIDE, "cluster/failure-test", &["explode"]);
+            let wrong = node.appctl(SIDE, "cluster/failure-test", &["explode"]);
             let wrong = wrong.expect_err("an unknown one").to_string();
             ensure!(wrong.contains("unknown test scenario"), "{wrong}");
             Ok(())
@@ -182,7 +182,7 @@ fn status_shows_pending_changes() -> Result<()> {
         let status_text = |cluster: &Cluster| {
             cluster
                 .node(leader)
-                .control(SIDE, "cluster/status", &[database])
+                .appctl(SIDE, "cluster/status", &[database])
         };
         let wait = |cluster: &Cluster, what: &str| {
             let mut last = String::new();
@@ -196,7 +196,7 @@ fn status_shows_pending_changes() -> Result<()> {
             cluster.node_mut(follower).freeze()?;
         }
         let control = cluster.node(leader);
-        control.control(SIDE, "cluster/change-election-timer", &[database, "20000"])?;
+        control.appctl(SIDE, "cluster/change-election-timer", &[database, "20000"])?;
         wait(
             cluster,
             &format!("Election timer: {timer} (changing to 20000)"),
@@ -230,7 +230,7 @@ fn status_shows_pending_changes() -> Result<()> {
         }
         cluster
             .node(leader)
-            .control(SIDE, "cluster/kick", &[database, &id])?;
+            .appctl(SIDE, "cluster/kick", &[database, &id])?;
         wait(cluster, "Removing server ")?;
         for frozen in [followers[0], followers[1], spare] {
             cluster.node_mut(frozen).thaw()?;
@@ -253,7 +253,7 @@ fn smallest_backlog_threshold_is_enough() -> Result<()> {
         let set = |cluster: &Cluster, node: usize, arguments: [&str; 2]| {
             let arguments = [&[database][..], &arguments].concat();
             let control = cluster.node(node);
-            control.control(SIDE, "cluster/set-backlog-threshold", &arguments)
+            control.appctl(SIDE, "cluster/set-backlog-threshold", &arguments)
         };
         for (arguments, words) in [
             (["49", "1000"], "values out of range"),

@@ -156,7 +156,7 @@ fn write_without(
     for node in (0..cluster.size()).filter(|node| *node != follower) {
         cluster
             .node(node)
-            .control(SIDE, "ovsdb-server/compact", &[])?;
+            .appctl(SIDE, "ovsdb-server/compact", &[])?;
     }
     // A leader keeps the entries that it is sending until sending has failed. Nothing reports that moment.
     std::thread::sleep(DROP_DELAY);
@@ -175,7 +175,7 @@ fn crash_at_the_snapshot(cluster: &mut Cluster, follower: usize) -> Result<()> {
     wait_for("the failure test", || {
         let control = cluster.node(follower);
         // The command fails while the server is still starting.
-        let reply = control.control(SIDE, "cluster/failure-test", &how);
+        let reply = control.appctl(SIDE, "cluster/failure-test", &how);
         Ok(reply
             .is_ok_and(|reply| reply.trim_end() == "test engaged")
             .then_some(()))
@@ -296,7 +296,7 @@ fn log_in_memory_is_limited_in_bytes() -> Result<()> {
             for node in cluster.working() {
                 wait_for("the end of a compaction", || {
                     let node = cluster.node(node);
-                    Ok(node.control(SIDE, "ovsdb-server/compact", &[]).ok())
+                    Ok(node.appctl(SIDE, "ovsdb-server/compact", &[]).ok())
                 })?;
             }
             cluster.start(follower)?;

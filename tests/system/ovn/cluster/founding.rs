@@ -40,9 +40,7 @@ fn insert(cluster: &Cluster, node: usize, side: Side, name: &str) -> Result<()> 
 
 fn cluster_id(cluster: &Cluster, node: usize, side: Side) -> Result<String> {
     let command = "cluster/cid";
-    cluster
-        .node(node)
-        .control(side, command, &[side.database()])
+    cluster.node(node).appctl(side, command, &[side.database()])
 }
 
 /// Connects repeatedly as a member of a larger cluster, with its own address and with one of the nodes'.
@@ -166,7 +164,7 @@ fn healthy_cluster_survives_foreign_and_old_members() -> Result<()> {
                 ensure!(rows.contains(&format!("\"{kept}\"")), "{rows}");
                 ensure!(!rows.contains(&format!("\"{replaced}\"")), "{rows}");
             }
-            let files = fs::read_dir(cluster.node(OLD).folder().join("etc"))?;
+            let files = fs::read_dir(cluster.node(OLD).path("db"))?;
             let files = files.map(|file| Ok(file?.file_name().to_string_lossy().into_owned()));
             let files = files.collect::<Result<Vec<_>>>()?;
             ensure!(

@@ -32,7 +32,7 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
         let mut client = Client::unix(&cluster.node((leader + 1) % 3).socket(SIDE))?;
         let crash = ["crash-before-sending-execute-command-reply"];
         let node = cluster.node(leader);
-        node.control(SIDE, "cluster/failure-test", &crash)?;
+        node.appctl(SIDE, "cluster/failure-test", &crash)?;
 
         let named = |name: &str| json!([["name", "==", name]]);
         let rename = json!({"op": "update", "table": ZONES, "where": named("a"),
@@ -77,7 +77,7 @@ fn expensive_transaction_is_not_forwarded_after_its_leader_has_crashed() -> Resu
         cluster.wait_until_even()?;
         let crash = ["crash-before-sending-append-request"];
         let node = cluster.node(leader);
-        node.control(SIDE, "cluster/failure-test", &crash)?;
+        node.appctl(SIDE, "cluster/failure-test", &crash)?;
 
         let scan = json!({"op": "select", "table": ZONES, "where": [false]});
         let mut expensive = vec![json!(database), insert("expensive")];

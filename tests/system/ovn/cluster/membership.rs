@@ -29,7 +29,7 @@ fn with_workload(
 fn leave(cluster: &mut Cluster, node: usize, left: usize) -> Result<()> {
     for side in Side::BOTH {
         let command = cluster.node(node);
-        command.control(side, "cluster/leave", &[side.database()])?;
+        command.appctl(side, "cluster/leave", &[side.database()])?;
     }
     let others: Vec<usize> = cluster.working();
     let others = others.into_iter().filter(|other| *other != node);
@@ -45,7 +45,7 @@ fn kick(cluster: &mut Cluster, ids: &[String; 2], left: usize) -> Result<()> {
     for (side, id) in Side::BOTH.into_iter().zip(ids) {
         let leader = cluster.wait_for_leader(side, |_| true)?;
         let leader = cluster.node(leader);
-        leader.control(side, "cluster/kick", &[side.database(), id])?;
+        leader.appctl(side, "cluster/kick", &[side.database(), id])?;
     }
     cluster.wait_for_servers(left)
 }
@@ -133,10 +133,10 @@ fn kicked_running_node_stays_removed() -> Result<()> {
             let victim = if leader == 1 { 2 } else { 1 };
             let id = cluster.status(victim, side)?.server_id;
             let kick = ["OVN_IC_Southbound", &id];
-            cluster.node(leader).control(side, "cluster/kick", &kick)?;
+            cluster.node(leader).appctl(side, "cluster/kick", &kick)?;
             let victim = cluster.node(victim);
             // A kicked `ovsdb-server` closes the database.
-            let has_left = || match victim.control(side, "cluster/status", &kick[..1]) {
+            let has_left = || match victim.appctl(side, "cluster/status", &kick[..1]) {
                 Ok(text) => text.contains("Status: left cluster"),
                 Err(error) => format!("{error:#}").contains("unknown cluster"),
             };

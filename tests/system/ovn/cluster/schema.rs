@@ -64,7 +64,7 @@ fn schema_upgrade_waits_for_legacy_members_and_fitting_data() -> Result<()> {
             let leave = ["OVN_IC_Northbound", "transfer-leadership"];
             let _ = cluster
                 .node(2)
-                .control(Side::Northbound, "cluster/failure-test", &leave[1..]);
+                .appctl(Side::Northbound, "cluster/failure-test", &leave[1..]);
         }
         std::thread::sleep(Duration::from_secs(5));
         ensure!(versions(cluster, Side::Northbound)? == nb_before);

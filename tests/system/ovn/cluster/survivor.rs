@@ -17,7 +17,7 @@ const SURVIVOR: usize = 0;
 const WIPED: [usize; 2] = [1, 2];
 
 fn found_from(cluster: &Cluster, arguments: &[&str]) -> Result<Output> {
-    let folder = cluster.node(SURVIVOR).folder().join("etc");
+    let folder = cluster.node(SURVIVOR).path("db");
     let output = Command::new(executable(Program::OvnIcDb)?)
         .args(["cluster", "recover", "--db-dir"])
         .arg(folder)

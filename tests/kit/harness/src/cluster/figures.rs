@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::Kind;
 use super::far_sites::{FAR, Lack, catch_up, large_write};
 use super::harness::{Cluster, Options, run};
 use super::network::Wiring;
-use super::node::Kind;
 use super::session::Aim;
 use super::status::announced;
 use super::workload::{Plan, Workload};

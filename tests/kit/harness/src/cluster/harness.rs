@@ -1,10 +1,10 @@
 //! A cluster of several nodes: starts the nodes, causes faults, waits for states, and keeps the files of a failed test.
 
+use std::ffi::OsString;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -12,10 +12,11 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use super::network::{Network, Wiring};
-use super::node::{Kind, Manner, Node, Site, Variables};
+use super::site::{Manner, Site, Variables};
 use super::status::{Status, announced, troubles};
 use crate::client::Client;
 use crate::keys::Authority;
+use crate::node::{Kind, Node};
 use crate::programs::require;
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
@@ -36,6 +37,10 @@ pub struct Options {
     pub tls: bool,
     /// Additional environment variables for each ovn-ic-db node.
     pub variables: Variables,
+    /// The election timer in milliseconds, or `None` for the default of one second.
+    pub election_timer: Option<u32>,
+    /// The start of the command line that enters a namespace for all nodes, or nothing.
+    pub within: Vec<OsString>,
 }
 
 impl Options {
@@ -48,38 +53,37 @@ impl Options {
             wiring,
             tls: false,
             variables: Variables::default(),
+            election_timer: None,
+            within: Vec::new(),
         }
     }
 }
 
-/// A cluster of nodes, numbered from 0, with the spare nodes at the end. When it is dropped, the nodes are killed. The
-/// files are kept unless [`Cluster::discard`] was called.
+/// A cluster of nodes, numbered from 0, with the spare nodes at the end. When it is dropped, the nodes are killed and
+/// their files removed.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
     site: Site,
     network: Network,
-    dir: Option<TempDir>,
+    dir: TempDir,
 }
 
 /// Starts a cluster, runs a test with it, kills the nodes, and checks their files with `ovsdb-tool`. After an error or
 /// a panic the files and logs are kept, and the error contains their path.
 ///
-/// Only one cluster runs at a time in a process, as elections fail on a busy machine.
-///
 /// # Errors
 /// If the test fails, or the cluster does not start.
 pub fn run<T>(options: &Options, test: impl FnOnce(&mut Cluster) -> Result<T>) -> Result<T> {
-    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-    let _guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let mut cluster = Cluster::new(options)?;
+    cluster.dir.disable_cleanup(true);
     let outcome = cluster
         .found(&options.kinds)
         .and_then(|()| test(&mut cluster))
         .and_then(|value| cluster.check_files().map(|()| value));
     match outcome {
         Ok(value) => {
-            cluster.discard()?;
+            cluster.dir.disable_cleanup(false);
             Ok(value)
         }
         Err(error) => {
@@ -99,9 +103,8 @@ impl Cluster {
         let network = Network::make(options.wiring, all)?;
         let dir = tempfile::Builder::new().prefix("cluster-").tempdir()?;
         let nodes = (0..all).map(|number| {
-            let place = dir.path().join(number.to_string());
-            let variables = options.variables.clone();
-            Node::new(number, place, network.at_node(number), variables)
+            let within = [options.within.clone(), network.at_node(number)].concat();
+            Node::of_cluster(dir.path(), number).map(|node| node.within(&within))
         });
         let keys = dir.path().join("tls");
         if options.tls {
@@ -113,10 +116,47 @@ impl Cluster {
                 addresses: (0..count).map(|number| network.address(number)).collect(),
                 ports: network.ports(),
                 tls: options.tls.then_some(keys),
+                election_timer: options.election_timer,
+                variables: options.variables.clone(),
             },
             network,
-            dir: Some(dir),
+            dir,
         })
+    }
+
+    /// Starts a cluster, and waits until all nodes are members.
+    ///
+    /// # Errors
+    /// See [`Cluster::new`] and [`Cluster::found`].
+    pub fn started(options: &Options) -> Result<Self> {
+        let mut cluster = Self::new(options)?;
+        cluster.found(&options.kinds)?;
+        Ok(cluster)
+    }
+
+    /// Replaces each `@N` in a text with the address of node N. This works only with [`Wiring::Loopback`].
+    #[must_use]
+    pub fn addressed(&self, text: &str) -> String {
+        let first = self.network.address(0).to_string();
+        text.replace('@', first.trim_end_matches('0'))
+    }
+
+    /// Starts ovn-ic-db without waiting, and without `LOCAL_IP`, `NODE_IPS`, `LEADER_IP` or HTTP. The words of
+    /// `settings` that have the form `NAME=VALUE` are added to its environment, after [`Cluster::addressed`].
+    ///
+    /// # Errors
+    /// If the node is running.
+    pub fn launch_with(&mut self, number: usize, settings: &str) -> Result<()> {
+        let settings = self.addressed(settings);
+        let own = Vec::from_iter(
+            settings
+                .split_whitespace()
+                .filter_map(|word| word.split_once('=')),
+        );
+        let node = &mut self.nodes[number];
+        node.set_kind(Kind::OvnIcDb)?;
+        self.site.configure(node, &own);
+        node.launch()
     }
 
     /// Adds a spare node to the addresses that all later started nodes receive, and returns its number.
@@ -140,7 +180,7 @@ impl Cluster {
                 0 => Manner::Found,
                 _ => Manner::Join(0),
             };
-            self.nodes[number].start(*kind, &self.site, manner)?;
+            self.site.launch(&mut self.nodes[number], *kind, manner)?;
         }
         self.wait_until_whole().context("a new cluster")
     }
@@ -184,7 +224,7 @@ impl Cluster {
     pub fn start_as(&mut self, number: usize, kind: Kind) -> Result<()> {
         let other = (0..self.size()).find(|other| *other != number);
         let manner = Manner::Join(other.unwrap_or(number));
-        self.nodes[number].start(kind, &self.site, manner)
+        self.site.launch(&mut self.nodes[number], kind, manner)
     }
 
     /// Starts an ovn-ic-db node without files. It creates a new cluster or joins one.
@@ -192,7 +232,8 @@ impl Cluster {
     /// # Errors
     /// If the node does not start.
     pub fn start_in(&mut self, number: usize, manner: Manner) -> Result<()> {
-        self.nodes[number].start(Kind::OvnIcDb, &self.site, manner)
+        self.site
+            .launch(&mut self.nodes[number], Kind::OvnIcDb, manner)
     }
 
     /// Returns the HTTP address of an ovn-ic-db node.
@@ -286,14 +327,14 @@ impl Cluster {
             timer *= 2;
             let line = format!("Election timer: {timer}\n");
             let has_timer = |number: &usize| {
-                let status = self.nodes[*number].control(side, "cluster/status", &[database]);
+                let status = self.nodes[*number].appctl(side, "cluster/status", &[database]);
                 status.is_ok_and(|status| status.contains(&line))
             };
             wait_for(&line, || {
                 let leader = &self.nodes[self.wait_for_leader(side, |_| true)?];
                 // The command fails while the change is pending, and does nothing after it.
                 let arguments = [database, &timer.to_string()];
-                let _ = leader.control(side, "cluster/change-election-timer", &arguments);
+                let _ = leader.appctl(side, "cluster/change-election-timer", &arguments);
                 Ok(self.working().iter().all(has_timer).then_some(()))
             })?;
         }
@@ -471,33 +512,6 @@ impl Cluster {
                 }
             }
         }
-        let dir = self.dir.as_ref().map(TempDir::path);
-        format!("{text}all files are kept in {dir:?}")
-    }
-
-    /// Kills all nodes and removes their files.
-    ///
-    /// # Errors
-    /// If a file cannot be removed.
-    pub fn discard(mut self) -> Result<()> {
-        for node in &mut self.nodes {
-            node.kill9();
-        }
-        if let Some(dir) = self.dir.take() {
-            dir.close()?;
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        if let Some(dir) = self.dir.take() {
-            for node in &mut self.nodes {
-                // A drop cannot return an error.
-                node.kill9();
-            }
-            eprintln!("the cluster's files are kept in {}", dir.keep().display());
-        }
+        format!("{text}all files are in {}", self.dir.path().display())
     }
 }

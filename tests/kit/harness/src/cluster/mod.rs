@@ -14,10 +14,10 @@ pub mod figures;
 pub mod harness;
 pub mod history;
 pub mod network;
-pub mod node;
 mod programs;
 pub mod rows;
 pub mod session;
+mod site;
 pub mod status;
 pub mod storm;
 pub mod stranger;
@@ -27,6 +27,8 @@ pub mod writer;
 
 pub use harness::{Cluster, Options, run};
 pub use network::Wiring;
-pub use node::{Kind, Manner, Node, Site, Variables};
 pub use session::Aim;
+pub use site::{Manner, Site, Variables};
 pub use workload::{Plan, Workload, under_workload};
+
+pub use crate::node::{Kind, Node};

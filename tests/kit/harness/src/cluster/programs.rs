@@ -1,157 +1,132 @@
-//! The command lines of both kinds of node, with the files, sockets and ports that deployments use.
+//! The settings of both kinds of node, with the files, sockets and ports that deployments use.
 
-use std::ffi::OsString;
-use std::net::IpAddr;
-use std::path::PathBuf;
-use std::process::Command;
+use std::net::{IpAddr, SocketAddr};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
-use super::node::{Manner, Node, Site};
-use crate::daemon::Daemon;
-use crate::programs::require;
+use super::site::{Manner, Site};
+use crate::node::{Kind, Node};
+use crate::programs::tool;
 use crate::world::interconnect::{Side, debian_schema};
 
-impl Node {
-    fn daemon(&self, program: PathBuf, arguments: Vec<OsString>, output: &str) -> Result<Daemon> {
-        // Without this, a write to a file at its size limit would end the program instead of failing.
-        let mut line = ["--ignore-signal=XFSZ", "--"].map(OsString::from).to_vec();
-        line.push(program.into());
-        line.extend(arguments);
-        let output = self.dir.join("log").join(output);
-        Ok(Daemon::new("env".into(), line, output).within(self.at.clone()))
+/// The TLS files: the option of `ovsdb-server`, the variable of ovn-ic-db, and the file name.
+const KEYS: [(&str, &str, &str); 3] = [
+    ("private-key", "OVN_IC_DB_PRIVATE_KEY", "key"),
+    ("certificate", "OVN_IC_DB_CERTIFICATE", "cert"),
+    ("ca-cert", "OVN_IC_DB_CA_CERT", "cacert"),
+];
+
+impl Site {
+    /// Starts a node with its files. If there are none, they are created according to `manner`.
+    pub(super) fn launch(&self, node: &mut Node, kind: Kind, manner: Manner) -> Result<()> {
+        node.set_kind(kind)?;
+        if kind.is_ovsdb_server() {
+            for side in Side::BOTH {
+                if !node.file(side).exists() {
+                    self.create_file(node, side, manner)?;
+                }
+            }
+            let servers = Side::BOTH.map(|side| self.ovsdb_server_arguments(node, side));
+            return node.launch_ovsdb_servers(&servers);
+        }
+        let number = node.number();
+        let leader = match manner {
+            Manner::Found => number,
+            Manner::Join(leader) => leader,
+        };
+        let addresses = Vec::from_iter(self.addresses.iter().map(IpAddr::to_string));
+        self.configure(
+            node,
+            &[
+                ("LOCAL_IP", addresses[number].as_str()),
+                ("NODE_IPS", addresses.join(",").as_str()),
+                ("LEADER_IP", addresses[leader].as_str()),
+                ("OVN_IC_DB_HTTP", self.http(number).to_string().as_str()),
+            ],
+        );
+        node.launch()
     }
 
-    /// Returns the two `ovsdb-server` programs of a node. Creates the files that do not exist.
-    pub(super) fn reference(
-        &self,
-        server: PathBuf,
-        site: &Site,
-        manner: Manner,
-    ) -> Result<Vec<Daemon>> {
-        let mut daemons = Vec::new();
-        for (side, clients, log) in [
-            (Side::Northbound, site.ports.northbound, "nb"),
-            (Side::Southbound, site.ports.southbound, "sb"),
-        ] {
-            let file = self.file(side);
-            if !file.exists() {
-                self.make_file(side, site, manner)?;
+    /// Replaces the environment of an ovn-ic-db node with the variables that all nodes share, and `own`.
+    pub(super) fn configure(&self, node: &mut Node, own: &[(&str, &str)]) {
+        node.reset_environment();
+        node.set_variable("ENABLE_BIND_LOCAL_IP", "true");
+        if let Some(dir) = &self.tls {
+            node.set_variable("ENABLE_SSL", "true");
+            for (_, name, file) in KEYS {
+                node.set_variable(name, &dir.join(file).to_string_lossy());
             }
-            let at = |path: PathBuf| path.display().to_string();
-            let pid = self.dir.join(format!("run/{}.pid", side.file_stem()));
-            let log = format!("ovsdb-server-ic-{log}.log");
-            let listen = bracketed(site.addresses[self.number]);
-            let arguments = [
-                "--no-chdir".to_owned(),
-                "-vconsole:off".to_owned(),
-                format!("--log-file={}", at(self.dir.join("log").join(&log))),
-                format!("--remote=punix:{}", at(self.socket(side))),
-                format!("--remote=ptcp:{clients}:{listen}"),
-                format!("--pidfile={}", at(pid)),
-                format!("--unixctl={}", at(self.control_socket(side))),
-                at(file),
-            ];
-            let keys = site.tls.iter().flat_map(|dir| {
-                ["private-key=key", "certificate=cert", "ca-cert=cacert"].map(|option| {
-                    let (option, name) = option.split_once('=').unwrap_or((option, ""));
-                    format!("--{option}={}", dir.join(name).display())
-                })
-            });
-            let arguments = keys.chain(arguments).map(OsString::from).collect();
-            daemons.push(self.daemon(server.clone(), arguments, &format!("{log}.out"))?);
         }
-        Ok(daemons)
+        for (name, port) in [
+            ("OVN_IC_DB_NB_PORT", self.ports.northbound),
+            ("OVN_IC_DB_SB_PORT", self.ports.southbound),
+            ("OVN_IC_DB_NB_RAFT_PORT", self.ports.northbound_raft),
+            ("OVN_IC_DB_SB_RAFT_PORT", self.ports.southbound_raft),
+        ] {
+            node.set_variable(name, &port.to_string());
+        }
+        if let Some(timer) = self.election_timer {
+            node.set_variable("OVN_IC_DB_ELECTION_TIMER", &timer.to_string());
+        }
+        for (name, value) in own {
+            node.set_variable(name, value);
+        }
+        for (name, value) in self.variables.of(node, self) {
+            node.set_variable(&name, &value);
+        }
+    }
+
+    fn ovsdb_server_arguments(&self, node: &Node, side: Side) -> Vec<String> {
+        let port = match side {
+            Side::Northbound => self.ports.northbound,
+            Side::Southbound => self.ports.southbound,
+        };
+        let listen = match self.addresses[node.number()] {
+            IpAddr::V4(address) => address.to_string(),
+            IpAddr::V6(address) => format!("[{address}]"),
+        };
+        let pid = node.path(&format!("run/{}.pid", side.file_stem()));
+        let log = node.path(&format!("log/ovsdb-server-ic-{}.log", side.as_ref()));
+        let keys = self.tls.iter().flat_map(|dir| {
+            KEYS.map(|(option, _, file)| format!("--{option}={}", dir.join(file).display()))
+        });
+        let arguments = [
+            "--no-chdir".to_owned(),
+            "-vconsole:off".to_owned(),
+            format!("--log-file={}", log.display()),
+            format!("--remote=punix:{}", node.socket(side).display()),
+            format!("--remote=ptcp:{port}:{listen}"),
+            format!("--pidfile={}", pid.display()),
+            format!("--unixctl={}", node.control_socket(side).display()),
+            node.file(side).display().to_string(),
+        ];
+        keys.chain(arguments).collect()
     }
 
     /// Creates a file with the same tool as the scripts of Kube-OVN.
-    fn make_file(&self, side: Side, site: &Site, manner: Manner) -> Result<()> {
+    fn create_file(&self, node: &Node, side: Side, manner: Manner) -> Result<()> {
         let port = match side {
-            Side::Northbound => site.ports.northbound_raft,
-            Side::Southbound => site.ports.southbound_raft,
+            Side::Northbound => self.ports.northbound_raft,
+            Side::Southbound => self.ports.southbound_raft,
         };
-        let scheme = if site.tls.is_some() { "ssl" } else { "tcp" };
-        let address = |node: usize| format!("{scheme}:{}:{port}", bracketed(site.addresses[node]));
-        let mut command = Command::new(require("ovsdb-tool", "openvswitch-common")?);
-        match manner {
-            Manner::Found => command
-                .arg("create-cluster")
-                .arg(self.file(side))
-                .arg(debian_schema(side.schema())?)
-                .arg(address(self.number)),
-            Manner::Join(_) => command
-                .arg("join-cluster")
-                .args([self.file(side).as_os_str(), side.database().as_ref()])
-                .arg(address(self.number))
-                .args(
-                    (0..site.addresses.len())
-                        .filter(|node| *node != self.number)
-                        .map(address),
-                ),
-        };
-        let output = command.output()?;
-        ensure!(
-            output.status.success(),
-            "{command:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(())
-    }
-
-    /// Returns the ovn-ic-db program of a node.
-    pub(super) fn ours(&self, program: PathBuf, site: &Site, manner: Manner) -> Result<Daemon> {
-        let addresses: Vec<String> = site.addresses.iter().map(IpAddr::to_string).collect();
-        let part = |part: &str| self.dir.join(part).into_os_string();
-        let mut environment: Vec<(OsString, OsString)> = vec![
-            ("LOCAL_IP".into(), addresses[self.number].clone().into()),
-            ("NODE_IPS".into(), addresses.join(",").into()),
-            ("ENABLE_BIND_LOCAL_IP".into(), "true".into()),
-            ("OVN_DBDIR".into(), part("etc")),
-            ("OVN_RUNDIR".into(), part("run")),
-            ("OVN_LOGDIR".into(), part("log")),
-            (
-                "OVN_IC_DB_HTTP".into(),
-                site.http(self.number).to_string().into(),
-            ),
-            // The tests create all transit switches themselves.
-            ("TS_NAME".into(), "".into()),
-        ];
-        if let Some(dir) = &site.tls {
-            environment.push(("ENABLE_SSL".into(), "true".into()));
-            for (name, file) in [
-                ("OVN_IC_DB_PRIVATE_KEY", "key"),
-                ("OVN_IC_DB_CERTIFICATE", "cert"),
-                ("OVN_IC_DB_CA_CERT", "cacert"),
-            ] {
-                environment.push((name.into(), dir.join(file).into()));
-            }
+        let scheme = if self.tls.is_some() { "ssl" } else { "tcp" };
+        let address =
+            |node: usize| format!("{scheme}:{}", SocketAddr::new(self.addresses[node], port));
+        let (file, own) = (node.file(side).display().to_string(), node.number());
+        let mut arguments: Vec<String> = Vec::new();
+        if manner == Manner::Found {
+            let schema = debian_schema(side.schema())?.display().to_string();
+            arguments.extend(
+                self.election_timer
+                    .map(|ms| format!("--election-timer={ms}")),
+            );
+            arguments.extend(["create-cluster".to_owned(), file, schema, address(own)]);
+        } else {
+            let name = side.database().to_owned();
+            arguments.extend(["join-cluster".to_owned(), file, name, address(own)]);
+            let others = (0..self.addresses.len()).filter(|other| *other != own);
+            arguments.extend(others.map(address));
         }
-        let ports = site.ports;
-        for (name, port) in [
-            ("OVN_IC_DB_NB_PORT", ports.northbound),
-            ("OVN_IC_DB_SB_PORT", ports.southbound),
-            ("OVN_IC_DB_NB_RAFT_PORT", ports.northbound_raft),
-            ("OVN_IC_DB_SB_RAFT_PORT", ports.southbound_raft),
-        ] {
-            environment.push((name.into(), port.to_string().into()));
-        }
-        let leader = match manner {
-            Manner::Found => self.number,
-            Manner::Join(leader) => leader,
-        };
-        environment.push(("LEADER_IP".into(), addresses[leader].clone().into()));
-        for (name, value) in self.variables(site) {
-            environment.push((name.into(), value.into()));
-        }
-        Ok(self
-            .daemon(program, vec!["run".into()], "ovn-ic-db.out")?
-            .with_environment(environment))
-    }
-}
-
-fn bracketed(address: IpAddr) -> String {
-    match address {
-        IpAddr::V4(address) => address.to_string(),
-        IpAddr::V6(address) => format!("[{address}]"),
+        tool("ovsdb-tool", arguments).map(drop)
     }
 }

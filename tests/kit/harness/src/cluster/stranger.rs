@@ -44,7 +44,7 @@ impl Target {
         let address = address.split_once(':').context("an address")?.1;
         let id = cluster
             .node(number)
-            .control(side, "cluster/cid", &[side.database()])?;
+            .appctl(side, "cluster/cid", &[side.database()])?;
         Ok(Self {
             address: address.parse()?,
             cluster: id.trim().to_owned(),

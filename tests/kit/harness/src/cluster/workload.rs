@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
+use super::Kind;
 use super::check::{self, Violation};
 use super::contents::{converged, lines};
 use super::ctl_writer::{self, CtlWriter};
 use super::diary::Diary;
 use super::harness::{Cluster, Options, run};
 use super::history::{Contents, Operation, Outcome, Rows, longest_gap};
-use super::node::Kind;
 use super::session::{Aim, Search};
 use super::status::error_in;
 use super::watcher::Watcher;

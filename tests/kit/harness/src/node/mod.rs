@@ -1,79 +1,127 @@
 //! A node: `ovn-ic-db run` with its own directories.
 
 mod access;
+mod faults;
 mod files;
+mod kind;
 
 use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::process::CommandExt as _;
-use std::path::PathBuf;
-use std::process::{ExitStatus, Stdio};
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitStatus, Stdio};
 
-use crate::programs::require;
-use crate::wait::wait_for;
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::client::Client;
+use crate::namespace::{Isolation, Namespace};
 use crate::process::{self, Process};
 use crate::programs::{Program, executable};
-use crate::wait::DEADLINE;
+use crate::wait::wait_for;
+use crate::world::interconnect::Side;
 
 pub use files::{OLD_SCHEMAS, old_database};
+pub use kind::Kind;
 
-/// The program with its arguments and environment, which may be running.
+/// Lets the methods of [`Node`] take a side in place of `"nb"` or `"sb"`.
+impl AsRef<str> for Side {
+    fn as_ref(&self) -> &str {
+        match self {
+            Side::Northbound => "nb",
+            Side::Southbound => "sb",
+        }
+    }
+}
+
+/// The program with its arguments and environment, which may be running. Its files are kept across restarts.
+#[derive(Debug)]
 pub struct Node {
-    process: Option<Process>,
+    /// One ovn-ic-db, or one `ovsdb-server` for each database. Empty if the node is not running.
+    processes: Vec<Process>,
+    frozen: bool,
+    number: usize,
+    kind: Kind,
+    program: PathBuf,
     directory: TempDir,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    /// The command line up to the program's path.
-    words: Vec<String>,
+    /// The shell that starts the program, with its arguments, or nothing.
+    shell: Vec<String>,
     /// The user ID to run as. `None` for the user of the tests.
     user: Option<u32>,
     /// The start of a command line that enters the namespace of the node, or nothing.
     within: Vec<OsString>,
+    /// The namespace of [`Node::in_script`].
+    mounts: Option<Namespace>,
 }
 
 impl Node {
-    /// Returns a program with free ports and without a transit switch. Its directories do not exist yet.
+    /// Returns a node with free loopback ports and without a transit switch. Its directories do not exist yet.
     pub fn new() -> Result<Node> {
         let directory = tempfile::Builder::new().prefix("ovn-ic-db-").tempdir()?;
-        let program = Node {
+        let node = Node::in_directory(directory, 0)?.set("OVN_IC_DB_LISTEN", "127.0.0.1");
+        Ok(node.arguments(&["run", "--nb-port=0", "--sb-port=0"]))
+    }
+
+    /// Returns a node of the cluster that owns the directory `parent`.
+    pub(crate) fn of_cluster(parent: &Path, number: usize) -> Result<Node> {
+        let name = number.to_string();
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(&name).rand_bytes(0).disable_cleanup(true);
+        let node = Node::in_directory(builder.tempdir_in(parent)?, number)?;
+        for part in ["db", "run", "log"] {
+            fs::create_dir(node.path(part))?;
+        }
+        Ok(node)
+    }
+
+    fn in_directory(directory: TempDir, number: usize) -> Result<Node> {
+        let mut node = Node {
+            processes: Vec::new(),
+            frozen: false,
+            number,
+            kind: Kind::OvnIcDb,
+            program: executable(Program::OvnIcDb)?,
             directory,
-            arguments: ["run", "--nb-port=0", "--sb-port=0"]
-                .map(str::to_owned)
-                .to_vec(),
+            arguments: vec!["run".to_owned()],
             environment: Vec::new(),
-            words: vec![executable(Program::OvnIcDb)?.display().to_string()],
+            shell: Vec::new(),
             user: None,
-            process: None,
             within: Vec::new(),
+            mounts: None,
         };
-        let set = [
+        node.reset_environment();
+        Ok(node)
+    }
+
+    /// Leaves only the variables that name the directories and turn off the default transit switch.
+    pub(crate) fn reset_environment(&mut self) {
+        self.environment.clear();
+        for (name, part) in [
             ("OVN_DBDIR", "db"),
             ("OVN_RUNDIR", "run"),
             ("OVN_LOGDIR", "log"),
-        ];
-        let program = set.into_iter().fold(program, |program, (name, directory)| {
-            let path = program
-                .directory
-                .path()
-                .join(directory)
-                .display()
-                .to_string();
-            program.set(name, &path)
-        });
-        Ok(program.set("TS_NAME", ""))
+        ] {
+            let path = self.path(part);
+            self.set_variable(name, &path.to_string_lossy());
+        }
+        self.set_variable("TS_NAME", "");
     }
 
     /// Sets an environment variable.
     pub fn set(mut self, name: &str, value: &str) -> Node {
-        self = self.unset(name);
-        self.environment.push((name.to_owned(), value.to_owned()));
+        self.set_variable(name, value);
         self
+    }
+
+    /// Sets an environment variable for the next start.
+    pub fn set_variable(&mut self, name: &str, value: &str) {
+        self.environment.retain(|(known, _)| known != name);
+        self.environment.push((name.to_owned(), value.to_owned()));
     }
 
     /// Removes an environment variable.
@@ -96,25 +144,21 @@ impl Node {
         let binary = self.path("ovn-ic-db");
         let built = &executable(Program::OvnIcDb)?;
         fs::hard_link(built, &binary).or_else(|_| fs::copy(built, &binary).map(drop))?;
-        self.words = vec![binary.display().to_string()];
+        self.program = binary;
         self.user = Some(user);
         Ok(self)
     }
 
-    /// Makes a shell script start the program, as `"$0" "$@"`. The script has its own mount namespace. The tests must
-    /// run as root.
+    /// Makes a shell script start the program, in its own mount namespace. End it with `exec "$0" "$@"`.
     pub fn in_script(mut self, script: &str) -> Result<Node> {
-        must_be_root()?;
-        let unshare = require("unshare", "util-linux")?;
-        let mut words = vec![unshare.display().to_string()];
-        let others = ["--mount", "--kill-child", "--fork", "sh", "-c", script];
-        words.extend(others.map(str::to_owned));
-        words.append(&mut self.words);
-        self.words = words;
+        self.shell = ["sh", "-c", script].map(str::to_owned).to_vec();
+        let mounts = Namespace::create(&[Isolation::Mounts], "")?;
+        self.within = mounts.enter();
+        self.mounts = Some(mounts);
         Ok(self)
     }
 
-    /// Puts `line` before the program's command line, such as `ip netns exec NAME`.
+    /// Puts `line` before the program's command line, such as [`Namespace::enter`].
     pub fn within(mut self, line: &[OsString]) -> Node {
         self.within = line.to_vec();
         self
@@ -125,20 +169,61 @@ impl Node {
         self.directory.path().join(name)
     }
 
-    /// Returns the path of a database's file, and creates its directory. `db` is `nb` or `sb`, here and below.
-    pub fn database(&self, db: &str) -> Result<PathBuf> {
+    /// Returns the directory of the node.
+    pub fn folder(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Returns the number of the node in its cluster, from 0.
+    pub fn number(&self) -> usize {
+        self.number
+    }
+
+    /// Returns the path of a database's file. `db` is `"nb"`, `"sb"` or a [`Side`], here and below.
+    pub fn file(&self, db: impl AsRef<str>) -> PathBuf {
+        self.path(&format!("db/ovn_ic_{}_db.db", db.as_ref()))
+    }
+
+    /// Returns the path of a database's file, and creates its directory.
+    pub fn database(&self, db: impl AsRef<str>) -> Result<PathBuf> {
         fs::create_dir_all(self.path("db"))?;
-        Ok(self.path(&format!("db/ovn_ic_{db}_db.db")))
+        Ok(self.file(db))
     }
 
     /// Returns the path of a database's client socket.
-    pub fn socket(&self, db: &str) -> PathBuf {
-        self.path(&format!("run/ovn_ic_{db}_db.sock"))
+    pub fn socket(&self, db: impl AsRef<str>) -> PathBuf {
+        self.path(&format!("run/ovn_ic_{}_db.sock", db.as_ref()))
     }
 
     /// Returns the path of a database's control socket.
-    pub fn control_socket(&self, db: &str) -> PathBuf {
-        self.path(&format!("run/ovn_ic_{db}_db.ctl"))
+    pub fn control_socket(&self, db: impl AsRef<str>) -> PathBuf {
+        self.path(&format!("run/ovn_ic_{}_db.ctl", db.as_ref()))
+    }
+
+    /// Returns `ovn-ic-db` without arguments, in the node's namespace, environment and directory, as in its container.
+    pub fn exec(&self) -> Command {
+        self.command_after(&[])
+    }
+
+    fn command_after(&self, shell: &[String]) -> Command {
+        let mut line = Vec::from_iter(shell.iter().map(OsString::from));
+        line.push(self.program.clone().into());
+        let mut command = process::command(&self.within, &line[0]);
+        if let Some(user) = self.user {
+            command.uid(user).gid(user);
+        }
+        command
+            .args(&line[1..])
+            .env_clear()
+            .envs(self.environment.iter().cloned())
+            .current_dir(self.folder());
+        command
+    }
+
+    /// Runs a command of a control socket, and returns its output.
+    pub fn appctl(&self, side: Side, command: &str, arguments: &[&str]) -> Result<String> {
+        let answer = Client::unix(&self.control_socket(side))?.call(command, json!(arguments))?;
+        Ok(answer.as_str().context("no text")?.to_owned())
     }
 
     /// Starts the process without waiting.
@@ -149,22 +234,10 @@ impl Node {
 
     /// Starts the process without waiting, with other destinations for its standard output and standard error.
     pub fn launch_to(&mut self, output: impl Into<Stdio>, console: impl Into<Stdio>) -> Result<()> {
-        ensure!(self.process.is_none(), "it runs already");
-        let (first, others) = self.words.split_first().context("its name")?;
-        let mut command = process::command(&self.within, first);
-        if let Some(user) = self.user {
-            command.uid(user).gid(user);
-        }
-        command
-            .args(others)
-            .args(&self.arguments)
-            .env_clear()
-            .envs(self.environment.iter().cloned())
-            .current_dir(self.directory.path())
-            .stdin(Stdio::null())
-            .stdout(output)
-            .stderr(console);
-        self.process = Some(Process::spawn(command)?);
+        ensure!(!self.runs(), "node {} is already running", self.number);
+        let mut command = self.command_after(&self.shell);
+        command.args(&self.arguments).stdout(output).stderr(console);
+        self.processes.push(Process::spawn(command)?);
         Ok(())
     }
 
@@ -181,7 +254,6 @@ impl Node {
                 let Ok(mut client) = program.client(db) else {
                     return Ok(None);
                 };
-                client.deadline = DEADLINE;
                 if client.call("list_dbs", json!([])).is_err() {
                     return Ok(None);
                 }
@@ -205,19 +277,27 @@ impl Node {
         waited.with_context(|| self.said())
     }
 
+    /// Returns the exit status of a process that has exited, or `None` if all still run.
     fn try_wait(&mut self) -> Result<Option<ExitStatus>> {
-        Ok(match &mut self.process {
-            Some(process) => process.exit_status()?,
-            None => None,
-        })
+        let mut statuses = self.processes.iter_mut().map(Process::exit_status);
+        statuses.find_map(Result::transpose).transpose()
     }
 
-    /// Waits for the end of the process.
+    /// Fails if a program that was started has exited.
+    pub fn check_alive(&mut self) -> Result<()> {
+        match self.try_wait()? {
+            Some(status) => bail!("node {} ended: {status}\n{}", self.number, self.said()),
+            None => Ok(()),
+        }
+    }
+
+    /// Waits until all processes have exited. Returns the exit status of the last one.
     pub fn end(&mut self) -> Result<ExitStatus> {
-        let status = wait_for("the program's end", || self.try_wait());
-        let status = status.with_context(|| self.said())?;
-        self.process = None;
-        Ok(status)
+        let mut status = None;
+        for mut process in std::mem::take(&mut self.processes) {
+            status = Some(process.wait_for_exit().with_context(|| self.said())?);
+        }
+        status.context("the node is not running")
     }
 
     /// Starts a process that ends by itself. Returns its exit status and output.
@@ -229,15 +309,20 @@ impl Node {
 
     /// Sends a signal.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        self.process
-            .as_ref()
-            .context("the node is not running")?
-            .signal(signal)
+        ensure!(self.runs(), "node {} is not running", self.number);
+        self.processes.iter().try_for_each(|it| it.signal(signal))
     }
 
-    /// Stops the process by SIGTERM. Fails unless it ends successfully.
+    /// Stops the node as operators do: ovn-ic-db by SIGTERM, and `ovsdb-server` by the control command `exit`, which
+    /// transfers leadership. Fails unless it exits successfully.
     pub fn stop(&mut self) -> Result<()> {
-        self.signal(Signal::TERM)?;
+        if self.kind.is_ovsdb_server() {
+            for side in Side::BOTH {
+                Client::unix(&self.control_socket(side))?.call("exit", json!([]))?;
+            }
+        } else {
+            self.signal(Signal::TERM)?;
+        }
         let status = self.end()?;
         ensure!(status.success(), "{status}: {}", self.said());
         Ok(())
@@ -245,7 +330,17 @@ impl Node {
 
     /// Returns the process's ID, or `None` if it is not running.
     pub fn pid(&self) -> Option<u32> {
-        self.process.as_ref().map(Process::pid)
+        self.processes.first().map(Process::pid)
+    }
+
+    /// Returns the process IDs: that of ovn-ic-db, or those of the northbound and the southbound `ovsdb-server`.
+    pub fn pids(&self) -> Vec<u32> {
+        self.processes.iter().map(Process::pid).collect()
+    }
+
+    /// Returns whether the node was started and not stopped.
+    pub fn runs(&self) -> bool {
+        !self.processes.is_empty()
     }
 
     /// Returns the output of the process.
@@ -261,6 +356,7 @@ impl Node {
     }
 }
 
+/// Fails unless the test runs as root.
 pub fn must_be_root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),

@@ -7,9 +7,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::{Client, Received};
+use test_harness::cluster::Variables;
 use test_harness::cluster::far_sites::FAR;
 use test_harness::cluster::harness::TIMEOUT;
-use test_harness::cluster::node::Variables;
 use test_harness::cluster::{Kind, Options, Wiring, run};
 use test_harness::wait::wait_for;
 
@@ -74,7 +74,7 @@ fn removed_member_keeps_no_session() -> Result<()> {
         let mut client = at_leader(unix(cluster, follower)?)?;
         acquire(&mut client, "held")?;
         let kick = [DATABASE, id.as_str().unwrap_or_default()];
-        cluster.node(leader).control(SIDE, "cluster/kick", &kick)?;
+        cluster.node(leader).appctl(SIDE, "cluster/kick", &kick)?;
         wait_until_closed(&mut client)?;
         acquire(&mut unix(cluster, leader)?, "held")?;
         cluster.node_mut(follower).kill9();

@@ -9,7 +9,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::cluster::node::Variables;
+use test_harness::cluster::Variables;
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
 use test_harness::programs::require;

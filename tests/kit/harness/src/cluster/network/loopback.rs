@@ -26,7 +26,7 @@ impl Loopback {
         for _ in 0..100 {
             let port = random.u16(PORTS);
             let candidate = Self {
-                first: Ipv4Addr::new(127, random.u8(1..255), random.u8(..), 1),
+                first: Ipv4Addr::new(127, random.u8(1..255), random.u8(..), 0),
                 ports: Ports {
                     northbound: port,
                     southbound: port + 1,
