@@ -1,1 +1,4 @@
 //! The tests of `make soak`. They take long, or need an earlier release or Kubernetes, so each is marked `#[ignore]`.
+
+mod before_guard;
+mod upgrade;

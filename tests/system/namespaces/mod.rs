@@ -1,1 +1,3 @@
 //! Tests that also need namespaces. User namespaces are enough.
+
+pub mod cluster;

@@ -1,3 +1,4 @@
 //! Tests that also need root: real packets, network devices, and other users.
 
+mod cluster;
 pub mod packets;

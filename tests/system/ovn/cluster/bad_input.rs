@@ -2,36 +2,35 @@
 //! forged server IDs, or messages of another cluster. The member closes each connection and logs the reason. The leader
 //! stays the same, clients are served, no data is lost, and memory stays bounded.
 
-use std::time::{Duration, Instant};
+use std::sync::LazyLock;
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::cluster::stranger::{Stranger, Target, memory};
-use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, under_workload};
+use test_harness::cluster::{Cluster, Options, Plan, Workload, under_workload};
+use test_harness::ports::free_port;
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 use uuid::Uuid;
 
 const SIDE: Side = Side::Southbound;
 const MIB: u64 = 1 << 20;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs `input` against a cluster that serves clients, and checks that the leader and the terms stay the same.
+/// The address that non-members claim to have. No server listens there.
+static UNUSED: LazyLock<String> =
+    LazyLock::new(|| format!("tcp:127.0.0.1:{}", free_port().expect("a port")));
+
+/// Runs `input` against a cluster that serves clients, and checks that their sessions, the leader and the terms stay.
 fn with_workload(input: impl FnOnce(&Cluster, &Workload, &[Target]) -> Result<()>) -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
-    under_workload(&options, &Plan::default(), |cluster, workload| {
+    let options = Options::steady();
+    under_workload(&options, &Plan::patient(), |cluster, workload| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let targets = (0..3).map(|number| Target::of(cluster, number, SIDE));
         let targets: Vec<Target> = targets.collect::<Result<_>>()?;
-        let from = workload.now();
         input(cluster, workload, &targets)?;
         workload.wait_until_all_write(cluster, &[])?;
-        let pause = workload.gap(from, workload.now(), |_| true);
-        println!("longest time without a write: {pause:?}");
-        ensure!(
-            pause < Duration::from_secs(1),
-            "no write succeeded for {pause:?}"
-        );
+        workload.check_uninterrupted()?;
         for (number, target) in targets.iter().enumerate() {
             let now = Target::of(cluster, number, SIDE)?;
             ensure!(
@@ -48,10 +47,7 @@ fn with_workload(input: impl FnOnce(&Cluster, &Workload, &[Target]) -> Result<()
 }
 
 fn log(cluster: &Cluster, number: usize) -> Result<String> {
-    let file = cluster
-        .node(number)
-        .folder()
-        .join("log/ovsdb-server-ic-sb.log");
+    let file = cluster.node(number).path("log/ovsdb-server-ic-sb.log");
     std::fs::read_to_string(&file).with_context(|| file.display().to_string())
 }
 
@@ -77,9 +73,9 @@ fn send_until_closed(target: &Target, bytes: &[u8]) -> Result<()> {
 
 #[test]
 fn invalid_message_closes_connection_and_is_logged() -> Result<()> {
-    with_workload(|cluster, _, targets| {
+    with_workload(|cluster, workload, targets| {
         for (number, target) in targets.iter().enumerate() {
-            let hello = target.hello(&new_id(), "tcp:127.0.0.1:1");
+            let hello = target.hello(&new_id(), &UNUSED);
             let oversized = format!("{{\"id\":null,\"method\":\"{}", "x".repeat(70_000));
             let other = Target {
                 cluster: new_id(),
@@ -96,17 +92,14 @@ fn invalid_message_closes_connection_and_is_logged() -> Result<()> {
                     "message exceeds the limit of 65536 bytes",
                 ),
                 (unknown, "invalid message: steal_leader"),
-                (other.hello(&new_id(), "tcp:127.0.0.1:1"), "wrong cluster"),
+                (other.hello(&new_id(), &UNUSED), "wrong cluster"),
+                (target.hello(&target.server, &UNUSED), "duplicate server ID"),
                 (
-                    target.hello(&target.server, "tcp:127.0.0.1:1"),
-                    "duplicate server ID",
-                ),
-                (
-                    [hello.clone(), target.hello(&new_id(), "tcp:127.0.0.1:1")].concat(),
+                    [hello.clone(), target.hello(&new_id(), &UNUSED)].concat(),
                     "unexpected server ID",
                 ),
                 (
-                    target.hello(&targets[(number + 1) % 3].server, "tcp:127.0.0.1:1"),
+                    target.hello(&targets[(number + 1) % 3].server, &UNUSED),
                     "belongs to the member at",
                 ),
                 (
@@ -129,6 +122,8 @@ fn invalid_message_closes_connection_and_is_logged() -> Result<()> {
             for at in (0..hello.len()).step_by(7) {
                 let mut connection = target.call()?;
                 connection.send(&hello[..at])?;
+                // Clients are served while the member waits for the rest.
+                workload.wait_for_progress(1)?;
                 connection.finish_sending()?;
                 connection.wait_for_end()?;
             }
@@ -149,7 +144,7 @@ fn endless_messages_close_connections() -> Result<()> {
             let target = target.clone();
             std::thread::spawn(move || -> Result<u64> {
                 let mut connection = target.call()?;
-                connection.send(&target.hello(&new_id(), "tcp:127.0.0.1:1"))?;
+                connection.send(&target.hello(&new_id(), &UNUSED))?;
                 connection.send(b"[1,")?;
                 let chunk = unit.repeat(32 << 10);
                 let mut sent = 0;
@@ -183,9 +178,9 @@ fn endless_messages_close_connections() -> Result<()> {
 fn demands(target: &Target, from: &str, number: u64) -> Vec<u8> {
     let term = target.term + 1 + number;
     let rows = "x".repeat(64 << 10);
-    let servers = json!({from: "tcp:127.0.0.1:1"});
+    let servers = json!({from: *UNUSED});
     [
-        target.hello(from, "tcp:127.0.0.1:1"),
+        target.hello(from, &UNUSED),
         target.message(
             "append_request",
             from,
@@ -223,11 +218,7 @@ fn demands(target: &Target, from: &str, number: u64) -> Vec<u8> {
             &json!({"kind": "transactions", "data": [new_id(), target.term, 1,
                 [[1, new_id(), 0, ["OVN_IC_Southbound"]]]]}),
         ),
-        target.message(
-            "add_server_request",
-            from,
-            &json!({"address": "tcp:127.0.0.1:1"}),
-        ),
+        target.message("add_server_request", from, &json!({"address": *UNUSED})),
     ]
     .concat()
 }
@@ -257,6 +248,9 @@ fn thousands_of_forged_ids_do_not_disturb_cluster() -> Result<()> {
             // The member may close the connection at once.
             let _ = connection.send(&demands(target, &new_id(), number));
             connections.push(connection);
+            if number % 500 == 250 {
+                workload.wait_until_all_write(cluster, &[])?;
+            }
             if connections.len() > 300 {
                 connections.remove(0);
             }

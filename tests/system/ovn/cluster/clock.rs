@@ -3,25 +3,21 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use test_harness::cluster::{Kind, Node, Options, Plan, Site, Variables, Wiring, under_workload};
+use test_harness::cluster::{Node, Options, Plan, Site, Variables, under_workload};
 use test_harness::packets::libfaketime;
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum time without a successful write of any client. A busy disk may take a part of it. A timer on the wall clock
-/// would take an hour, or cause an election, which the terms show.
-const MAX_PAUSE: Duration = Duration::from_secs(5);
 const HOUR: i64 = 3600;
 const DAY: i64 = 24 * HOUR;
 
 /// Returns the path of the file that contains the offset of a node's clock.
 fn offset_file(node: &Node) -> PathBuf {
-    node.folder().join("clock")
+    node.path("clock")
 }
 
 /// Returns the variables that load the library. It changes the wall clock alone. Timers use the monotonic clock, which
@@ -61,9 +57,9 @@ fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
     libfaketime()?;
     let options = Options {
         variables: Variables::new(clock_variables),
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
-    under_workload(&options, &Plan::default(), |cluster, workload| {
+    under_workload(&options, &Plan::patient(), |cluster, workload| {
         for node in 0..cluster.size() {
             let pid = cluster.node(node).pids()[0];
             let maps = fs::read_to_string(format!("/proc/{pid}/maps"))?;
@@ -75,12 +71,11 @@ fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
         let status = |node: usize| cluster.status(node, SIDE);
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let term = status(leader)?.term;
-        let since = workload.now();
         for (seconds, first) in [(DAY, leader), (-DAY, leader + 1), (HOUR, leader + 2)] {
             for node in (0..3).map(|node| (first + node) % 3) {
                 let node = cluster.node(node);
                 // A rename is atomic. The library may read the file at any moment.
-                let new = node.folder().join("new-offset_file");
+                let new = node.path("new-offset_file");
                 fs::write(&new, format!("{seconds:+}\n"))?;
                 fs::rename(new, offset_file(node))?;
                 workload.wait_for_progress(50)?;
@@ -92,9 +87,8 @@ fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
             })?;
             workload.wait_until_all_write(cluster, &[])?;
         }
-        let pause = workload.gap(since, workload.now(), |client| client.starts_with("raw"));
-        println!("longest time without a write: {pause:?}");
-        ensure!(pause < MAX_PAUSE, "no write succeeded for {pause:?}");
+        // A timer on the wall clock would have taken an hour, closed a session, or caused an election.
+        workload.check_uninterrupted()?;
         for node in 0..cluster.size() {
             let now = status(node)?;
             ensure!(now.term == term, "unexpected election: {now:?}");

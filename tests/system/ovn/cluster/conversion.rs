@@ -2,19 +2,19 @@
 
 use std::fs;
 use std::process::{Command, Output};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::status::error_in;
-use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, run};
+use test_harness::cluster::{
+    Cluster, DEFAULT_TIMER, Kind, Options, Plan, STEADY_TIMER, Wiring, Workload, run,
+};
 use test_harness::programs::require;
-use test_harness::wait::wait_for;
+use test_harness::wait::{DEADLINE, wait_for};
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn schema(cluster: &Cluster, node: usize) -> Result<Value> {
     let mut client = cluster.client(node, SIDE)?;
@@ -30,11 +30,12 @@ fn with_new_column(mut schema: Value, number: usize) -> Value {
 }
 
 fn convert(cluster: &Cluster, node: usize, schema: &Value) -> Result<Output> {
-    let file = cluster.node(node).folder().join("new.ovsschema");
+    let file = cluster.node(node).path("new.ovsschema");
     fs::write(&file, schema.to_string())?;
     let socket = format!("unix:{}", cluster.node(node).socket(SIDE).display());
     let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-        .args(["--timeout=30", "convert", &socket])
+        .arg(format!("--timeout={}", DEADLINE.as_secs()))
+        .args(["convert", &socket])
         .arg(&file)
         .output()?;
     Ok(output)
@@ -77,7 +78,7 @@ fn convert_at(cluster: &Cluster, node: usize, number: usize) -> Result<()> {
 
 #[test]
 fn conversion_at_follower_keeps_writers_served() -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     let plan = Plan {
         // The rows that a watcher has seen under the old schema cannot be compared with rows under the new one.
         watchers: Vec::new(),
@@ -100,10 +101,7 @@ fn conversion_at_follower_keeps_writers_served() -> Result<()> {
         ensure!(output.status.success(), "{output:?}");
         ensure!(schema(cluster, follower)?["version"] == wanted["version"]);
         wait_for_schema(cluster, &wanted)?;
-        wait_for("monitor_canceled", || {
-            let message = watcher.receive()?;
-            Ok((message["method"] == "monitor_canceled").then_some(()))
-        })?;
+        while watcher.receive()?["method"] != "monitor_canceled" {}
         workload.wait_until_all_write(cluster, &[])?;
         println!("{}", workload.finish(cluster)?);
         let now = cluster.status(leader, SIDE)?.term;
@@ -124,7 +122,9 @@ fn conversion_works_in_mixed_cluster() -> Result<()> {
     };
     run(&options, |cluster| {
         for (number, leading) in [(1, 0), (2, 1)] {
-            make_lead(cluster, leading)?;
+            cluster.set_election_timer(SIDE, DEFAULT_TIMER)?;
+            cluster.make_leader(leading)?;
+            cluster.set_election_timer(SIDE, STEADY_TIMER)?;
             let other = 1 - leading;
             convert_at(cluster, other, number).with_context(|| format!("{leading} leads"))?;
             convert_at(cluster, leading, number + 10)?;
@@ -133,63 +133,38 @@ fn conversion_works_in_mixed_cluster() -> Result<()> {
     })
 }
 
-/// Restarts other leaders until this node is the leader.
-fn make_lead(cluster: &mut Cluster, node: usize) -> Result<()> {
-    for _ in 0..20 {
-        let leader = cluster.wait_for_leader(SIDE, |_| true)?;
-        if leader == node {
-            return Ok(());
-        }
-        let third = (0..3).find(|other| *other != node && *other != leader);
-        let third = third.context("a third node")?;
-        cluster.node_mut(third).stop()?;
-        let leader = cluster.wait_for_leader(SIDE, |_| true)?;
-        if leader != node {
-            cluster.node_mut(leader).stop()?;
-            cluster.start(leader)?;
-        }
-        cluster.start(third)?;
-        cluster.wait_until_whole()?;
-    }
-    anyhow::bail!("node {node} does not become the leader")
-}
-
 /// Every member replies with the same error.
 #[test]
 fn impossible_conversion_fails_at_every_member() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            insert(cluster, 0, &json!({"name": "longer than that"}))?;
-            let before = schema(cluster, 0)?;
-            let mut short = with_new_column(before.clone(), 1);
-            short["tables"]["Availability_Zone"]["columns"]["name"] =
-                json!({"type": {"key": {"type": "string", "maxLength": 3}}});
-            let mut ephemeral = with_new_column(before.clone(), 1);
-            ephemeral["tables"]["Availability_Zone"]["columns"]["note_1"]["ephemeral"] =
-                json!(true);
-            cluster.wait_until_even()?;
-            for (schema, expected) in [
-                (&short, "constraint violation"),
-                (&ephemeral, "note_1 is ephemeral"),
-            ] {
-                for node in 0..3 {
-                    let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
-                    let id = client.request("convert", json!([SIDE.database(), schema]))?;
-                    let reply = client.reply(&id)?;
-                    ensure!(
-                        reply["error"].to_string().contains(expected),
-                        "node {node}: {reply}"
-                    );
-                }
-            }
+    run(&Options::steady(), |cluster| {
+        insert(cluster, 0, &json!({"name": "longer than that"}))?;
+        let before = schema(cluster, 0)?;
+        let mut short = with_new_column(before.clone(), 1);
+        short["tables"]["Availability_Zone"]["columns"]["name"] =
+            json!({"type": {"key": {"type": "string", "maxLength": 3}}});
+        let mut ephemeral = with_new_column(before.clone(), 1);
+        ephemeral["tables"]["Availability_Zone"]["columns"]["note_1"]["ephemeral"] = json!(true);
+        cluster.wait_until_even()?;
+        for (schema, expected) in [
+            (&short, "constraint violation"),
+            (&ephemeral, "note_1 is ephemeral"),
+        ] {
             for node in 0..3 {
+                let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
+                let id = client.request("convert", json!([SIDE.database(), schema]))?;
+                let reply = client.reply(&id)?;
                 ensure!(
-                    schema(cluster, node)? == before,
-                    "node {node}'s schema has changed"
+                    reply["error"].to_string().contains(expected),
+                    "node {node}: {reply}"
                 );
             }
-            Ok(())
-        },
-    )
+        }
+        for node in 0..3 {
+            ensure!(
+                schema(cluster, node)? == before,
+                "node {node}'s schema has changed"
+            );
+        }
+        Ok(())
+    })
 }

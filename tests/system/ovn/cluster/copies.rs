@@ -3,38 +3,41 @@
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::cluster::contents::converged;
 use test_harness::cluster::history::Rows;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Options, run};
+use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable};
 use test_harness::relay::{Afterwards, Moment, Relay};
+use test_harness::wait::DEADLINE;
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Northbound;
 /// Text near the end of every transaction of `restore`.
 const MARK: &str = "ovn-ic-db restore";
 const LOST: &str = "outcome unknown: run --dry-run to see whether it was applied";
+/// The timeout of a command that loses its server for good. The test waits until it expires.
+const GIVE_UP: &str = "--timeout=10";
 
 fn command(words: &[&str], folder: &Path) -> Result<Command> {
     let mut command = Command::new(executable(Program::OvnIcDb)?);
     command.args(words).arg(folder);
+    if !words.contains(&GIVE_UP) {
+        command.arg(format!("--timeout={}", DEADLINE.as_secs()));
+    }
     Ok(command)
 }
 
 /// Runs a command that must succeed. Returns its output.
 fn run_ok(words: &[&str], folder: &Path) -> Result<String> {
     let output = command(words, folder)?.output()?;
-    checked_output(words, &output)
-}
-
-fn checked_output(words: &[&str], output: &Output) -> Result<String> {
     ensure!(output.status.success(), "{words:?}: {output:?}");
-    Ok(String::from_utf8(output.stdout.clone())?)
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Runs a command that must fail with exit status 1. Returns its error output.
@@ -80,7 +83,7 @@ fn add_wrong_switch(cluster: &Cluster, before: &Rows) -> Result<()> {
 }
 
 fn with_cluster(test: impl FnOnce(&mut Cluster, &Path, &Rows) -> Result<()>) -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     run(&options, |cluster| {
         add(cluster, &["one", "two"])?;
         let before = rows(cluster)?;
@@ -99,10 +102,11 @@ fn backup_and_restore_find_the_leader() -> Result<()> {
         let sb = cluster.remotes(Side::Southbound);
         let remote = |node| Ok(format!("tcp:{}", address(cluster, node, SIDE)?));
         let all: Vec<String> = (0..3).map(remote).collect::<Result<_>>()?;
+        let unused = format!("tcp:127.0.0.1:{}", free_port()?);
         for first in 0..3 {
             // The order of the list does not matter, nor does an address without a server.
             let rotated = (0..3).map(|step| all[(first + step) % 3].as_str());
-            let list: Vec<&str> = ["tcp:127.0.0.1:1"].into_iter().chain(rotated).collect();
+            let list: Vec<&str> = [unused.as_str()].into_iter().chain(rotated).collect();
             let nb = list.join(",");
             let servers = ["--only=nb", "--nb", &nb, "--sb", &sb];
             let folder = backup.with_file_name(format!("list-{first}"));
@@ -155,22 +159,14 @@ fn restore_is_atomic_when_connection_is_lost() -> Result<()> {
             let server = address(cluster, leader(cluster)?, SIDE)?;
             let relay = Relay::start(server, MARK, moment, afterwards)?;
             let nb = relay.remote();
-            let line = [
-                "restore",
-                "--only=nb",
-                "--timeout=2",
-                "--nb",
-                &nb,
-                "--sb",
-                &sb,
-            ];
+            let line = ["restore", "--only=nb", "--nb", &nb, "--sb", &sb];
             match afterwards {
                 Afterwards::Relayed => {
                     let text = run_ok(&line, backup)?;
                     ensure!(text.contains("1 deleted"), "{moment:?}: {text}");
                 }
                 Afterwards::Closed | Afterwards::CutAgain => {
-                    let text = run_failing(&line, backup)?;
+                    let text = run_failing(&[&line[..], &[GIVE_UP]].concat(), backup)?;
                     ensure!(text.contains(LOST), "{moment:?}: {text}");
                 }
             }
@@ -201,15 +197,12 @@ fn restore_continues_with_next_leader() -> Result<()> {
             }
             let nb = list.join(",");
             let line = ["restore", "--only=nb", "--nb", &nb, "--sb", &sb];
-            let restoring = command(&line, backup)?
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped())
-                .spawn()?;
-            let cut = relay.wait_until_cut();
-            cluster.node_mut(leading).kill9();
-            let output = restoring.wait_with_output()?;
-            cut?;
-            let text = checked_output(&line, &output)?;
+            let text = std::thread::scope(|scope| {
+                let restoring = scope.spawn(|| run_ok(&line, backup));
+                relay.wait_until_cut()?;
+                cluster.node_mut(leading).kill9();
+                restoring.join().expect("no panic")
+            })?;
             ensure!(text.contains("1 deleted"), "{moment:?}: {text}");
             cluster.start(leading)?;
             cluster.wait_until_whole()?;

@@ -1,8 +1,6 @@
 //! `cluster/failure-test`, the command by which Open vSwitch's tests inject failures into a member. No acknowledged
 //! write is lost.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
@@ -11,10 +9,9 @@ use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn with_workload(test: impl FnOnce(&mut Cluster, &Workload) -> Result<()>) -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     under_workload(&options, &Plan::default(), test)
 }
 
@@ -42,7 +39,7 @@ fn wait_for_role(cluster: &Cluster, node: usize, role: &str) -> Result<()> {
     })
 }
 
-/// `cluster_far_behind` tests the crash at a snapshot.
+/// `far_behind` tests the crash at a snapshot.
 #[test]
 fn injected_crashes_lose_no_data() -> Result<()> {
     with_workload(|cluster, workload| {
@@ -86,7 +83,7 @@ fn injected_crashes_lose_no_data() -> Result<()> {
 fn server_joins_despite_leadership_transfer() -> Result<()> {
     let options = Options {
         spare: 1,
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
     under_workload(&options, &Plan::default(), |cluster, _| {
         let before = leader(cluster)?;
@@ -115,55 +112,52 @@ fn terms(cluster: &Cluster) -> Result<Vec<u64>> {
 /// Runs without writers, because only a member whose log is complete can win an election.
 #[test]
 fn injected_silence_and_delays_affect_elections() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            let first = leader(cluster)?;
-            let [second, third] = [(first + 1) % 3, (first + 2) % 3];
-            let before = terms(cluster)?;
-            // A member that neither sends nor receives does not disturb the others.
-            inject(cluster, second, "stop-raft-rpc")?;
-            wait_for_role(cluster, second, "candidate")?;
-            inject(cluster, second, "clear")?;
-            wait_for_role(cluster, second, "follower")?;
-            inject(cluster, second, "force-election")?;
-            insert(cluster, second, "z")?;
+    run(&Options::steady(), |cluster| {
+        let first = leader(cluster)?;
+        let [second, third] = [(first + 1) % 3, (first + 2) % 3];
+        let before = terms(cluster)?;
+        // A member that neither sends nor receives does not disturb the others.
+        inject(cluster, second, "stop-raft-rpc")?;
+        wait_for_role(cluster, second, "candidate")?;
+        inject(cluster, second, "clear")?;
+        wait_for_role(cluster, second, "follower")?;
+        inject(cluster, second, "force-election")?;
+        insert(cluster, second, "z")?;
+        cluster.wait_until_whole()?;
+        ensure!(terms(cluster)? == before, "unexpected election");
+        // A member with a delayed election does not become the next leader.
+        inject(cluster, second, "delay-election")?;
+        cluster.wait_until_even()?;
+        cluster.node_mut(first).kill9();
+        let next = cluster.wait_for_leader(SIDE, |node| node != first)?;
+        ensure!(next == third, "node {next} is the leader");
+        cluster.start(first)?;
+        cluster.wait_until_whole()?;
+        // Neither does a member that sends no vote requests.
+        inject(cluster, second, "dont-send-vote-request")?;
+        cluster.wait_until_even()?;
+        cluster.node_mut(third).kill9();
+        let next = cluster.wait_for_leader(SIDE, |node| node != third)?;
+        ensure!(next == first, "node {next} is the leader");
+        cluster.start(third)?;
+        inject(cluster, second, "clear")?;
+        cluster.wait_until_whole()?;
+        for scenario in [
+            "transfer-leadership-after-sending-append-request",
+            "transfer-leadership",
+        ] {
+            let before = leader(cluster)?;
+            inject(cluster, before, scenario)?;
+            insert(cluster, before, scenario)?;
+            cluster.wait_for_leader(SIDE, |node| node != before)?;
             cluster.wait_until_whole()?;
-            ensure!(terms(cluster)? == before, "unexpected election");
-            // A member with a delayed election does not become the next leader.
-            inject(cluster, second, "delay-election")?;
-            cluster.wait_until_even()?;
-            cluster.node_mut(first).kill9();
-            let next = cluster.wait_for_leader(SIDE, |node| node != first)?;
-            ensure!(next == third, "node {next} is the leader");
-            cluster.start(first)?;
-            cluster.wait_until_whole()?;
-            // Neither does a member that sends no vote requests.
-            inject(cluster, second, "dont-send-vote-request")?;
-            cluster.wait_until_even()?;
-            cluster.node_mut(third).kill9();
-            let next = cluster.wait_for_leader(SIDE, |node| node != third)?;
-            ensure!(next == first, "node {next} is the leader");
-            cluster.start(third)?;
-            inject(cluster, second, "clear")?;
-            cluster.wait_until_whole()?;
-            for scenario in [
-                "transfer-leadership-after-sending-append-request",
-                "transfer-leadership",
-            ] {
-                let before = leader(cluster)?;
-                inject(cluster, before, scenario)?;
-                insert(cluster, before, scenario)?;
-                cluster.wait_for_leader(SIDE, |node| node != before)?;
-                cluster.wait_until_whole()?;
-            }
-            let node = cluster.node(first);
-            let wrong = node.appctl(SIDE, "cluster/failure-test", &["explode"]);
-            let wrong = wrong.expect_err("an unknown one").to_string();
-            ensure!(wrong.contains("unknown test scenario"), "{wrong}");
-            Ok(())
-        },
-    )
+        }
+        let node = cluster.node(first);
+        let wrong = node.appctl(SIDE, "cluster/failure-test", &["explode"]);
+        let wrong = wrong.expect_err("an unknown one").to_string();
+        ensure!(wrong.contains("unknown test scenario"), "{wrong}");
+        Ok(())
+    })
 }
 
 /// `cluster/status` shows a change of members or settings while it cannot be committed, as the followers are frozen.
@@ -171,12 +165,13 @@ fn injected_silence_and_delays_affect_elections() -> Result<()> {
 fn status_shows_pending_changes() -> Result<()> {
     let options = Options {
         spare: 1,
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
     run(&options, |cluster| {
         let database = SIDE.database();
         // The leader must not step down, nor a follower campaign, however long the followers stay frozen.
-        let timer = cluster.lengthen_election_timer(SIDE, 4)?;
+        let timer = 16_000;
+        cluster.set_election_timer(SIDE, timer)?;
         let leader = leader(cluster)?;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         let status_text = |cluster: &Cluster| {

@@ -13,37 +13,27 @@ use test_harness::cluster::rows::Tables;
 use test_harness::cluster::status::error_in;
 use test_harness::cluster::stranger::memory;
 use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, run, under_workload};
-use test_harness::wait::wait_for;
+use test_harness::wait::{DEADLINE, eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(60);
 const TABLE: &str = "Datapath_Binding";
 /// Value of the column `transit_switch` that only rows of this test have.
 const MARK: &str = "far";
 /// First tunnel key of this test. Other rows have smaller keys.
 const FIRST_KEY: usize = 5_000_000;
 /// Number of rows, each of which is a log entry. A leader keeps fewer entries for followers that lag.
-const ENTRIES: usize = 6000;
+pub const ENTRIES: usize = 6000;
 /// Time after which a leader has dropped the entries that it failed to send.
 const DROP_DELAY: Duration = Duration::from_millis(1500);
-/// Size of a large row in bytes.
-const ROW: usize = 3 << 10;
 /// Number of transactions in flight.
 const IN_FLIGHT: usize = 250;
 /// Transaction ID of a client that has no data yet.
-const NO_ID: &str = "00000000-0000-0000-0000-000000000000";
-
-fn connect(cluster: &Cluster, node: usize) -> Result<Client> {
-    let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
-    client.deadline = TIMEOUT;
-    client.call("set_db_change_aware", json!([true]))?;
-    Ok(client)
-}
+pub const NO_ID: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Inserts `ENTRIES` rows with `bytes` bytes of values, each in its own transaction.
 fn fill(cluster: &Cluster, leader: usize, bytes: usize) -> Result<()> {
-    let mut client = connect(cluster, leader)?;
+    let mut client = cluster.client(leader, SIDE)?;
     let value = "0123456789abcdef".repeat(8);
     let values = (0..bytes / value.len()).map(|n| json!([format!("key-{n}"), value]));
     let values = json!(["map", values.collect::<Vec<_>>()]);
@@ -64,18 +54,18 @@ fn fill(cluster: &Cluster, leader: usize, bytes: usize) -> Result<()> {
 }
 
 /// A client that monitors the rows of this test at one node.
-struct Watcher {
+pub struct Watcher {
     client: Client,
     tables: Tables,
-    rows: Rows,
-    last_id: String,
+    pub rows: Rows,
+    pub last_id: String,
     /// Whether the server knew the client's last transaction and sent only later changes.
-    resumed: bool,
+    pub resumed: bool,
 }
 
 impl Watcher {
-    fn start(cluster: &Cluster, node: usize, last_id: &str, rows: Rows) -> Result<Self> {
-        let mut client = connect(cluster, node)?;
+    pub fn start(cluster: &Cluster, node: usize, last_id: &str, rows: Rows) -> Result<Self> {
+        let mut client = cluster.client(node, SIDE)?;
         let tables = Tables::ask(&mut client, SIDE.database())?;
         let monitor = json!({TABLE: [{"where": [["transit_switch", "==", MARK]]}]});
         let request = json!([SIDE.database(), "far", monitor, last_id]);
@@ -99,9 +89,9 @@ impl Watcher {
     }
 
     /// Reads updates until the client has these rows. Returns false if the server has closed the session.
-    fn follow_to(&mut self, rows: &Rows) -> Result<bool> {
+    pub fn follow_to(&mut self, rows: &Rows) -> Result<bool> {
         while self.rows != *rows {
-            match self.client.receive_within(TIMEOUT)? {
+            match self.client.receive_within(DEADLINE)? {
                 Received::Message(message) => {
                     ensure!(message["method"] == "update3", "{message}");
                     let params = &message["params"];
@@ -127,10 +117,7 @@ fn rows(cluster: &Cluster, node: usize) -> Result<Rows> {
 
 /// Returns the number of snapshots that a node has received, and the size of the last one in bytes.
 fn snapshots(cluster: &Cluster, node: usize) -> Result<(usize, usize)> {
-    let log = cluster
-        .node(node)
-        .folder()
-        .join("log/ovsdb-server-ic-sb.log");
+    let log = cluster.node(node).path("log/ovsdb-server-ic-sb.log");
     let text = fs::read_to_string(&log).with_context(|| format!("{}", log.display()))?;
     let lines = text
         .lines()
@@ -144,7 +131,7 @@ fn snapshots(cluster: &Cluster, node: usize) -> Result<(usize, usize)> {
 }
 
 /// Writes at the other nodes and compacts their logs while a follower is down or disconnected.
-fn write_without(
+pub fn write_without(
     cluster: &mut Cluster,
     workload: &Workload,
     follower: usize,
@@ -154,13 +141,13 @@ fn write_without(
     let leader = cluster.wait_for_leader(SIDE, |node| node != follower)?;
     fill(cluster, leader, bytes)?;
     for node in (0..cluster.size()).filter(|node| *node != follower) {
-        cluster
-            .node(node)
-            .appctl(SIDE, "ovsdb-server/compact", &[])?;
+        // The command fails while the member compacts by itself.
+        eventually(|| cluster.node(node).appctl(SIDE, "ovsdb-server/compact", &[]))?;
     }
     // A leader keeps the entries that it is sending until sending has failed. Nothing reports that moment.
     std::thread::sleep(DROP_DELAY);
-    Ok(())
+    // A leader that has stalled meanwhile handles its expired timers before these writes.
+    workload.wait_for_progress(30)
 }
 
 /// Starts a follower that needs a snapshot, and lets it crash before it acknowledges the snapshot.
@@ -192,21 +179,23 @@ fn crash_at_the_snapshot(cluster: &mut Cluster, follower: usize) -> Result<()> {
 }
 
 /// Waits until the follower has all rows. Checks that it has received a snapshot of more than `bytes` bytes.
-fn wait_for_snapshot(cluster: &mut Cluster, follower: usize, bytes: usize) -> Result<Rows> {
+pub fn wait_for_snapshot(cluster: &mut Cluster, follower: usize, bytes: usize) -> Result<Rows> {
     cluster.wait_until_whole()?;
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
-    let expected = rows(cluster, leader)?;
-    ensure!(expected.len() == ENTRIES, "{} rows", expected.len());
+    let expected = wait_for("all rows at the leader", || {
+        Ok(Some(rows(cluster, leader)?).filter(|rows| rows.len() == ENTRIES))
+    })?;
     wait_for("the rows at the follower", || {
         Ok((rows(cluster, follower)? == expected).then_some(()))
     })?;
-    let (count, size) = snapshots(cluster, follower)?;
-    ensure!(count > 0, "the follower has received no snapshot");
+    let (_, size) = wait_for("a snapshot in the follower's log", || {
+        Ok(Some(snapshots(cluster, follower)?).filter(|(count, _)| *count > 0))
+    })?;
     ensure!(size > bytes, "a snapshot of {size} bytes");
     Ok(expected)
 }
 
-fn with_workload(
+pub fn with_workload(
     wiring: Wiring,
     test: impl FnOnce(&mut Cluster, &Workload, usize) -> Result<()>,
 ) -> Result<()> {
@@ -247,36 +236,14 @@ fn killed_follower_receives_snapshot() -> Result<()> {
     })
 }
 
-/// The follower keeps running, and so do its clients' sessions. A network fault is needed for this: a process that was
-/// stopped by a signal finds the entries in its socket buffers, and needs no snapshot.
-#[test]
-fn disconnected_follower_receives_large_snapshot() -> Result<()> {
-    with_workload(Wiring::Namespaces, |cluster, workload, follower| {
-        let mut session = Watcher::start(cluster, follower, NO_ID, Rows::new())?;
-        cluster.network().links()?.isolate(follower)?;
-        write_without(cluster, workload, follower, ROW)?;
-        cluster.network().links()?.mend_all()?;
-        let expected = wait_for_snapshot(cluster, follower, ROW * ENTRIES)?;
-        let known = session.last_id.clone();
-        ensure!(
-            session.follow_to(&expected)?,
-            "the server closed the session"
-        );
-        let again = Watcher::start(cluster, follower, &known, Rows::new())?;
-        ensure!(!again.resumed, "resumed across the snapshot");
-        ensure!(again.rows == expected, "{} rows", again.rows.len());
-        Ok(())
-    })
-}
-
 /// Few entries can be large. Members compact and purge them without a command, but keep the last ones for a follower.
 #[test]
 fn log_in_memory_is_limited_in_bytes() -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     run(&options, |cluster| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let follower = (leader + 1) % 3;
-        let mut client = connect(cluster, leader)?;
+        let mut client = cluster.client(leader, SIDE)?;
         let row = json!({"transit_switch": MARK, "tunnel_key": FIRST_KEY});
         let insert = json!({"op": "insert", "table": TABLE, "row": row});
         client.transact(SIDE.database(), &[insert])?;

@@ -8,7 +8,7 @@ use serde_json::json;
 use test_harness::client::Client;
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, run, under_workload};
-use test_harness::wait::wait_for;
+use test_harness::wait::{wait_for, wait_until};
 use test_harness::world::interconnect::Side;
 
 /// Longer than the election timer of 1 s and its random delay of up to 1 s.
@@ -173,10 +173,14 @@ fn full_disk_of_one_node_does_not_stop_writes() -> Result<()> {
 /// Tests the checker itself: it must report a row that was deleted without its knowledge.
 #[test]
 fn checker_finds_deleted_row() -> Result<()> {
-    let options = Options::three(Kind::under_test()?, Wiring::Loopback);
+    let options = Options {
+        kinds: vec![Kind::under_test()?; 3],
+        ..Options::steady()
+    };
     run(&options, |cluster| {
-        let workload = Workload::start(cluster, &Plan::default())?;
+        let workload = Workload::start(cluster, &Plan::patient())?;
         workload.wait_until_all_write(cluster, &[])?;
+        wait_until("the row at a watcher", || workload.is_watched("row-raw0-1"));
         let socket = cluster.node(leader(cluster)?).socket(Side::Southbound);
         let delete = json!({"op": "delete", "table": "Availability_Zone",
             "where": [["name", "==", "row-raw0-1"]]});

@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -13,11 +12,10 @@ use test_harness::cluster::contents::converged;
 use test_harness::cluster::status::error_in;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
 use test_harness::programs::{Program, executable};
-use test_harness::wait::wait_for;
+use test_harness::wait::{eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn insert(cluster: &Cluster, names: std::ops::Range<usize>) -> Result<()> {
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
@@ -29,15 +27,6 @@ fn insert(cluster: &Cluster, names: std::ops::Range<usize>) -> Result<()> {
         ensure!(error_in(&results).is_none(), "{results:?}");
     }
     Ok(())
-}
-
-/// Returns the text of all log files of a node.
-fn log_text(cluster: &Cluster, number: usize) -> Result<String> {
-    let mut text = String::new();
-    for file in fs::read_dir(cluster.node(number).folder().join("log"))? {
-        text += &String::from_utf8_lossy(&fs::read(file?.path())?);
-    }
-    Ok(text)
 }
 
 /// Returns the offset of each record, and the length of the file.
@@ -142,11 +131,10 @@ fn member_with_damaged_file_rejoins() -> Result<()> {
                         .any(|end| !end.is_empty() && bytes.ends_with(end))
                 };
                 ensure!(has_backup, "{what}: no backup file");
-                let log_text = log_text(cluster, victim)?;
-                ensure!(
-                    log_text.contains(word) && !log_text.contains("panicked"),
-                    "{what}: {log_text}"
-                );
+                let log_text = wait_for(word, || {
+                    Ok(Some(cluster.logs(victim)).filter(|it| it.contains(word)))
+                })?;
+                ensure!(!log_text.contains("panicked"), "{what}: {log_text}");
             }
             Ok(())
         },
@@ -164,12 +152,11 @@ fn copied_file_is_rejected_unchanged() -> Result<()> {
             cluster.node_mut(1).kill9();
             fs::copy(original, &copy)?;
             let copied = fs::read(&copy)?;
-            // The process may exit before the harness sees it as started.
-            let _ = cluster.start(1);
+            cluster.start(1)?;
             let ended = wait_for("the end of the program", || {
                 Ok(cluster.node_mut(1).check_alive().err())
             })?;
-            let log_text = format!("{ended:#}\n{}", log_text(cluster, 1)?);
+            let log_text = format!("{ended:#}\n{}", cluster.logs(1));
             let rename_command = command(&log_text, "mv ")?;
             let address = cluster.network().address(0).to_string();
             ensure!(
@@ -225,7 +212,7 @@ fn damage_all(cluster: &mut Cluster) -> Result<()> {
     let mut commands = Vec::new();
     for node in 0..3 {
         let damage_line = wait_for("the reason", || {
-            let log_text = log_text(cluster, node)?;
+            let log_text = cluster.logs(node);
             let line = log_text
                 .lines()
                 .find(|line| line.contains("|ERR|") && line.contains("damaged at offset"));
@@ -244,6 +231,9 @@ fn damage_all(cluster: &mut Cluster) -> Result<()> {
     }
     cluster.wait_until_whole()?;
     cluster.wait_for_servers(3)?;
-    ensure!(converged(cluster, SIDE)?.len() == 15);
-    Ok(())
+    // A new leader applies the old entries only after its own first one.
+    eventually(|| {
+        ensure!(converged(cluster, SIDE)?.len() == 15);
+        Ok(())
+    })
 }

@@ -1,7 +1,5 @@
 //! A cluster of five nodes tolerates the loss of two.
 
-use std::time::Duration;
-
 use anyhow::{Result, ensure};
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{Aim, Kind, Options, Plan, Wiring, under_workload};
@@ -9,7 +7,6 @@ use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn five_nodes_tolerate_two_failures() -> Result<()> {

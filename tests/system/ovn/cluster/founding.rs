@@ -15,12 +15,11 @@ use test_harness::client::Client;
 use test_harness::cluster::contents::converged;
 use test_harness::cluster::status::{announced, error_in};
 use test_harness::cluster::stranger::Target;
-use test_harness::cluster::{Cluster, Kind, Manner, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Manner, Options, run};
 use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The node that returns with old files.
 const OLD: usize = 0;
 /// The nodes that were installed again meanwhile.
@@ -52,7 +51,7 @@ fn connect_from_foreign_cluster(cluster: &Cluster) -> Result<()> {
         let nodes: Vec<String> = (0..3)
             .map(|node| cluster.network().address(node).to_string())
             .collect();
-        let own = ["127.99.0.9", &*nodes[(round + 1) % 3]][round % 2];
+        let own = cluster.network().address([9, (round + 1) % 3][round % 2]);
         let foreign = Target {
             // The lowest cluster ID: of two clusters without data, older versions discard the one with the greater ID.
             cluster: "00000000-0000-4000-8000-000000000001".to_owned(),
@@ -116,68 +115,62 @@ fn run_command(command: &str) -> Result<()> {
 
 #[test]
 fn healthy_cluster_survives_foreign_and_old_members() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            connect_from_foreign_cluster(cluster)?;
+    run(&Options::steady(), |cluster| {
+        connect_from_foreign_cluster(cluster)?;
 
-            for side in Side::BOTH {
-                insert(cluster, OLD, side, "old")?;
-            }
-            for node in 0..3 {
-                cluster.node_mut(node).kill9();
-            }
-            for node in NEW {
-                cluster.node_mut(node).lose_disk()?;
-            }
-            cluster.start_in(NEW[0], Manner::Found)?;
-            cluster.start_in(NEW[1], Manner::Join(NEW[0]))?;
-            cluster.wait_until_whole()?;
-            for side in Side::BOTH {
-                insert(cluster, NEW[0], side, "new")?;
-            }
-            let healthy = Side::BOTH.map(|side| cluster_id(cluster, NEW[0], side).ok());
-            cluster.start(OLD)?;
+        for side in Side::BOTH {
+            insert(cluster, OLD, side, "old")?;
+        }
+        for node in 0..3 {
+            cluster.node_mut(node).kill9();
+        }
+        for node in NEW {
+            cluster.node_mut(node).lose_disk()?;
+        }
+        cluster.start_in(NEW[0], Manner::Found)?;
+        cluster.start_in(NEW[1], Manner::Join(NEW[0]))?;
+        cluster.wait_until_whole()?;
+        for side in Side::BOTH {
+            insert(cluster, NEW[0], side, "new")?;
+        }
+        let healthy = Side::BOTH.map(|side| cluster_id(cluster, NEW[0], side).ok());
+        cluster.start(OLD)?;
 
-            // Both clusters have acknowledged data. The old one disconnects its clients and asks the operator for a
-            // decision.
-            let (keep, issue) = command(cluster, Side::Northbound, "DECISION NEEDED", "keep-this")?;
-            ensure!(issue.contains("Transit_Switch 1 (old)"), "{issue}");
-            let (join, issue) =
-                command(cluster, Side::Southbound, "DECISION NEEDED", "join-other")?;
-            ensure!(issue.contains("Availability_Zone 1"), "{issue}");
-            for (side, id) in Side::BOTH.into_iter().zip(&healthy) {
-                let connected = |node| {
-                    Ok::<_, anyhow::Error>(
-                        announced(&cluster.node(node).socket(side), side)?.connected,
-                    )
-                };
-                ensure!(!connected(OLD)? && connected(NEW[0])? && connected(NEW[1])?);
-                ensure!(cluster_id(cluster, NEW[1], side).ok() == *id);
-            }
-            run_command(&keep)?;
-            run_command(&join)?;
-            cluster.wait_until_whole()?;
-            for (side, kept) in [(Side::Northbound, "old"), (Side::Southbound, "new")] {
-                let rows = format!("{:?}", converged(cluster, side)?);
-                let replaced = if kept == "old" { "new" } else { "old" };
-                ensure!(rows.contains(&format!("\"{kept}\"")), "{rows}");
-                ensure!(!rows.contains(&format!("\"{replaced}\"")), "{rows}");
-            }
-            let files = fs::read_dir(cluster.node(OLD).path("db"))?;
-            let files = files.map(|file| Ok(file?.file_name().to_string_lossy().into_owned()));
-            let files = files.collect::<Result<Vec<_>>>()?;
-            ensure!(
-                files
-                    .iter()
-                    .filter(|name| name.contains(".gave-way-"))
-                    .count()
-                    == 2,
-                "{files:?}"
-            );
-            Ok(())
-        },
-    )
+        // Both clusters have acknowledged data. The old one disconnects its clients and asks the operator for a
+        // decision.
+        let (keep, issue) = command(cluster, Side::Northbound, "DECISION NEEDED", "keep-this")?;
+        ensure!(issue.contains("Transit_Switch 1 (old)"), "{issue}");
+        let (join, issue) = command(cluster, Side::Southbound, "DECISION NEEDED", "join-other")?;
+        ensure!(issue.contains("Availability_Zone 1"), "{issue}");
+        for (side, id) in Side::BOTH.into_iter().zip(&healthy) {
+            let connected = |node| {
+                Ok::<_, anyhow::Error>(announced(&cluster.node(node).socket(side), side)?.connected)
+            };
+            ensure!(!connected(OLD)? && connected(NEW[0])? && connected(NEW[1])?);
+            ensure!(cluster_id(cluster, NEW[1], side).ok() == *id);
+        }
+        run_command(&keep)?;
+        run_command(&join)?;
+        cluster.wait_until_whole()?;
+        for (side, kept) in [(Side::Northbound, "old"), (Side::Southbound, "new")] {
+            let rows = format!("{:?}", converged(cluster, side)?);
+            let replaced = if kept == "old" { "new" } else { "old" };
+            ensure!(rows.contains(&format!("\"{kept}\"")), "{rows}");
+            ensure!(!rows.contains(&format!("\"{replaced}\"")), "{rows}");
+        }
+        let files = fs::read_dir(cluster.node(OLD).path("db"))?;
+        let files = files.map(|file| Ok(file?.file_name().to_string_lossy().into_owned()));
+        let files = files.collect::<Result<Vec<_>>>()?;
+        ensure!(
+            files
+                .iter()
+                .filter(|name| name.contains(".gave-way-"))
+                .count()
+                == 2,
+            "{files:?}"
+        );
+        Ok(())
+    })
 }
 
 /// Inserts rows until one fails or `stop` is set. Returns the names of the acknowledged ones; `count` is their number.
@@ -195,6 +188,7 @@ fn insert_until(socket: &Path, side: Side, count: &AtomicUsize, stop: &AtomicBoo
         }
         acknowledged.push(name);
         count.store(acknowledged.len(), Ordering::Relaxed);
+        thread::sleep(Duration::from_millis(2));
     }
     acknowledged
 }
@@ -202,53 +196,51 @@ fn insert_until(socket: &Path, side: Side, count: &AtomicUsize, stop: &AtomicBoo
 /// Two clusters of one member each serve clients, because neither has the majority of the nodes.
 #[test]
 fn keep_this_includes_concurrent_writes() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            let side = Side::Northbound;
-            for node in 0..3 {
+    run(&Options::steady(), |cluster| {
+        let side = Side::Northbound;
+        for node in 0..3 {
+            cluster.node_mut(node).kill9();
+            cluster.node_mut(node).lose_disk()?;
+        }
+        for (node, name) in [(OLD, "kept"), (NEW[0], "replaced")] {
+            cluster.start_in(node, Manner::Found)?;
+            // Both databases must have their cluster before the node is killed.
+            cluster.wait_until_whole()?;
+            insert(cluster, node, side, name)?;
+            if node == OLD {
                 cluster.node_mut(node).kill9();
-                cluster.node_mut(node).lose_disk()?;
             }
-            for (node, name) in [(OLD, "kept"), (NEW[0], "replaced")] {
-                cluster.start_in(node, Manner::Found)?;
-                // Both databases must have their cluster before the node is killed.
-                cluster.wait_until_whole()?;
-                insert(cluster, node, side, name)?;
-                if node == OLD {
-                    cluster.node_mut(node).kill9();
-                }
-            }
-            cluster.start(OLD)?;
-            let divided = "both lack the majority";
-            let (join, _) = command(cluster, Side::Southbound, divided, "join-other")?;
-            run_command(&join)?;
-            let (keep, _) = command(cluster, side, divided, "keep-this")?;
+        }
+        cluster.start(OLD)?;
+        let divided = "both lack the majority";
+        let (join, _) = command(cluster, Side::Southbound, divided, "join-other")?;
+        run_command(&join)?;
+        let (keep, _) = command(cluster, side, divided, "keep-this")?;
 
-            let socket = cluster.node(OLD).socket(side);
-            let (count, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
-            let acknowledged = thread::scope(|scope| {
-                let writing = scope.spawn(|| insert_until(&socket, side, &count, &stop));
-                let started = wait_for("a client that writes", || {
-                    Ok((count.load(Ordering::Relaxed) > 10).then_some(()))
-                });
-                let decided = started.and_then(|()| run_command(&keep));
-                stop.store(true, Ordering::Relaxed);
-                let acknowledged = writing.join().map_err(|_| anyhow!("the client panicked"));
-                decided.and(acknowledged)
-            })?;
-            let mut client = Client::unix(&cluster.node(NEW[0]).socket(side))?;
-            let select = json!({"op": "select", "table": "Transit_Switch", "where": [], "columns": ["name"]});
-            let found = format!("{:?}", client.transact(side.database(), &[select])?);
-            for name in acknowledged.iter().map(String::as_str).chain(["kept"]) {
-                ensure!(
-                    found.contains(&format!("\"{name}\"")),
-                    "{name} is lost: {found}"
-                );
-            }
-            ensure!(!found.contains("\"replaced\""), "{found}");
-            // A file that is checked before its server is a member does not name the server.
-            cluster.wait_until_whole()
-        },
-    )
+        let socket = cluster.node(OLD).socket(side);
+        let (count, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let acknowledged = thread::scope(|scope| {
+            let writing = scope.spawn(|| insert_until(&socket, side, &count, &stop));
+            let started = wait_for("a client that writes", || {
+                Ok((count.load(Ordering::Relaxed) > 10).then_some(()))
+            });
+            let decided = started.and_then(|()| run_command(&keep));
+            stop.store(true, Ordering::Relaxed);
+            let acknowledged = writing.join().map_err(|_| anyhow!("the client panicked"));
+            decided.and(acknowledged)
+        })?;
+        let mut client = Client::unix(&cluster.node(NEW[0]).socket(side))?;
+        let select =
+            json!({"op": "select", "table": "Transit_Switch", "where": [], "columns": ["name"]});
+        let found = format!("{:?}", client.transact(side.database(), &[select])?);
+        for name in acknowledged.iter().map(String::as_str).chain(["kept"]) {
+            ensure!(
+                found.contains(&format!("\"{name}\"")),
+                "{name} is lost: {found}"
+            );
+        }
+        ensure!(!found.contains("\"replaced\""), "{found}");
+        // A file that is checked before its server is a member does not name the server.
+        cluster.wait_until_whole()
+    })
 }

@@ -2,7 +2,6 @@
 
 use std::net::Ipv4Addr;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -10,22 +9,11 @@ use test_harness::client::Client;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
 use test_harness::programs::{Program, executable};
 use test_harness::relay::Relay;
-use test_harness::wait::wait_for;
+use test_harness::wait::eventually;
 use test_harness::world::interconnect::Side;
 
-const DEADLINE: Duration = Duration::from_secs(90);
 const AZ1: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 const SOUTHBOUND: &str = "OVN_IC_Southbound";
-
-/// Repeats `attempt` until it succeeds, as any of them may meet an election.
-fn eventually(mut attempt: impl FnMut() -> Result<()>) -> Result<()> {
-    let mut last = Ok(());
-    let waited = wait_for("success", || {
-        last = attempt();
-        Ok(last.is_ok().then_some(()))
-    });
-    last.and(waited)
-}
 
 /// Waits until a command at the sockets of node 0 has an outcome and prints a text.
 fn expect(cluster: &Cluster, line: &str, succeeds: bool, text: &str) -> Result<()> {
@@ -102,7 +90,7 @@ fn replace(cluster: &mut Cluster, nodes: &[usize], by: Kind) -> Result<()> {
     Ok(())
 }
 
-fn upgrade_and_go_back(old: Kind) -> Result<()> {
+pub fn upgrade_and_go_back(old: Kind) -> Result<()> {
     run(&Options::three(old, Wiring::Loopback), |cluster| {
         cluster.wait_until_whole()?;
         add_zone(cluster, "az2", "10.1.0.0/24")?;
@@ -149,10 +137,4 @@ fn upgrade_and_go_back(old: Kind) -> Result<()> {
 #[test]
 fn rules_outlast_a_return_to_ovsdb_server() -> Result<()> {
     upgrade_and_go_back(Kind::OvsdbServer35)
-}
-
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn rules_outlast_a_return_to_the_earlier_version() -> Result<()> {
-    upgrade_and_go_back(Kind::EarlierOvnIcDb)
 }

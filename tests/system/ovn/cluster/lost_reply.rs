@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::cluster::{Kind, Options, Wiring, run};
+use test_harness::cluster::{Options, run};
 use test_harness::world::interconnect::Side;
 
 const SIDE: Side = Side::Southbound;
@@ -25,7 +25,7 @@ fn pipeline<const N: usize>(client: &mut Client, transactions: [Value; N]) -> Re
 
 #[test]
 fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     run(&options, |cluster| {
         let database = SIDE.database();
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
@@ -56,9 +56,7 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
             json!([{"uuid": rows[1]["_uuid"]}]),
         ];
         ensure!(results == expected, "{results:?}, expected {expected:?}");
-        let has_crashed = cluster.node_mut(leader).check_alive().is_err();
-        ensure!(has_crashed, "the leader still runs");
-        cluster.node_mut(leader).kill9();
+        cluster.node_mut(leader).end()?;
         cluster.start(leader)?;
         cluster.wait_until_whole()
     })
@@ -66,7 +64,7 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
 
 #[test]
 fn expensive_transaction_is_not_forwarded_after_its_leader_has_crashed() -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     run(&options, |cluster| {
         let database = SIDE.database();
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;

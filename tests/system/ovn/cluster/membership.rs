@@ -7,12 +7,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{
-    Cluster, Kind, Options, Plan, Variables, Wiring, Workload, run, under_workload,
+    Cluster, Kind, Options, Plan, Variables, Workload, run, under_workload,
 };
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn with_workload(
     spare: usize,
@@ -20,7 +18,8 @@ fn with_workload(
 ) -> Result<()> {
     let options = Options {
         spare,
-        ..Options::three(Kind::under_test()?, Wiring::Loopback)
+        kinds: vec![Kind::under_test()?; 3],
+        ..Options::steady()
     };
     under_workload(&options, &Plan::default(), test)
 }
@@ -125,7 +124,7 @@ fn kicked_running_node_stays_removed() -> Result<()> {
     for other in [Kind::OvnIcDb, Kind::OvsdbServer] {
         let options = Options {
             kinds: vec![other, Kind::OvnIcDb, other],
-            ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+            ..Options::steady()
         };
         run(&options, |cluster| {
             let side = Side::Southbound;
@@ -155,7 +154,7 @@ fn kicked_running_node_stays_removed() -> Result<()> {
 /// Its file still lists it as a member. The leader reports that it was removed.
 #[test]
 fn node_kicked_while_down_rejoins_as_new_server() -> Result<()> {
-    let options = Options::three(Kind::OvnIcDb, Wiring::Loopback);
+    let options = Options::steady();
     under_workload(&options, &Plan::default(), |cluster, workload| {
         let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;
         let victim = (leader + 1) % 3;
@@ -204,7 +203,7 @@ fn kicked_node_without_variables_stays_removed() -> Result<()> {
     });
     let options = Options {
         variables,
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
     run(&options, |cluster| {
         let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;

@@ -6,11 +6,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Kind, Options, run};
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn version(cluster: &Cluster, node: usize, side: Side) -> Result<String> {
     let mut client = cluster.client(node, side)?;
@@ -48,7 +46,10 @@ fn leader_issues(cluster: &Cluster, side: Side) -> Result<Vec<String>> {
 
 #[test]
 fn schema_upgrade_waits_for_legacy_members_and_fitting_data() -> Result<()> {
-    let options = Options::three(Kind::OvsdbServer, Wiring::Loopback);
+    let options = Options {
+        kinds: vec![Kind::OvsdbServer; 3],
+        ..Options::steady()
+    };
     run(&options, |cluster| {
         insert_stt_gateway(cluster)?;
         let before = Side::BOTH.map(|side| versions(cluster, side));

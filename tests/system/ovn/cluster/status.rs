@@ -4,7 +4,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, DEFAULT_TIMER, Kind, Options, run};
 use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
@@ -43,7 +43,7 @@ fn wait_for_report(
 fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
     let options = Options {
         kinds: vec![Kind::OvnIcDb, Kind::OvsdbServer, Kind::OvnIcDb],
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
     run(&options, |cluster| {
         let report = wait_for_report(cluster, 0, &[0, 1, 2], |_| true)?;
@@ -70,13 +70,12 @@ fn status_reports_failed_servers_of_mixed_cluster() -> Result<()> {
         cluster.node_mut(2).kill9();
         cluster.wait_for_leader(Side::Northbound, |leader| leader != 2)?;
         cluster.wait_for_leader(Side::Southbound, |leader| leader != 2)?;
-        let served = wait_for_report(cluster, 0, &[0, 1], |_| true)?;
-        ensure!(
-            served["answers"][2]["error"] == "Connection refused",
-            "{served}"
-        );
+        wait_for_report(cluster, 0, &[0, 1], |report| {
+            report["answers"][2]["error"] == "Connection refused"
+        })?;
 
         // A frozen node accepts connections and sends no reply. The last node has no quorum and reports that.
+        cluster.set_election_timer(Side::Northbound, DEFAULT_TIMER)?;
         cluster.node_mut(1).freeze()?;
         let isolated = wait_for_report(cluster, 1, &[0], |report| {
             let member = &report["answers"][0]["report"]["member"];

@@ -1,7 +1,6 @@
 //! `cluster recover` creates a new cluster from the file of the last node of an old one.
 
 use std::process::{Command, Output};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -76,7 +75,6 @@ fn cluster_is_recreated_from_one_surviving_node() -> Result<()> {
             for node in WIPED {
                 for side in Side::BOTH {
                     // The control socket exists shortly before it knows the command.
-                    let timeout = Duration::from_secs(30);
                     let status = wait_for("a status", || Ok(cluster.status(node, side).ok()))?;
                     ensure!(status.role != "leader", "node {node}: {status:?}");
                 }

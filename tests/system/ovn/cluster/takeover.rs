@@ -4,55 +4,30 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Result, bail, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, run};
+use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
-
-/// Maximum number of leader restarts until the wanted node is the leader.
-const MAX_ATTEMPTS: usize = 30;
-
-/// Makes a node the leader of the southbound database. Any other leader is stopped, which transfers the leadership,
-/// while the third node is down and cannot take it.
-fn make_leader(cluster: &mut Cluster, node: usize) -> Result<()> {
-    for _ in 0..MAX_ATTEMPTS {
-        let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;
-        if leader == node {
-            return Ok(());
-        }
-        let mut others = (0..cluster.size()).filter(|other| ![node, leader].contains(other));
-        let third = others.next().context("a third node")?;
-        cluster.node_mut(third).stop()?;
-        let leader = cluster.wait_for_leader(Side::Southbound, |_| true)?;
-        if leader != node {
-            cluster.node_mut(leader).stop()?;
-            cluster.start(leader)?;
-        }
-        cluster.start(third)?;
-        cluster.wait_until_whole()?;
-    }
-    bail!("node {node} does not become the leader")
-}
 
 /// Replaces the program of every node, which keeps its files, and makes each node the leader once.
 fn replace(cluster: &mut Cluster, workload: &Workload, by: Kind) -> Result<()> {
     for node in 0..cluster.size() {
         // Node 1 is the leader when it is replaced, and the others may be followers.
         if node == 1 {
-            make_leader(cluster, node)?;
+            cluster.make_leader(node)?;
         }
         cluster.node_mut(node).stop()?;
         workload.wait_until_all_write(cluster, &[])?;
         cluster.start_as(node, by)?;
         cluster.wait_until_whole()?;
-        make_leader(cluster, node)?;
+        cluster.make_leader(node)?;
         workload.wait_until_all_write(cluster, &[])?;
         // The replaced node also works as a follower.
         let other = (node + 1) % cluster.size();
-        make_leader(cluster, other)?;
+        cluster.make_leader(other)?;
         workload.wait_until_all_write(cluster, &[])?;
     }
     Ok(())
@@ -68,13 +43,7 @@ fn ovsdb_server_3_5_cluster_migrates_both_ways() -> Result<()> {
     migrate_both_ways(Kind::OvsdbServer35)
 }
 
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn cluster_of_earlier_version_is_upgraded_and_back() -> Result<()> {
-    migrate_both_ways(Kind::EarlierOvnIcDb)
-}
-
-fn migrate_both_ways(old: Kind) -> Result<()> {
+pub fn migrate_both_ways(old: Kind) -> Result<()> {
     let tested = Kind::under_test()?;
     run(&Options::three(old, Wiring::Loopback), |cluster| {
         let workload = Workload::start(cluster, &Plan::default())?;
@@ -105,7 +74,7 @@ fn killed_nodes_of_mixed_cluster_lose_no_data() -> Result<()> {
         let workload = Workload::start(cluster, &Plan::default())?;
         workload.wait_until_all_write(cluster, &[])?;
         for leader in 0..cluster.size() {
-            make_leader(cluster, leader)?;
+            cluster.make_leader(leader)?;
             cluster.node_mut(leader).kill9();
             workload.wait_until_all_write(cluster, &[])?;
             cluster.start(leader)?;
@@ -163,8 +132,6 @@ fn downgraded_node_votes_for_ovn_ic_db() -> Result<()> {
 
 /// Maximum number of requests of one client in flight.
 const WINDOW: u64 = 20;
-/// Maximum time until a new leader has sent the expected number of replies.
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A client that writes increasing numbers to one row, and checks the previous number each time.
 struct CountingClient {
@@ -176,7 +143,6 @@ struct CountingClient {
 impl CountingClient {
     fn start(socket: &Path, row: &str) -> Result<CountingClient> {
         let mut client = Client::unix(socket)?;
-        client.deadline = TIMEOUT;
         client.call("set_db_change_aware", json!([true]))?;
         let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": row}});
         let results = client.transact("OVN_IC_Southbound", &[insert])?;
@@ -223,15 +189,11 @@ impl CountingClient {
 
     /// Waits for `more` further replies, or until the client has found an error.
     fn wait_for(&self, more: u64) -> Result<()> {
-        let (enough, end) = (
-            self.replies.load(Ordering::Relaxed) + more,
-            Instant::now() + TIMEOUT,
-        );
-        while self.replies.load(Ordering::Relaxed) < enough && !self.thread.is_finished() {
-            ensure!(Instant::now() < end, "no more replies");
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        Ok(())
+        let enough = self.replies.load(Ordering::Relaxed) + more;
+        wait_for("more replies", || {
+            let has_enough = self.replies.load(Ordering::Relaxed) >= enough;
+            Ok((has_enough || self.thread.is_finished()).then_some(()))
+        })
     }
 
     fn finish(self) -> Result<u64> {
@@ -254,7 +216,7 @@ fn requests_keep_order_when_legacy_leader_fails() -> Result<()> {
     };
     run(&options, |cluster| {
         for round in 0..3 {
-            make_leader(cluster, 0)?;
+            cluster.make_leader(0)?;
             let sockets = cluster.sockets(Side::Southbound);
             let clients = [1, 2].map(|node| {
                 let row = format!("round {round} node {node}");

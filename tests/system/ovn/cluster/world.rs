@@ -122,7 +122,7 @@ fn zones_converge_after_cluster_faults() -> Result<()> {
 }
 
 /// Replaces the program of one node after the other, and goes back. Each replacement is a fault for the zones.
-fn zones_stay_current_in_an_upgrade_from(old: Kind) -> Result<()> {
+pub fn zones_stay_current_in_an_upgrade_from(old: Kind) -> Result<()> {
     run(&Options::three(old, Wiring::Loopback), |cluster| {
         let cell = RefCell::new(cluster);
         let mut shared = Shared(&cell);
@@ -141,10 +141,4 @@ fn zones_stay_current_in_an_upgrade_from(old: Kind) -> Result<()> {
         let mut faults: Vec<_> = steps.map(replace).collect();
         world::run_faults(&mut shared, &mut faults).map(drop)
     })
-}
-
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn zones_stay_current_in_an_upgrade_and_back() -> Result<()> {
-    zones_stay_current_in_an_upgrade_from(Kind::EarlierOvnIcDb)
 }

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::harness::{Cluster, TIMEOUT};
+use super::harness::Cluster;
 use super::network::slow::Pace;
 use super::status::{announced, error_in};
 use crate::client::Client;
-use crate::wait::wait_for;
+use crate::wait::Wait;
 use crate::world::interconnect::Side;
 
 /// Each direction of a link between sites: a round trip of 100 ms, 1 % loss and 2 Mbit/s.
@@ -26,6 +26,8 @@ const SIDE: Side = Side::Southbound;
 const ROUTES_PER_ZONE: usize = 100;
 /// Time between the small writes that go on while a member catches up.
 const WRITE_INTERVAL: Duration = Duration::from_millis(500);
+/// Resolution of the measured time in which a member catches up.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a member lacks when it starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,7 +82,7 @@ pub fn catch_up(cluster: &mut Cluster, lack: Lack, routes: usize) -> Result<Catc
     let size_before = file.metadata()?.len();
     let index = announced(&cluster.node(leader).socket(SIDE), SIDE)?.index;
     let index = index.context("the leader has no index")? + (routes / ROUTES_PER_ZONE) as i64;
-    let mut client = connect(cluster, leader)?;
+    let mut client = cluster.client(leader, SIDE)?;
     for _ in 0..routes / ROUTES_PER_ZONE {
         write_zone(&mut client, ROUTES_PER_ZONE)?;
     }
@@ -90,7 +92,8 @@ pub fn catch_up(cluster: &mut Cluster, lack: Lack, routes: usize) -> Result<Catc
     let (start, mut was_connected_early) = (Instant::now(), false);
     beside_small_writes(client, || {
         cluster.start(far)?;
-        wait_for("the far member's data", || {
+        let wait = Wait::new("the far member's data").every(POLL_INTERVAL);
+        wait.until(|| {
             let row = announced(&socket, SIDE).ok().filter(|row| row.connected);
             let is_current = row.as_ref().is_some_and(|row| row.index >= Some(index));
             was_connected_early |= row.is_some() && !is_current;
@@ -119,7 +122,7 @@ pub fn large_write(cluster: &mut Cluster, at_leader: bool, routes: usize) -> Res
     cluster.wait_until_whole()?;
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
     let term = cluster.status(leader, SIDE)?.term;
-    let mut client = connect(cluster, (leader + usize::from(!at_leader)) % cluster.size())?;
+    let mut client = cluster.client((leader + usize::from(!at_leader)) % cluster.size(), SIDE)?;
     cluster.network().links()?.slow_down(FAR)?;
     let start = Instant::now();
     let time = write_zone(&mut client, routes).map(|()| start.elapsed());
@@ -127,12 +130,6 @@ pub fn large_write(cluster: &mut Cluster, at_leader: bool, routes: usize) -> Res
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
     let elections = cluster.status(leader, SIDE)?.term - term;
     Ok(LargeWrite { time, elections })
-}
-
-fn connect(cluster: &Cluster, node: usize) -> Result<Client> {
-    let mut client = Client::unix(&cluster.node(node).socket(SIDE))?;
-    client.deadline = TIMEOUT;
-    Ok(client)
 }
 
 /// Runs `work` while a client writes a zone without routes at each [`WRITE_INTERVAL`].

@@ -1,69 +1,29 @@
-//! A cluster of several nodes: starts the nodes, causes faults, waits for states, and keeps the files of a failed test.
+//! A cluster of several nodes: starts the nodes, connects to them, and keeps the files of a failed test.
 
-use std::ffi::OsString;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tempfile::TempDir;
 
-use super::network::{Network, Wiring};
-use super::site::{Manner, Site, Variables};
-use super::status::{Status, announced, troubles};
+use super::network::Network;
+use super::options::Options;
+use super::site::{Manner, Site};
+use super::status::{Status, troubles};
 use crate::client::Client;
 use crate::keys::Authority;
 use crate::node::{Kind, Node};
-use crate::programs::require;
+use crate::programs::tool;
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
-
-/// Timeout for every wait of a test. It leaves time for elections and reconnections on a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Options of a new cluster.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The kind of each node at the start. The first node creates the cluster.
-    pub kinds: Vec<Kind>,
-    /// Number of nodes that can be added later ([`Cluster::add_node`]).
-    pub spare: usize,
-    /// The network between the nodes.
-    pub wiring: Wiring,
-    /// Whether the members use TLS (`ssl:` addresses), with keys of `ovs-pki`.
-    pub tls: bool,
-    /// Additional environment variables for each ovn-ic-db node.
-    pub variables: Variables,
-    /// The election timer in milliseconds, or `None` for the default of one second.
-    pub election_timer: Option<u32>,
-    /// The start of the command line that enters a namespace for all nodes, or nothing.
-    pub within: Vec<OsString>,
-}
-
-impl Options {
-    /// Returns the options for three nodes of one kind.
-    #[must_use]
-    pub fn three(kind: Kind, wiring: Wiring) -> Self {
-        Self {
-            kinds: vec![kind; 3],
-            spare: 0,
-            wiring,
-            tls: false,
-            variables: Variables::default(),
-            election_timer: None,
-            within: Vec::new(),
-        }
-    }
-}
 
 /// A cluster of nodes, numbered from 0, with the spare nodes at the end. When it is dropped, the nodes are killed and
 /// their files removed.
 #[derive(Debug)]
 pub struct Cluster {
-    nodes: Vec<Node>,
+    pub(super) nodes: Vec<Node>,
     site: Site,
     network: Network,
     dir: TempDir,
@@ -134,7 +94,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Replaces each `@N` in a text with the address of node N. This works only with [`Wiring::Loopback`].
+    /// Replaces each `@N` in a text with the address of node N. This works only with loopback addresses.
     #[must_use]
     pub fn addressed(&self, text: &str) -> String {
         let first = self.network.address(0).to_string();
@@ -315,161 +275,12 @@ impl Cluster {
         wait_for(&what, || Ok(connect().ok()))
     }
 
-    /// Doubles the election timer of 1000 ms several times. This is for tests that freeze a majority and need the
-    /// leader to stay. Returns the new timer in milliseconds.
-    ///
-    /// # Errors
-    /// If the members do not adopt it in time.
-    pub fn lengthen_election_timer(&self, side: Side, doublings: u32) -> Result<u64> {
-        let database = side.database();
-        let mut timer = 1000;
-        for _ in 0..doublings {
-            timer *= 2;
-            let line = format!("Election timer: {timer}\n");
-            let has_timer = |number: &usize| {
-                let status = self.nodes[*number].appctl(side, "cluster/status", &[database]);
-                status.is_ok_and(|status| status.contains(&line))
-            };
-            wait_for(&line, || {
-                let leader = &self.nodes[self.wait_for_leader(side, |_| true)?];
-                // The command fails while the change is pending, and does nothing after it.
-                let arguments = [database, &timer.to_string()];
-                let _ = leader.appctl(side, "cluster/change-election-timer", &arguments);
-                Ok(self.working().iter().all(has_timer).then_some(()))
-            })?;
-        }
-        Ok(timer)
-    }
-
     /// Returns the health issues that an ovn-ic-db node reports.
     ///
     /// # Errors
     /// If the node does not reply in time.
     pub fn troubles(&self, number: usize, side: Side) -> Result<Vec<String>> {
         troubles(&self.nodes[number].socket(side), side)
-    }
-
-    /// Returns the working node that reports itself as the leader, or `None`. Of two such nodes, returns the one with
-    /// the higher term.
-    #[must_use]
-    pub fn leader(&self, side: Side) -> Option<usize> {
-        let leading = self.working().into_iter().filter_map(|number| {
-            let status = self.status(number, side).ok()?;
-            (status.role == "leader").then_some((status.term, number))
-        });
-        leading.max().map(|(_, number)| number)
-    }
-
-    /// Waits until a working node that `fits` is the leader, and returns it.
-    ///
-    /// # Errors
-    /// If there is no such leader in time.
-    pub fn wait_for_leader(&self, side: Side, fits: impl Fn(usize) -> bool) -> Result<usize> {
-        let what = format!("a leader of {}", side.database());
-        wait_for(&what, || {
-            Ok(self.leader(side).filter(|number| fits(*number)))
-        })
-    }
-
-    /// Waits until every working node is a connected member and follows the same leader, for both databases.
-    ///
-    /// # Errors
-    /// If that takes too long. The error names the missing condition.
-    pub fn wait_until_whole(&mut self) -> Result<()> {
-        let mut last = String::new();
-        let start = Instant::now();
-        wait_for("a complete cluster", || {
-            for node in &mut self.nodes {
-                node.check_alive()?;
-            }
-            match Side::BOTH
-                .iter()
-                .try_for_each(|side| self.check_complete(*side))
-            {
-                Ok(()) => Ok(Some(())),
-                Err(error) => {
-                    last = format!("after {:?}: {error:#}", start.elapsed());
-                    Ok(None)
-                }
-            }
-        })
-        .with_context(|| last.clone())
-    }
-
-    fn check_complete(&self, side: Side) -> Result<()> {
-        let mut leaders = Vec::new();
-        let mut terms = Vec::new();
-        let working = self.working();
-        for number in &working {
-            let status = self.status(*number, side)?;
-            let row = announced(&self.nodes[*number].socket(side), side)?;
-            ensure!(
-                status.status == "cluster member" && row.connected && status.leader != "unknown",
-                "{} at node {number}: {row:?} {status:?}",
-                side.database()
-            );
-            ensure!(
-                status.servers.len() >= working.len(),
-                "node {number} knows {} servers",
-                status.servers.len()
-            );
-            if status.role == "leader" {
-                leaders.push(*number);
-            }
-            terms.push(status.term);
-        }
-        terms.dedup();
-        ensure!(
-            leaders.len() == 1 && terms.len() == 1,
-            "{}: leaders {leaders:?}, terms {terms:?}",
-            side.database()
-        );
-        Ok(())
-    }
-
-    /// Waits until every working node has applied the entries that the leaders have applied now.
-    ///
-    /// # Errors
-    /// If that takes too long.
-    pub fn wait_until_even(&self) -> Result<()> {
-        for side in Side::BOTH {
-            let index = |number: usize| {
-                let row = announced(&self.nodes[number].socket(side), side);
-                row.ok().and_then(|row| row.index)
-            };
-            let leader = self.wait_for_leader(side, |_| true)?;
-            let goal = wait_for("the leader's index", || Ok(index(leader)))?;
-            for number in self.working() {
-                wait_for("a follower's index", || {
-                    Ok((index(number) >= Some(goal)).then_some(()))
-                })?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Waits until every working node has exactly `count` servers in its configuration, for both databases.
-    ///
-    /// # Errors
-    /// If that takes too long.
-    pub fn wait_for_servers(&self, count: usize) -> Result<()> {
-        let mut working = self.working().into_iter();
-        working.try_for_each(|number| self.wait_for_servers_at(number, count))
-    }
-
-    /// Waits until one node has exactly `count` servers in its configuration, for both databases.
-    ///
-    /// # Errors
-    /// If that takes too long.
-    pub fn wait_for_servers_at(&self, number: usize, count: usize) -> Result<()> {
-        let what = format!("{count} servers in the configuration of node {number}");
-        wait_for(&what, || {
-            let right = Side::BOTH.iter().all(|side| {
-                let status = self.status(number, *side);
-                status.is_ok_and(|status| status.servers.len() == count)
-            });
-            Ok(right.then_some(()))
-        })
     }
 
     /// Kills all nodes, and compares their files with `ovsdb-tool check-cluster`.
@@ -482,18 +293,25 @@ impl Cluster {
         }
         for side in Side::BOTH {
             let files = self.nodes.iter().map(|node| node.file(side));
-            let output = Command::new(require("ovsdb-tool", "openvswitch-common")?)
-                .arg("check-cluster")
-                .args(files.filter(|file| file.exists()))
-                .output()?;
-            ensure!(
-                output.status.success(),
-                "ovsdb-tool check-cluster: {}{}",
-                String::from_utf8_lossy(&output.stderr),
-                String::from_utf8_lossy(&output.stdout)
-            );
+            let files = files.filter(|file| file.exists());
+            tool(
+                "ovsdb-tool",
+                [PathBuf::from("check-cluster")].into_iter().chain(files),
+            )?;
         }
         Ok(())
+    }
+
+    /// Returns the text of a node's log files, and the output of its last process.
+    #[must_use]
+    pub fn logs(&self, number: usize) -> String {
+        let node = &self.nodes[number];
+        let files = fs::read_dir(node.path("log"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let bytes = files.filter_map(|file| fs::read(file.path()).ok());
+        String::from_utf8_lossy(&Vec::from_iter(bytes).concat()).into_owned() + &node.said()
     }
 
     /// Returns the end of each node's logs, and the path of all files.

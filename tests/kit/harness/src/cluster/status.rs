@@ -1,16 +1,12 @@
 //! The status that a member reports.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::world::interconnect::Side;
-
-/// Timeout for each reply of a member. It leaves time for a busy machine, and for an `ovsdb-server` that syncs its file.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The lines of `cluster/status` that the tests need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +17,8 @@ pub struct Status {
     pub role: String,
     /// The current term.
     pub term: u64,
+    /// The election timer in milliseconds, or 0 if the member shows none.
+    pub election_timer: u32,
     /// The leader: `self`, `unknown`, or the first digits of its server ID.
     pub leader: String,
     /// The complete server ID.
@@ -36,7 +34,6 @@ impl Status {
     /// If the member does not reply in time, or its reply has another format.
     pub fn ask(control_socket: &Path, side: Side) -> Result<Self> {
         let mut client = Client::unix(control_socket)?;
-        client.deadline = REPLY_TIMEOUT;
         let answer = client.call("cluster/status", json!([side.database()]))?;
         let text = answer.as_str();
         Self::parse(text.with_context(|| format!("not a string: {answer}"))?)
@@ -54,6 +51,9 @@ impl Status {
         };
         let id = line("Server ID")?;
         let id = id.split(['(', ')']).nth(1).unwrap_or(id);
+        let timer = line("Election timer")
+            .ok()
+            .and_then(|it| it.split(' ').next()?.parse().ok());
         let servers = text
             .lines()
             .skip_while(|line| *line != "Servers:")
@@ -69,6 +69,7 @@ impl Status {
             role: line("Role")?.to_owned(),
             term: line("Term")?.parse().context("the term")?,
             leader: line("Leader")?.to_owned(),
+            election_timer: timer.unwrap_or(0),
             server_id: id.to_owned(),
             servers: servers.collect(),
         })
@@ -109,7 +110,6 @@ pub fn announcement(client: &mut Client, database: &str) -> Result<Announcement>
 /// See [`announcement`]. Also if no server listens.
 pub fn announced(socket: &Path, side: Side) -> Result<Announcement> {
     let mut client = Client::unix(socket)?;
-    client.deadline = REPLY_TIMEOUT;
     announcement(&mut client, side.database())
 }
 
@@ -119,7 +119,6 @@ pub fn announced(socket: &Path, side: Side) -> Result<Announcement> {
 /// If the member does not reply in time, or is not an ovn-ic-db.
 pub fn troubles(socket: &Path, side: Side) -> Result<Vec<String>> {
     let mut client = Client::unix(socket)?;
-    client.deadline = REPLY_TIMEOUT;
     let report = client.call("ovn_ic_db.status", json!([side.database()]))?;
     let troubles = report["member"]["troubles"].clone();
     serde_json::from_value(troubles)
@@ -151,6 +150,7 @@ mod tests {
             status: "cluster member".into(),
             role: "follower".into(),
             term: 7,
+            election_timer: 1000,
             leader: "9171".into(),
             server_id: "d2cc3669-7d42-4d1d-b552-ba17f1dd3186".into(),
             servers: servers.map(|(id, at)| (id.into(), at.into())).to_vec(),

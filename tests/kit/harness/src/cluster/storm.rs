@@ -47,10 +47,8 @@ pub fn rage(
     let mut random = Rng::with_seed(seed);
     let (begun, mut done) = (Instant::now(), Vec::new());
     while begun.elapsed() < span {
-        let mut steps: Vec<Step> = Vec::new();
         for _ in 0..FAULTS_PER_ROUND {
             let step = choose(cluster, &mut random);
-            steps.push(step);
             done.push(format!("{:?} {step:?}", workload.now()));
             apply(cluster, step).with_context(|| format!("{done:#?}"))?;
             std::thread::sleep(Duration::from_millis(random.u64(0..MAX_PAUSE_MS)));
@@ -101,7 +99,11 @@ fn apply(cluster: &mut Cluster, step: Step) -> Result<()> {
             cluster.node_mut(node).kill9();
             Ok(())
         }),
-        Step::Stop(node) => cluster.node_mut(node).stop(),
+        Step::Stop(node) => {
+            // A process that has only just started cannot stop gracefully yet.
+            cluster.node_mut(node).wait_for_databases()?;
+            cluster.node_mut(node).stop()
+        }
         Step::Freeze(node) => cluster.node_mut(node).freeze(),
         Step::Isolate(node) => cluster.network().links()?.isolate(node),
         Step::Cut(from, to) => cluster.network().links()?.cut(from, to),

@@ -2,18 +2,14 @@
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use super::harness::Cluster;
 use super::status::Status;
+use crate::wait::DEADLINE;
 use crate::world::interconnect::Side;
-
-/// Timeout for a member to close a connection or to accept bytes. It is longer than a member waits for the first
-/// message of a peer.
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The properties of a member that an unknown peer needs. None of them is secret.
 #[derive(Clone, Debug)]
@@ -60,8 +56,8 @@ impl Target {
     pub fn call(&self) -> io::Result<Stranger> {
         let stream = TcpStream::connect(self.address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
-        stream.set_write_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(DEADLINE))?;
+        stream.set_write_timeout(Some(DEADLINE))?;
         Ok(Stranger(stream))
     }
 

@@ -67,7 +67,7 @@ impl Watcher {
             {
                 diary.complain(Violation::Wrong(format!("{}: {error:#}", self.name)));
             }
-            std::thread::sleep(Duration::from_millis(20));
+            std::thread::sleep(Duration::from_millis(50));
         }
     }
 
@@ -104,7 +104,7 @@ impl Watcher {
         let mut last_message = Instant::now();
         let mut asked = false;
         while go_on() {
-            match client.receive_within(Duration::from_millis(50))? {
+            match client.receive_within(Duration::from_millis(200))? {
                 Received::Closed => return Ok(()),
                 Received::Message(mut message) => {
                     (last_message, asked) = (Instant::now(), false);

@@ -8,58 +8,21 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
 
-use super::Kind;
 use super::check::{self, Violation};
 use super::contents::{converged, lines};
 use super::ctl_writer::{self, CtlWriter};
 use super::diary::Diary;
-use super::harness::{Cluster, Options, run};
 use super::history::{Contents, Operation, Outcome, Rows, longest_gap};
 use super::session::{Aim, Search};
 use super::status::error_in;
 use super::watcher::Watcher;
 use super::writer::{self, Writer};
+use super::{Cluster, Kind, Options, Plan, run};
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
 /// The counter that all raw writers change by steps.
 const SHARED: &str = "shared";
-
-/// The clients of a workload.
-#[derive(Clone, Debug)]
-pub struct Plan {
-    /// Raw writers of the southbound database, by the members that they connect to.
-    pub writers: Vec<Aim>,
-    /// Number of clients that run one `ovn-ic-nbctl` after the other.
-    pub ctl_writers: usize,
-    /// Monitors of all tables, for each of the two databases.
-    pub watchers: Vec<Aim>,
-    /// Pause of each writer after a transaction.
-    pub rest: Duration,
-    /// Timeout of a raw writer for a reply. The writer then connects to another member.
-    pub patience: Duration,
-}
-
-impl Default for Plan {
-    /// Returns writers at each of three members, at the leader and at any member, one `ovn-ic-nbctl` client, and
-    /// watchers at each member and at any member. They make a few hundred transactions per second, so the machine is
-    /// not busy.
-    fn default() -> Self {
-        Self {
-            writers: vec![
-                Aim::Member(0),
-                Aim::Member(1),
-                Aim::Member(2),
-                Aim::Leader,
-                Aim::Any,
-            ],
-            ctl_writers: 1,
-            watchers: vec![Aim::Member(0), Aim::Member(1), Aim::Member(2), Aim::Any],
-            rest: Duration::from_millis(10),
-            patience: Duration::from_secs(2),
-        }
-    }
-}
 
 /// Running clients. [`Workload::finish`] checks their history.
 #[derive(Debug)]
@@ -153,7 +116,7 @@ impl Workload {
                 name: format!("ctl{number}"),
                 at: cluster.network().at_client(),
                 remotes: cluster.remotes(Side::Northbound),
-                rest: plan.rest,
+                rest: plan.ctl_rest,
             };
             clients.push((writer.name.clone(), None));
             let diary = Arc::clone(&diary);
@@ -244,6 +207,28 @@ impl Workload {
                 .with_context(|| format!("writer {name} at {aim:?}"))?;
         }
         Ok(())
+    }
+
+    /// Checks that each transaction of the raw writers got a result. Use it with [`Plan::patient`].
+    ///
+    /// # Errors
+    /// If a writer has lost its connection, or an outcome is unknown for another reason.
+    pub fn check_uninterrupted(&self) -> Result<()> {
+        let mut lost = self.diary.operations();
+        lost.retain(|it| it.client.starts_with("raw") && matches!(it.outcome, Outcome::Unknown(_)));
+        ensure!(lost.is_empty(), "transactions without a result: {lost:?}");
+        Ok(())
+    }
+
+    /// Returns whether a watcher has a row with this name.
+    #[must_use]
+    pub fn is_watched(&self, name: &str) -> bool {
+        let mut views = self.watchers.iter().map(|it| it.watcher.view());
+        views.any(|view| {
+            view.rows
+                .values()
+                .any(|row| row.get("name").is_some_and(|it| it == name))
+        })
     }
 
     /// Returns the longest time without an acknowledgement between two times, for the clients that `fits`.

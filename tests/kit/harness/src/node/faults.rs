@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 
 use super::Node;
+use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
 impl Node {
@@ -25,13 +26,26 @@ impl Node {
         self.frozen = false;
     }
 
-    /// Freezes the programs (SIGSTOP).
+    /// Freezes the programs (SIGSTOP), and waits until each thread has stopped. On a busy machine they still serve
+    /// clients for a moment after the signal.
     ///
     /// # Errors
     /// If the programs do not run.
     pub fn freeze(&mut self) -> Result<()> {
         self.frozen = true;
-        self.signal(Signal::STOP)
+        self.signal(Signal::STOP)?;
+        wait_for("stopped threads", || {
+            for pid in self.pids() {
+                for thread in fs::read_dir(format!("/proc/{pid}/task"))? {
+                    // A thread that has exited has no status.
+                    let status = fs::read_to_string(thread?.path().join("status"));
+                    if status.is_ok_and(|status| !status.contains("State:\tT")) {
+                        return Ok(None);
+                    }
+                }
+            }
+            Ok(Some(()))
+        })
     }
 
     /// Continues frozen programs (SIGCONT).

@@ -314,15 +314,15 @@ impl Node {
     }
 
     /// Stops the node as operators do: ovn-ic-db by SIGTERM, and `ovsdb-server` by the control command `exit`, which
-    /// transfers leadership. Fails unless it exits successfully.
+    /// transfers leadership. Fails unless ovn-ic-db exits successfully.
     pub fn stop(&mut self) -> Result<()> {
         if self.kind.is_ovsdb_server() {
             for side in Side::BOTH {
                 Client::unix(&self.control_socket(side))?.call("exit", json!([]))?;
             }
-        } else {
-            self.signal(Signal::TERM)?;
+            return self.end().map(drop);
         }
+        self.signal(Signal::TERM)?;
         let status = self.end()?;
         ensure!(status.success(), "{status}: {}", self.said());
         Ok(())

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::status::error_in;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Options, run};
 
 use super::zones::{
     DATABASE, Routes, SIDE, commit, connect, delete, host, id, insert, register, route, set_rule,
@@ -202,88 +202,84 @@ fn visible_to(zone: u8, operator: &mut Client) -> Result<Vec<String>> {
 fn zone_changes_and_sees_nothing_of_another() -> Result<()> {
     let seed = std::env::var("GUARD_SEED").map_or(Ok(1), |seed| seed.parse())?;
     let random = &mut Rng::with_seed(seed);
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            register(cluster)?;
-            set_rule(cluster, SIDE, "mode", "enforce")?;
-            let (mut operator, mut one) = (cluster.client(0, SIDE)?, connect(cluster, host(1), 1)?);
-            let (zone, encap) = (id("az1"), id("Encap0"));
-            commit(
-                &mut one,
-                &[
-                    insert(
-                        "Encap",
-                        "Encap0",
-                        json!({"type": "geneve", "ip": "192.0.2.1"}),
-                    ),
-                    insert(
-                        "Gateway",
-                        "Gateway0",
-                        json!({"name": "gw1", "availability_zone": zone, "encaps": encap}),
-                    ),
-                    insert(
-                        "Port_Binding",
-                        "Port_Binding0",
-                        json!({"tunnel_key": 1, "availability_zone": zone, "encap": encap}),
-                    ),
-                    insert(
-                        "Address_Set",
-                        "Address_Set0",
-                        json!({"availability_zone": zone}),
-                    ),
-                    route(1, "10.1.0.0/24"),
-                    route(1, "172.31.0.0/24"),
-                    route(1, "172.31.1.0/24"),
-                ],
+    run(&Options::steady(), |cluster| {
+        register(cluster)?;
+        set_rule(cluster, SIDE, "mode", "enforce")?;
+        let (mut operator, mut one) = (cluster.client(0, SIDE)?, connect(cluster, host(1), 1)?);
+        let (zone, encap) = (id("az1"), id("Encap0"));
+        commit(
+            &mut one,
+            &[
+                insert(
+                    "Encap",
+                    "Encap0",
+                    json!({"type": "geneve", "ip": "192.0.2.1"}),
+                ),
+                insert(
+                    "Gateway",
+                    "Gateway0",
+                    json!({"name": "gw1", "availability_zone": zone, "encaps": encap}),
+                ),
+                insert(
+                    "Port_Binding",
+                    "Port_Binding0",
+                    json!({"tunnel_key": 1, "availability_zone": zone, "encap": encap}),
+                ),
+                insert(
+                    "Address_Set",
+                    "Address_Set0",
+                    json!({"availability_zone": zone}),
+                ),
+                route(1, "10.1.0.0/24"),
+                route(1, "172.31.0.0/24"),
+                route(1, "172.31.1.0/24"),
+            ],
+        )?;
+        let mut watchers = Vec::new();
+        for (zone, member) in [(1, 0), (1, 2), (2, 0), (2, 1), (2, 2)] {
+            let (mut client, mut routes) = (connect(cluster, host(zone), member)?, Routes::new());
+            routes.resume(&mut client)?;
+            watchers.push((zone, client, routes));
+        }
+        let (mut succeeded, mut refused) = (0, 0);
+        for round in 1..=ROUNDS {
+            let [old, new] = [round, round + 1].map(|it| format!("{HIDDEN}{it}.0/24"));
+            commit(&mut one, &[delete("Route", &old), route(1, &new)])?;
+            let before = protected(&mut operator)?;
+            let counts = attempt(cluster, random)?;
+            (succeeded, refused) = (succeeded + counts.0, refused + counts.1);
+            assert_eq!(protected(&mut operator)?, before, "round {round}");
+            // A member that has this change has all before it.
+            let count = json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", "az1"]], "row": {"nb_ic_cfg": round}});
+            commit(&mut one, &[count])?;
+            wait_for_row(
+                cluster,
+                SIDE,
+                "Availability_Zone",
+                json!([["name", "==", "az1"], ["nb_ic_cfg", "==", round]]),
             )?;
-            let mut watchers = Vec::new();
-            for (zone, member) in [(1, 0), (1, 2), (2, 0), (2, 1), (2, 2)] {
-                let (mut client, mut routes) =
-                    (connect(cluster, host(zone), member)?, Routes::new());
-                routes.resume(&mut client)?;
-                watchers.push((zone, client, routes));
-            }
-            let (mut succeeded, mut refused) = (0, 0);
-            for round in 1..=ROUNDS {
-                let [old, new] = [round, round + 1].map(|it| format!("{HIDDEN}{it}.0/24"));
-                commit(&mut one, &[delete("Route", &old), route(1, &new)])?;
-                let before = protected(&mut operator)?;
-                let counts = attempt(cluster, random)?;
-                (succeeded, refused) = (succeeded + counts.0, refused + counts.1);
-                assert_eq!(protected(&mut operator)?, before, "round {round}");
-                // A member that has this change has all before it.
-                let count = json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", "az1"]], "row": {"nb_ic_cfg": round}});
-                commit(&mut one, &[count])?;
-                wait_for_row(
-                    cluster,
-                    SIDE,
-                    "Availability_Zone",
-                    json!([["name", "==", "az1"], ["nb_ic_cfg", "==", round]]),
-                )?;
-                for (zone, client, routes) in &mut watchers {
-                    if random.u8(..3) == 0 {
-                        *client = connect(cluster, host(*zone), random.usize(..3))?;
-                        routes.resume(client)?;
-                    }
-                    assert_eq!(
-                        routes.current(client)?,
-                        visible_to(*zone, &mut operator)?,
-                        "round {round}"
-                    );
-                    // Zone 2 ends its prefixes in `.1/24`, and may advertise only those of 10.2.0.0/16.
-                    let is_forbidden = |prefix: &&String| match zone {
-                        1 => prefix.ends_with(".1/24") && !prefix.starts_with("10.2."),
-                        _ => prefix.starts_with(HIDDEN),
-                    };
-                    assert_eq!(routes.ever.iter().find(is_forbidden), None, "round {round}");
+            for (zone, client, routes) in &mut watchers {
+                if random.u8(..3) == 0 {
+                    *client = connect(cluster, host(*zone), random.usize(..3))?;
+                    routes.resume(client)?;
                 }
+                assert_eq!(
+                    routes.current(client)?,
+                    visible_to(*zone, &mut operator)?,
+                    "round {round}"
+                );
+                // Zone 2 ends its prefixes in `.1/24`, and may advertise only those of 10.2.0.0/16.
+                let is_forbidden = |prefix: &&String| match zone {
+                    1 => prefix.ends_with(".1/24") && !prefix.starts_with("10.2."),
+                    _ => prefix.starts_with(HIDDEN),
+                };
+                assert_eq!(routes.ever.iter().find(is_forbidden), None, "round {round}");
             }
-            ensure!(
-                succeeded > 100 && refused > 100,
-                "{succeeded} succeeded, {refused} refused"
-            );
-            Ok(())
-        },
-    )
+        }
+        ensure!(
+            succeeded > 100 && refused > 100,
+            "{succeeded} succeeded, {refused} refused"
+        );
+        Ok(())
+    })
 }

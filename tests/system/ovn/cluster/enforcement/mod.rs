@@ -3,7 +3,6 @@
 mod any_transaction;
 pub mod zones;
 
-use std::fs;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -11,8 +10,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::status::error_in;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
-use test_harness::wait::wait_for;
+use test_harness::cluster::{Cluster, Kind, Options, run};
+use test_harness::wait::{wait_for, wait_until};
 use test_harness::world::interconnect::Side;
 
 use self::zones::{
@@ -23,7 +22,7 @@ fn follower(cluster: &Cluster) -> Result<usize> {
     Ok((cluster.wait_for_leader(SIDE, |_| true)? + 1) % 3)
 }
 
-fn wait_until_closed(client: &mut Client) -> Result<()> {
+pub fn wait_until_closed(client: &mut Client) -> Result<()> {
     // An inactivity probe is answered, so it does not end the session.
     while client.receive_or_end()?.is_some() {}
     Ok(())
@@ -46,70 +45,67 @@ fn error_of(client: &mut Client, method: &str, params: Value) -> String {
 
 #[test]
 fn zones_keep_their_sessions_and_see_what_is_theirs() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Loopback),
-        |cluster| {
-            register(cluster)?;
-            let member = follower(cluster)?;
-            let (mut one, mut two) = (
-                connect(cluster, host(1), member)?,
-                connect(cluster, host(2), member)?,
-            );
-            let mut stranger = connect(cluster, host(9), member)?;
-            let (mut of_one, mut of_two) = (Routes::new(), Routes::new());
-            commit(&mut one, &[route(1, "10.1.0.0/24")])?;
-            commit(&mut two, &[route(2, "10.2.0.0/24"), route(2, "0.0.0.0/1")])?;
-            of_one.resume(&mut one)?;
-            of_two.resume(&mut two)?;
-            let all = ["0.0.0.0/1", "10.1.0.0/24", "10.2.0.0/24"];
+    run(&Options::steady(), |cluster| {
+        register(cluster)?;
+        let member = follower(cluster)?;
+        let (mut one, mut two) = (
+            connect(cluster, host(1), member)?,
+            connect(cluster, host(2), member)?,
+        );
+        let mut stranger = connect(cluster, host(9), member)?;
+        let (mut of_one, mut of_two) = (Routes::new(), Routes::new());
+        commit(&mut one, &[route(1, "10.1.0.0/24")])?;
+        commit(&mut two, &[route(2, "10.2.0.0/24"), route(2, "0.0.0.0/1")])?;
+        of_one.resume(&mut one)?;
+        of_two.resume(&mut two)?;
+        let all = ["0.0.0.0/1", "10.1.0.0/24", "10.2.0.0/24"];
 
-            set_rule(cluster, SIDE, "mode", "report")?;
-            commit(&mut stranger, &[route(1, "10.9.0.0/24")])?;
-            commit(&mut stranger, &[delete("Route", "10.9.0.0/24")])?;
-            assert_eq!(of_one.current(&mut one)?, all);
-            let mut unfiltered = of_one.clone();
+        set_rule(cluster, SIDE, "mode", "report")?;
+        commit(&mut stranger, &[route(1, "10.9.0.0/24")])?;
+        commit(&mut stranger, &[delete("Route", "10.9.0.0/24")])?;
+        assert_eq!(of_one.current(&mut one)?, all);
+        let mut unfiltered = of_one.clone();
 
-            set_rule(cluster, SIDE, "mode", "enforce")?;
-            wait_until_closed(&mut stranger)?;
-            wait_until_closed(&mut connect(cluster, host(9), member)?)?;
-            assert_eq!(of_one.current(&mut one)?, all[1..]);
-            assert_eq!(of_two.current(&mut two)?, all);
+        set_rule(cluster, SIDE, "mode", "enforce")?;
+        wait_until_closed(&mut stranger)?;
+        wait_until_closed(&mut connect(cluster, host(9), member)?)?;
+        assert_eq!(of_one.current(&mut one)?, all[1..]);
+        assert_eq!(of_two.current(&mut two)?, all);
 
-            // A change of conditions reveals nothing.
-            for condition in [json!([false]), json!([true])] {
-                one.call(
-                    "monitor_cond_change",
-                    json!(["routes", "routes", {"Route": [{"where": condition}]}]),
-                )?;
-            }
-            assert_eq!(of_one.current(&mut one)?, all[1..]);
+        // A change of conditions reveals nothing.
+        for condition in [json!([false]), json!([true])] {
+            one.call(
+                "monitor_cond_change",
+                json!(["routes", "routes", {"Route": [{"where": condition}]}]),
+            )?;
+        }
+        assert_eq!(of_one.current(&mut one)?, all[1..]);
 
-            // A client resumes on any member, but only with the sight that it had.
-            let other = (member + 1) % 3;
-            for (zone, mut routes, is_found, expected) in [
-                (1, of_one.clone(), true, &all[1..]),
-                (2, of_one.clone(), false, &all[..]),
-                (1, of_two.clone(), false, &all[1..]),
-            ] {
-                let mut client = connect(cluster, host(zone), other)?;
-                assert_eq!(routes.resume(&mut client)?, is_found);
-                assert_eq!(routes.current(&mut client)?, expected);
-            }
-            let mut client = connect(cluster, host(1), other)?;
-            assert!(!unfiltered.resume(&mut client)?);
+        // A client resumes on any member, but only with the sight that it had.
+        let other = (member + 1) % 3;
+        for (zone, mut routes, is_found, expected) in [
+            (1, of_one.clone(), true, &all[1..]),
+            (2, of_one.clone(), false, &all[..]),
+            (1, of_two.clone(), false, &all[1..]),
+        ] {
+            let mut client = connect(cluster, host(zone), other)?;
+            assert_eq!(routes.resume(&mut client)?, is_found);
+            assert_eq!(routes.current(&mut client)?, expected);
+        }
+        let mut client = connect(cluster, host(1), other)?;
+        assert!(!unfiltered.resume(&mut client)?);
 
-            check_refusals(cluster, &mut two, member)?;
+        check_refusals(cluster, &mut two, member)?;
 
-            // The session of a client that becomes another one ends. The others see the routes again after `off`.
-            let mut moved = connect(cluster, host(2), member)?;
-            moved.call("echo", json!([]))?;
-            set_rule(cluster, SIDE, "zone.az3", &format!("from={}", host(2)))?;
-            wait_until_closed(&mut moved)?;
-            set_rule(cluster, SIDE, "mode", "off")?;
-            assert_eq!(of_one.current(&mut one)?, all);
-            Ok(())
-        },
-    )
+        // The session of a client that becomes another one ends. The others see the routes again after `off`.
+        let mut moved = connect(cluster, host(2), member)?;
+        moved.call("echo", json!([]))?;
+        set_rule(cluster, SIDE, "zone.az3", &format!("from={}", host(2)))?;
+        wait_until_closed(&mut moved)?;
+        set_rule(cluster, SIDE, "mode", "off")?;
+        assert_eq!(of_one.current(&mut one)?, all);
+        Ok(())
+    })
 }
 
 /// Checks what zone 2 and a client on a member's host may not do.
@@ -158,7 +154,7 @@ fn check_refusals(cluster: &Cluster, two: &mut Client, member: usize) -> Result<
 fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
     let options = Options {
         spare: 1,
-        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        ..Options::steady()
     };
     run(&options, |cluster| {
         for side in Side::BOTH {
@@ -176,13 +172,7 @@ fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
         cluster.start_as(fourth, Kind::OvnIcDb)?;
         let line = format!("host {address} may not connect to the Raft port");
         for member in 0..3 {
-            wait_for(&line, || {
-                let files = fs::read_dir(cluster.node(member).folder().join("log"))?;
-                let mut logs = files
-                    .flatten()
-                    .filter_map(|it| fs::read_to_string(it.path()).ok());
-                Ok(logs.any(|log| log.contains(&line)).then_some(()))
-            })?;
+            wait_until(&line, || cluster.logs(member).contains(&line));
         }
         for side in Side::BOTH {
             let servers = cluster.status(0, side)?.servers;
@@ -198,10 +188,10 @@ fn node_on_an_unlisted_host_joins_only_as_an_operator() -> Result<()> {
 }
 
 /// Node 0 leads, and has no guard.
-fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
+pub fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
     let options = Options {
         kinds: vec![kind, Kind::OvnIcDb, Kind::OvnIcDb],
-        ..Options::three(kind, Wiring::Loopback)
+        ..Options::steady()
     };
     run(&options, |cluster| {
         register(cluster)?;
@@ -243,10 +233,4 @@ fn followers_judge_for_a_leader_of(kind: Kind) -> Result<()> {
 #[test]
 fn followers_judge_for_an_ovsdb_server() -> Result<()> {
     followers_judge_for_a_leader_of(Kind::OvsdbServer)
-}
-
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn followers_judge_for_an_earlier_version() -> Result<()> {
-    followers_judge_for_a_leader_of(Kind::EarlierOvnIcDb)
 }

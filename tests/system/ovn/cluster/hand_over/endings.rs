@@ -6,34 +6,27 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-use test_harness::client::{Client, Received};
-use test_harness::cluster::Variables;
-use test_harness::cluster::far_sites::FAR;
-use test_harness::cluster::harness::TIMEOUT;
-use test_harness::cluster::{Kind, Options, Wiring, run};
-use test_harness::wait::wait_for;
+use test_harness::client::Client;
+use test_harness::cluster::{Options, Variables, run};
+use test_harness::wait::{DEADLINE, wait_for};
 
-use super::{address, at_leader, monitor_server, open, roles, three, unix, zone, zone_names};
-use crate::ovn::cluster::clients::wait_until_stopped;
+use super::{address, at_leader, monitor_server, roles, unix, zone, zone_names};
+use crate::ovn::cluster::clients::insert_half_closed;
+use crate::ovn::cluster::enforcement::wait_until_closed;
 use crate::ovn::cluster::enforcement::zones::{DATABASE, SIDE, commit};
 
-fn wait_until_closed(client: &mut Client) -> Result<()> {
-    while client.receive_or_end()?.is_some() {}
-    Ok(())
-}
-
+/// Returns options with probes that come soon, but leave a stalled client the time to answer.
 fn with_quick_probes() -> Options {
     let variables =
-        Variables::new(|_, _| vec![("OVN_IC_DB_PROBE_INTERVAL".to_owned(), "1".to_owned())]);
+        Variables::new(|_, _| vec![("OVN_IC_DB_PROBE_INTERVAL".to_owned(), "5".to_owned())]);
     Options {
         variables,
-        ..three()
+        ..Options::steady()
     }
 }
 
 /// Waits until a client owns a lock.
-fn acquire(client: &mut Client, lock: &str) -> Result<()> {
-    client.deadline = TIMEOUT;
+pub fn acquire(client: &mut Client, lock: &str) -> Result<()> {
     if client.call("lock", json!([lock]))?["locked"] == false {
         while client.receive()?["method"] != "locked" {}
     }
@@ -54,7 +47,7 @@ fn ask_for_much(client: &mut Client) -> Result<Vec<Value>> {
 
 #[test]
 fn lock_of_a_client_behind_a_follower_that_hangs_is_released() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [_, follower, other] = roles(cluster)?;
         let mut before = at_leader(unix(cluster, follower)?)?;
         acquire(&mut before, "held")?;
@@ -68,7 +61,7 @@ fn lock_of_a_client_behind_a_follower_that_hangs_is_released() -> Result<()> {
 
 #[test]
 fn removed_member_keeps_no_session() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [leader, follower, _] = roles(cluster)?;
         let id = monitor_server(&mut unix(cluster, follower)?, json!("own"))?["sid"][1].take();
         let mut client = at_leader(unix(cluster, follower)?)?;
@@ -97,25 +90,21 @@ fn follower_drops_a_client_that_has_stopped_reading() -> Result<()> {
 
 #[test]
 fn dead_leaders_sessions_end_without_a_reset_and_the_next_try_is_served() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [leader, follower, _] = roles(cluster)?;
         let mut socket = TcpStream::connect(address(cluster, follower))?;
         let _client = at_leader(Client::accepted(socket.try_clone()?)?)?;
         // A client that closes only its sending side gets its replies.
-        let mut finished = at_leader(unix(cluster, follower)?)?;
-        let id = finished.request("transact", json!([DATABASE, zone("a")]))?;
-        finished.finish_sending()?;
-        ensure!(finished.reply(&id)?["result"][0]["uuid"].is_array());
+        let mut finished = insert_half_closed("a", || at_leader(unix(cluster, follower)?))?;
         wait_until_closed(&mut finished)?;
 
         // The leader leaves this request unread, so its kernel resets the follower's connection.
         cluster.node_mut(leader).freeze()?;
-        wait_until_stopped(&cluster.node(leader).pids())?;
         socket.write_all(br#"{"id":1,"method":"echo","params":[]}"#)?;
         cluster.node_mut(leader).kill9();
-        socket.set_read_timeout(Some(TIMEOUT))?;
+        socket.set_read_timeout(Some(DEADLINE))?;
         socket.read_to_end(&mut Vec::new())?;
-        cluster.wait_for_leader(SIDE, |next| next != leader)?;
+        cluster.wait_until_whole()?;
         let mut again = at_leader(unix(cluster, follower)?)?;
         assert_eq!(zone_names(&mut again)?, json!([{"name": "a"}]));
         Ok(())
@@ -127,19 +116,24 @@ fn leader_probes_the_client_through_the_follower() -> Result<()> {
     run(&with_quick_probes(), |cluster| {
         let [_, follower, _] = roles(cluster)?;
         let mut client = at_leader(Client::tcp(address(cluster, follower))?)?;
-        // Probes that are answered keep the session, and others end it.
-        while client.receive_within(Duration::from_secs(3))? != Received::Nothing {
-            client.call("echo", json!([]))?;
-        }
+        // A probe that is answered keeps the session until the next one, which ends it.
         client.answer_echo = false;
-        while client.receive()?["method"] != "echo" {}
+        let next_probe = |client: &mut Client| loop {
+            let message = client.receive()?;
+            if message["method"] == "echo" {
+                return anyhow::Ok(message);
+            }
+        };
+        let probe = next_probe(&mut client)?;
+        client.send(&json!({"id": probe["id"], "result": probe["params"], "error": null}))?;
+        next_probe(&mut client)?;
         wait_until_closed(&mut client)
     })
 }
 
 #[test]
 fn client_that_does_not_read_slows_the_leader() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [leader, follower, _] = roles(cluster)?;
         let mut client = at_leader(unix(cluster, follower)?)?;
         let ids = ask_for_much(&mut client)?;
@@ -152,73 +146,4 @@ fn client_that_does_not_read_slows_the_leader() -> Result<()> {
         ensure!(client.reply(&write)?["result"][0]["uuid"].is_array());
         Ok(())
     })
-}
-
-#[test]
-fn write_that_a_paused_or_cut_off_follower_holds_does_not_return() -> Result<()> {
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Namespaces),
-        |cluster| {
-            let [leader, follower, _] = roles(cluster)?;
-            let mut client = at_leader(unix(cluster, follower)?)?;
-            cluster.node_mut(follower).freeze()?;
-            wait_until_stopped(&cluster.node(follower).pids())?;
-            client.request("transact", json!([DATABASE, zone("paused")]))?;
-            drop(client);
-            // Only a pause of a second counts as one.
-            std::thread::sleep(Duration::from_millis(1500));
-            cluster.node_mut(follower).thaw()?;
-            cluster.wait_until_whole()?;
-
-            let mut client = at_leader(unix(cluster, follower)?)?;
-            assert_eq!(client.call("lock", json!(["held"]))?["locked"], true);
-            cluster.network().links()?.isolate(follower)?;
-            client.request("transact", json!([DATABASE, zone("cut off")]))?;
-            wait_until_closed(&mut client)?;
-            wait_for("the follower to say that it is cut off", || {
-                let row = open(&mut unix(cluster, follower)?)?;
-                ensure!(row["leader"] == false, "{row}");
-                Ok((row["connected"] == false).then_some(()))
-            })?;
-            cluster.network().links()?.mend_all()?;
-            // The leader's session ends when it has handled all that it will ever get.
-            let mut client = unix(cluster, leader)?;
-            acquire(&mut client, "held")?;
-            commit(&mut client, &[zone("last")])?;
-            assert_eq!(zone_names(&mut client)?, json!([{"name": "last"}]));
-            Ok(())
-        },
-    )
-}
-
-#[test]
-fn large_reply_crosses_a_far_link_once_and_causes_no_election() -> Result<()> {
-    const SIZE: u64 = 1_500_000;
-    run(
-        &Options::three(Kind::OvnIcDb, Wiring::Namespaces),
-        |cluster| {
-            let [leader, far, _] = roles(cluster)?;
-            commit(
-                &mut unix(cluster, leader)?,
-                &[zone(&"x".repeat(SIZE as usize))],
-            )?;
-            cluster.wait_until_even()?;
-            let links = cluster.network().links()?;
-            links.start_slow_links()?;
-            links.slow_down_at(far, FAR)?;
-            let (term, before) = (
-                cluster.status(leader, SIDE)?.term,
-                links.received_bytes(far)?,
-            );
-            let mut client = at_leader(unix(cluster, far)?)?;
-            client.deadline = TIMEOUT;
-            ensure!(
-                zone_names(&mut client)?[0]["name"].as_str().map(str::len) == Some(SIZE as usize)
-            );
-            let received = links.received_bytes(far)? - before;
-            ensure!((SIZE..SIZE * 3 / 2).contains(&received), "{received} bytes");
-            assert_eq!(cluster.status(far, SIDE)?.term, term);
-            Ok(())
-        },
-    )
 }

@@ -10,17 +10,18 @@ use test_harness::cluster::stranger::Target;
 use test_harness::cluster::{Cluster, Options, run};
 use test_harness::keys::{Authority, Keys};
 use test_harness::ovn_ic::monitor;
+use test_harness::process::{self, Process};
 use test_harness::programs::{Program, executable, require};
 use test_harness::wait::wait_for;
 
-use super::{address, at_leader, roles, sbctl, three, unix, zone};
+use super::{address, at_leader, roles, sbctl, unix, zone};
 use crate::ovn::cluster::enforcement::zones::{
     DATABASE, Routes, SIDE, commit, connect, connect_from, delete, host, register, route, set_rule,
 };
 
 #[test]
 fn zone_has_exactly_its_own_rights_through_each_member() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         register(cluster)?;
         commit(
             &mut unix(cluster, 0)?,
@@ -71,7 +72,7 @@ fn zone_has_exactly_its_own_rights_through_each_member() -> Result<()> {
 
 #[test]
 fn view_names_the_client_and_the_member_in_between() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [_, follower, other] = roles(cluster)?;
         let mut client = at_leader(connect(cluster, host(1), follower)?)?;
         monitor(&mut client, SIDE)?;
@@ -86,7 +87,7 @@ fn view_names_the_client_and_the_member_in_between() -> Result<()> {
             let mut command = Command::new(executable(Program::OvnIcDb)?);
             command
                 .args(words)
-                .env("OVN_RUNDIR", cluster.node(other).folder().join("run"));
+                .env("OVN_RUNDIR", cluster.node(other).path("run"));
             anyhow::Ok(command.output()?)
         };
         let via = cluster.network().address(follower);
@@ -131,7 +132,7 @@ fn is_confirmed(target: &Target, source: IpAddr, bytes: &[u8]) -> Result<bool> {
 
 #[test]
 fn only_a_members_host_can_vouch_and_only_to_the_leader() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [leader, follower, other] = roles(cluster)?;
         let [target, of_follower, of_other] =
             [leader, follower, other].map(|it| Target::of(cluster, it, SIDE));
@@ -178,7 +179,8 @@ fn only_a_members_host_can_vouch_and_only_to_the_leader() -> Result<()> {
 fn answer_to_tls(cluster: &Cluster, [leader, follower]: [usize; 2], keys: &Keys) -> Result<String> {
     let raft = cluster.raft_port(SIDE);
     let [target, of_follower] = [leader, follower].map(|it| Target::of(cluster, it, SIDE));
-    let mut openssl = Command::new(require("openssl", "openssl")?)
+    let mut command = process::command(&[], require("openssl", "openssl")?);
+    command
         .args([
             "s_client",
             "-quiet",
@@ -195,14 +197,15 @@ fn answer_to_tls(cluster: &Cluster, [leader, follower]: [usize; 2], keys: &Keys)
         .arg(&keys.certificate)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let mut input = openssl.stdin.take().context("a pipe")?;
+        .stderr(Stdio::null());
+    let mut openssl = Process::spawn(command)?;
+    let mut input = openssl.child.stdin.take().context("a pipe")?;
     input.write_all(&voucher(&target?, &of_follower?.server))?;
     let mut answer = [0; 64];
-    let count = std::io::Read::read(openssl.stdout.as_mut().context("a pipe")?, &mut answer)?;
-    openssl.kill()?;
-    openssl.wait()?;
+    let count = std::io::Read::read(
+        openssl.child.stdout.as_mut().context("a pipe")?,
+        &mut answer,
+    )?;
     Ok(String::from_utf8_lossy(&answer[..count]).into_owned())
 }
 
@@ -211,7 +214,7 @@ fn certificate_of_a_client_reaches_the_leader_but_cannot_vouch() -> Result<()> {
     run(
         &Options {
             tls: true,
-            ..three()
+            ..Options::steady()
         },
         |cluster| {
             let [leader, follower, _] = roles(cluster)?;
@@ -224,7 +227,11 @@ fn certificate_of_a_client_reaches_the_leader_but_cannot_vouch() -> Result<()> {
             let add = |name: &str| {
                 let words =
                     ["create", "Availability_Zone", &format!("name={name}")].map(str::to_owned);
-                sbctl(&remote, &[&of_zone.options()[..], &words].concat())
+                // The tool gives up if its handshake takes more than a second.
+                wait_for("a connection", || {
+                    let errors = sbctl(&remote, &[&of_zone.options()[..], &words].concat())?;
+                    Ok(Some(errors).filter(|it| !it.contains("database connection failed")))
+                })
             };
             assert_eq!(add("az1")?, "");
             let refusal = add("az2")?;

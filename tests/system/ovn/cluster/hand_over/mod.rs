@@ -1,6 +1,6 @@
 //! Followers hand the sessions of Open vSwitch's C library over to the leader.
 
-mod endings;
+pub mod endings;
 mod identity;
 
 use std::net::SocketAddr;
@@ -9,21 +9,17 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::cluster::Variables;
 use test_harness::cluster::status::announced;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Kind, Options, Variables, run};
 use test_harness::programs::require;
+use test_harness::wait::DEADLINE;
 
 use crate::ovn::cluster::enforcement::zones::{DATABASE, SIDE};
 
 const LOCK: &str = "ovn_ic_sb";
 
-fn three() -> Options {
-    Options::three(Kind::OvnIcDb, Wiring::Loopback)
-}
-
 /// Returns the leader and the followers.
-fn roles(cluster: &Cluster) -> Result<[usize; 3]> {
+pub fn roles(cluster: &Cluster) -> Result<[usize; 3]> {
     let leader = cluster.wait_for_leader(SIDE, |_| true)?;
     Ok([0, 1, 2].map(|step| (leader + step) % 3))
 }
@@ -33,7 +29,7 @@ fn address(cluster: &Cluster, member: usize) -> SocketAddr {
     SocketAddr::new(network.address(member), network.ports().southbound)
 }
 
-fn unix(cluster: &Cluster, member: usize) -> Result<Client> {
+pub fn unix(cluster: &Cluster, member: usize) -> Result<Client> {
     Ok(Client::unix(&cluster.node(member).socket(SIDE))?)
 }
 
@@ -48,23 +44,23 @@ fn monitor_server(client: &mut Client, id: Value) -> Result<Value> {
 }
 
 /// Opens a session as the library does, and returns the database's row in `_Server`.
-fn open(client: &mut Client) -> Result<Value> {
+pub fn open(client: &mut Client) -> Result<Value> {
     client.call("get_schema", json!(["_Server"]))?;
     monitor_server(client, json!(["monid", "_Server"]))
 }
 
 /// Opens a session as the library does, and checks that the leader serves it.
-fn at_leader(mut client: Client) -> Result<Client> {
+pub fn at_leader(mut client: Client) -> Result<Client> {
     let row = open(&mut client)?;
     ensure!(row["leader"] == true, "{row}");
     Ok(client)
 }
 
-fn zone(name: &str) -> Value {
+pub fn zone(name: &str) -> Value {
     json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}})
 }
 
-fn zone_names(client: &mut Client) -> Result<Value> {
+pub fn zone_names(client: &mut Client) -> Result<Value> {
     let select =
         json!({"op": "select", "table": "Availability_Zone", "where": [], "columns": ["name"]});
     Ok(client.transact(DATABASE, &[select])?[0]["rows"].take())
@@ -73,7 +69,8 @@ fn zone_names(client: &mut Client) -> Result<Value> {
 /// Runs `ovn-ic-sbctl`, and returns its error output. That is empty if it has succeeded without a warning.
 fn sbctl(remote: &str, arguments: &[String]) -> Result<String> {
     let output = Command::new(require("ovn-ic-sbctl", "ovn-common")?)
-        .args(["--timeout=20", "--db", remote])
+        .arg(format!("--timeout={}", DEADLINE.as_secs()))
+        .args(["--db", remote])
         .args(arguments)
         .output()?;
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -83,7 +80,7 @@ fn sbctl(remote: &str, arguments: &[String]) -> Result<String> {
 
 #[test]
 fn library_reaches_the_leader_through_each_member_and_others_see_the_member() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let mut leaders = 0;
         for member in 0..3 {
             let socket = cluster.node(member).socket(SIDE);
@@ -110,7 +107,7 @@ fn library_reaches_the_leader_through_each_member_and_others_see_the_member() ->
 
 #[test]
 fn lock_has_one_owner_across_members() -> Result<()> {
-    run(&three(), |cluster| {
+    run(&Options::steady(), |cluster| {
         let [leader, one, other] = roles(cluster)?;
         let mut clients = Vec::new();
         for member in [one, other, leader] {
@@ -138,7 +135,7 @@ fn lock_has_one_owner_across_members() -> Result<()> {
 }
 
 /// Checks that followers answer for themselves, as soon as node 0 leads, and hand sessions over to the next leader.
-fn followers_answer_for_themselves(options: &Options) -> Result<()> {
+pub fn followers_answer_for_themselves(options: &Options) -> Result<()> {
     run(options, |cluster| {
         assert_eq!(cluster.wait_for_leader(SIDE, |_| true)?, 0);
         let row = open(&mut unix(cluster, 1)?)?;
@@ -155,22 +152,16 @@ fn followers_answer_for_themselves(options: &Options) -> Result<()> {
     })
 }
 
-fn led_by(kind: Kind) -> Options {
+pub fn led_by(kind: Kind) -> Options {
     Options {
         kinds: vec![kind, Kind::OvnIcDb, Kind::OvnIcDb],
-        ..three()
+        ..Options::steady()
     }
 }
 
 #[test]
 fn nothing_is_handed_over_to_an_ovsdb_server() -> Result<()> {
     followers_answer_for_themselves(&led_by(Kind::OvsdbServer))
-}
-
-#[test]
-#[ignore = "needs the program of an earlier version: make upgrade-test"]
-fn nothing_is_handed_over_to_an_earlier_version() -> Result<()> {
-    followers_answer_for_themselves(&led_by(Kind::EarlierOvnIcDb))
 }
 
 #[test]
@@ -181,6 +172,6 @@ fn member_with_the_setting_off_neither_takes_nor_hands_over() -> Result<()> {
     });
     followers_answer_for_themselves(&Options {
         variables,
-        ..three()
+        ..Options::steady()
     })
 }

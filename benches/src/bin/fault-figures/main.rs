@@ -1,14 +1,19 @@
 //! Measures how long faults of a cluster delay its clients, with Debian's `ovsdb-server` and with ovn-ic-db in turn,
 //! and prints the table.
 //!
-//! `cargo run -p ovn-ic-db-tests --bin fault-figures -- [ROUNDS] [reference]`
+//! `cargo run -p ovn-ic-db-bench --bin fault-figures -- [ROUNDS] [reference]`
 //!
 //! With `reference`, `ovsdb-server` is measured twice, which shows the error of the method. Fails if a median of
 //! ovn-ic-db exceeds its limit.
 
+mod figures;
+mod rounds;
+
 use anyhow::{Context, Result, bail};
 use test_harness::cluster::Kind;
-use test_harness::cluster::figures::{Figures, beyond_limits, measure, measure_far, table};
+
+use crate::figures::{Figures, beyond_limits, table};
+use crate::rounds::{measure, measure_far, measure_large};
 
 fn main() -> Result<()> {
     let mut rounds = 10;
@@ -25,13 +30,14 @@ fn main() -> Result<()> {
         eprintln!("round {round} of {rounds}");
         // Debian's `ovsdb-server` 3.1 sometimes crashes after it was frozen. Its measurements until then count.
         // On far links it may not finish in time.
-        for measure in [measure, measure_far] {
+        for measure in [measure, measure_far, measure_large] {
             if let Err(error) = measure(Kind::OvsdbServer, &mut reference) {
                 eprintln!("ovsdb-server: {:#}", error.root_cause());
             }
         }
         outcome = measure(second.0, &mut other)
             .and_then(|()| measure_far(second.0, &mut other))
+            .and_then(|()| measure_large(second.0, &mut other))
             .context(second.1);
         if outcome.is_err() && second.0 == Kind::OvnIcDb {
             break;

@@ -4,16 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use test_harness::cluster::network::slow::Pace;
 use test_harness::cluster::status::announced;
-use test_harness::cluster::{Aim, Cluster, Kind, Options, Plan, Wiring, Workload, under_workload};
+use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, under_workload};
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
-/// Maximum time until a node notifies its clients that it has lost its quorum.
-const NOTICE_TIMEOUT: Duration = Duration::from_secs(10);
-
-fn with_workload(
+pub fn with_workload(
     plan: &Plan,
     test: impl FnOnce(&mut Cluster, &Workload) -> Result<()>,
 ) -> Result<()> {
@@ -32,7 +28,7 @@ fn wait_for_service_without(cluster: &Cluster, workload: &Workload, node: usize)
     workload.wait_until_all_write(cluster, &[node])
 }
 
-fn leader(cluster: &Cluster) -> Result<usize> {
+pub fn leader(cluster: &Cluster) -> Result<usize> {
     cluster.wait_for_leader(Side::Southbound, |_| true)
 }
 
@@ -92,7 +88,8 @@ fn follower_with_one_way_link_does_not_stop_writes() -> Result<()> {
         let other = (first + 1) % 3;
         for (from, to) in [(first, other), (other, first)] {
             cluster.network().links()?.cut(from, to)?;
-            workload.wait_until_all_write(cluster, &[other])?;
+            // After an election, either end of the link can be the one without a leader. One writer finds the leader.
+            workload.wait_until_all_write(cluster, &[first, other])?;
             workload.wait_for_progress(300)?;
             cluster.network().links()?.mend_all()?;
             cluster.wait_until_whole()?;
@@ -116,36 +113,5 @@ fn flapping_link_does_not_stop_writes() -> Result<()> {
             std::thread::sleep(Duration::from_millis(80));
         }
         workload.wait_until_all_write(cluster, &[])
-    })
-}
-
-/// Simulates a long distance: a delay of at least 10 ms each way, and 1 % of the packets lost. There are few writers,
-/// because writers at a follower that runs `ovsdb-server` starve while others write.
-#[test]
-fn slow_lossy_links_do_not_stop_service() -> Result<()> {
-    let plan = Plan {
-        writers: vec![Aim::Member(0), Aim::Member(1), Aim::Member(2)],
-        rest: Duration::from_millis(200),
-        patience: Duration::from_secs(5),
-        ..Plan::default()
-    };
-    with_workload(&plan, |cluster, workload| {
-        let links = cluster.network().links()?;
-        links.start_slow_links()?;
-        links.slow_down(Pace {
-            delay: Duration::from_millis(10),
-            jitter: Duration::from_millis(5),
-            losses: 10,
-            bandwidth: 0,
-        })?;
-        cluster.wait_until_whole()?;
-        workload.wait_until_all_write(cluster, &[])?;
-        workload.wait_for_progress(50)?;
-        let first = leader(cluster)?;
-        cluster.node_mut(first).kill9();
-        workload.wait_until_all_write(cluster, &[])?;
-        cluster.start(first)?;
-        cluster.wait_until_whole()?;
-        cluster.network().links()?.slow_down(Pace::default())
     })
 }

@@ -9,10 +9,10 @@ use test_harness::client::Client;
 use test_harness::cluster::contents::converged;
 use test_harness::cluster::status::error_in;
 use test_harness::cluster::{
-    Cluster, Kind, Node, Options, Plan, Site, Variables, Wiring, Workload, run,
+    Cluster, Kind, Node, Options, Plan, STEADY_TIMER, Site, Variables, Wiring, Workload, run,
 };
 use test_harness::programs::{Program, executable};
-use test_harness::wait::wait_for;
+use test_harness::wait::{eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
 /// Returns the variables of a node. The addresses are plain, in brackets, or in full notation with white space.
@@ -82,14 +82,18 @@ fn ipv6_cluster_works_and_migrates_both_ways() -> Result<()> {
             let expected = (1..4).map(|n| format!("tcp:[fd00::{n}]:6648"));
             ensure!(addresses.iter().copied().eq(expected), "{servers:?}");
         }
-        let status = status_of(cluster, "fd00::1,[fd00::2],fd00:0::3")?;
-        for database in status.as_array().context("databases")?.iter().take(2) {
-            let answers = database["answers"].as_array().context("answers")?;
-            let members = answers
-                .iter()
-                .filter(|answer| answer["report"]["member"]["standing"] == "member");
-            ensure!(members.count() == 3, "{status}");
-        }
+        // A member that is busy can miss the timeout of the command.
+        eventually(|| {
+            let status = status_of(cluster, "fd00::1,[fd00::2],fd00:0::3")?;
+            for database in status.as_array().context("databases")?.iter().take(2) {
+                let answers = database["answers"].as_array().context("answers")?;
+                let members = answers
+                    .iter()
+                    .filter(|answer| answer["report"]["member"]["standing"] == "member");
+                ensure!(members.count() == 3, "{status}");
+            }
+            Ok(())
+        })?;
 
         let before = Side::BOTH.map(|side| converged(cluster, side));
         for node in 0..cluster.size() {
@@ -106,6 +110,8 @@ fn ipv6_cluster_works_and_migrates_both_ways() -> Result<()> {
                 Ok((converged(cluster, side)? == before).then_some(()))
             })?;
         }
+        // In an election, `ovsdb-server` may execute an insert twice.
+        cluster.set_election_timer(Side::Southbound, STEADY_TIMER)?;
         for node in 0..cluster.size() {
             insert(cluster, node, &format!("ovsdb-server {node}"))?;
         }

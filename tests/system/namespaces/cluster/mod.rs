@@ -1,0 +1,8 @@
+//! Clusters on a network of their own, whose links can be cut. `docs/dev/cluster-tests.md` describes them.
+
+mod far_behind;
+mod hand_over;
+mod ipv6;
+mod links;
+pub mod partitions;
+mod random_faults;
