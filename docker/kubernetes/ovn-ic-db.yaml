@@ -2,7 +2,7 @@
 # Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
 # kube-ovn/role=master, and let them have the image. docs/user/reference/packaging.md says more.
 #
-# Generated from packaging/chart: REWRITE=1 cargo test -p ovn-ic-db-tests --test helm_chart manifest
+# Generated from packaging/chart: UPDATE_EXPECT=1 cargo test -p ovn-ic-db-tests helm_chart::manifest
 ---
 apiVersion: v1
 kind: ServiceAccount

@@ -1,3 +1,4 @@
 //! Tests that also need namespaces. User namespaces are enough.
 
 pub mod cluster;
+pub mod daemons;

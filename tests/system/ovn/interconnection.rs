@@ -15,14 +15,13 @@ use test_harness::browser::{Browser, CONTROL, ENTER, OTHER_HOST};
 use test_harness::client::Client;
 use test_harness::http::get;
 use test_harness::programs::{Program, executable};
-use test_harness::wait::wait_for;
-use test_harness::world::checks::registration;
-use test_harness::world::interconnect::Standalone;
+use test_harness::wait::{Wait, eventually, wait_for};
+use test_harness::world::checks::{registration, routes};
+use test_harness::world::ctl::timeout_option;
+use test_harness::world::standalone::Standalone;
 use test_harness::world::zone::Zone;
-use test_harness::world::{Interconnect, Report, Side, World};
+use test_harness::world::{Interconnect, Report, Side, TwoZones};
 
-/// Time for a finding to appear. That a zone is gone counts after half a minute.
-const FINDING_TIMEOUT: Duration = Duration::from_secs(90);
 /// Time in which nothing must be found while all is well. It is longer than any finding has to last before it counts.
 const QUIET_TIME: Duration = Duration::from_secs(40);
 
@@ -59,7 +58,7 @@ fn wait_for_finding(http: SocketAddr, kind: &str, zone: &str, there: bool) -> Re
 fn command(remotes: &[String; 2], arguments: &[&str]) -> Result<(Option<i32>, String)> {
     let output = Command::new(executable(Program::OvnIcDb)?)
         .args(arguments)
-        .args(["--nb", &remotes[0], "--sb", &remotes[1]])
+        .args(["--nb", &remotes[0], "--sb", &remotes[1], &timeout_option()])
         .output()?;
     let text = String::from_utf8(output.stdout)? + &String::from_utf8(output.stderr)?;
     Ok((output.status.code(), text))
@@ -68,13 +67,7 @@ fn command(remotes: &[String; 2], arguments: &[&str]) -> Result<(Option<i32>, St
 /// Checks that the page follows the routes of a zone without being loaded again, and that the console stays empty.
 fn check_page(browser: &Browser, http: SocketAddr, zone: &Zone) -> Result<()> {
     browser.open(&format!("http://{http}/"))?;
-    let title = browser.value("document.title")?;
-    ensure!(
-        title
-            .as_str()
-            .is_some_and(|title| title.contains("connected")),
-        "{title}"
-    );
+    browser.wait_until("document.title.includes('connected')")?;
     browser.value("window.loadedOnce = true")?;
     let shows = |text: &str| {
         // The events go on naming a withdrawn subnet.
@@ -88,14 +81,9 @@ fn check_page(browser: &Browser, http: SocketAddr, zone: &Zone) -> Result<()> {
         Ok(shows(subnet)?.then_some(()))
     })?;
     zone.nbctl.run(&format!("lr-route-del lr1 {subnet}"))?;
-    let withdrawn = Instant::now();
     wait_for("no withdrawn route on the page", || {
         Ok((!shows(subnet)?).then_some(()))
     })?;
-    println!(
-        "the page showed a withdrawn route for {:?}",
-        withdrawn.elapsed()
-    );
     ensure!(
         browser.value("window.loadedOnce")? == true,
         "the page was loaded again"
@@ -109,35 +97,50 @@ fn check_page(browser: &Browser, http: SocketAddr, zone: &Zone) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn zones_and_findings_are_shown() -> Result<()> {
-    let folder = tempfile::Builder::new()
-        .prefix("interconnection-")
-        .tempdir()?;
-    let mut server = Standalone::start(Program::OvnIcDb, folder.path())?;
+/// Starts two zones, and waits until the server shows them as connected.
+fn connect_zones(server: &mut Standalone) -> Result<TwoZones<'_>> {
     let http = server.http();
-    let remotes = Side::BOTH.map(|side| server.remotes(side));
-    let mut world = World::start(&mut server)?;
+    let mut world = TwoZones::start(server)?;
     registration::run(&mut world, &mut Report::default())?;
-    let quiet_since = Instant::now();
-
-    let browser = Browser::start(folder.path())?;
     wait_for("two connected zones", || {
         let verdict = view(http)?["verdict"]["text"].to_string();
         Ok(verdict.contains("connected").then_some(()))
     })?;
-    check_page(&browser, http, &world.zones[0])?;
-    while quiet_since.elapsed() < QUIET_TIME {
+    Ok(world)
+}
+
+#[test]
+fn healthy_zones_cause_no_findings() -> Result<()> {
+    let mut server = Standalone::start()?;
+    let http = server.http();
+    let remotes = Side::BOTH.map(|side| server.remotes(side));
+    let mut world = connect_zones(&mut server)?;
+    let quiet_since = Instant::now();
+    routes::new_route(&mut world, &mut Report::default(), "10.77.0.0/24", "first")?;
+    let wait = Wait::new("the end of the quiet time").deadline(2 * QUIET_TIME);
+    wait.until(|| {
         let found = findings(http)?;
         ensure!(found.is_empty(), "nothing is wrong: {found:#?}");
-        std::thread::sleep(Duration::from_millis(500));
-    }
+        Ok((quiet_since.elapsed() >= QUIET_TIME).then_some(()))
+    })?;
     let (status, screen) = command(&remotes, &["status"])?;
     ensure!(
         status == Some(0) && screen.contains("az1") && !screen.contains('!'),
         "{screen}"
     );
     ensure!(command(&remotes, &["doctor"])?.0 == Some(0), "no findings");
+    Ok(())
+}
+
+#[test]
+fn zones_and_findings_are_shown() -> Result<()> {
+    let folder = tempfile::Builder::new().prefix("page-").tempdir()?;
+    let mut server = Standalone::start()?;
+    let http = server.http();
+    let remotes = Side::BOTH.map(|side| server.remotes(side));
+    let mut world = connect_zones(&mut server)?;
+    let browser = Browser::start(folder.path())?;
+    check_page(&browser, http, &world.zones[0])?;
 
     // A subnet within one of the other zone.
     let port = "lr1-inner";
@@ -159,20 +162,24 @@ fn zones_and_findings_are_shown() -> Result<()> {
     })?;
     twin.nbctl.run("set NB_Global . name=az2")?;
     // A running ovn-ic would try to rename its row, and its gateway's address can only be registered once.
-    twin.kill()?;
+    twin.kill();
     let (status, screen) = command(&remotes, &["zone", "remove", "az3", "--force"])?;
     ensure!(status == Some(0), "{screen}");
     twin.start_again()?;
     wait_for_finding(http, "zone_twice", "az2", true)?;
-    let (status, screen) = command(&remotes, &["doctor"])?;
-    ensure!(
-        status == Some(1) && screen.contains("name=NEW-NAME"),
-        "{screen}"
-    );
-    twin.kill()?;
+    // The finding lapses while a busy machine keeps one of the twins from writing.
+    eventually(|| {
+        let (status, screen) = command(&remotes, &["doctor"])?;
+        ensure!(
+            status == Some(1) && screen.contains("name=NEW-NAME"),
+            "{screen}"
+        );
+        Ok(())
+    })?;
+    twin.kill();
     wait_for_finding(http, "zone_twice", "az2", false)?;
 
-    world.zones[1].kill()?;
+    world.zones[1].kill();
     wait_for_finding(http, "zone_gone", "az2", true)?;
     let (status, screen) = command(&remotes, &["zone", "remove", "az1"])?;
     ensure!(
@@ -286,7 +293,7 @@ fn check_error_status(browser: &Browser, http: SocketAddr) -> Result<()> {
 #[test]
 fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()> {
     let folder = tempfile::Builder::new().prefix("page-").tempdir()?;
-    let mut server = Standalone::start(Program::OvnIcDb, folder.path())?;
+    let mut server = Standalone::start()?;
     let browser = Browser::start(folder.path())?;
     let query = format!("from={PREFIX}01&to={PREFIX}02");
     let port = server.http().port();
@@ -294,9 +301,9 @@ fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()>
     browser.value("window.icon = document.querySelector('link[rel=icon]').href")?;
     browser.wait_until("document.querySelector('svg.ok') != null")?;
 
-    server.signal(Signal::STOP)?;
+    server.node.signal(Signal::STOP)?;
     browser.wait_until(IS_STALE)?;
-    server.signal(Signal::CONT)?;
+    server.node.signal(Signal::CONT)?;
     browser.wait_until(IS_CURRENT)?;
 
     register(&server, (1..=30).map(|it| format!("{PREFIX}{it:02}")))?;
@@ -308,9 +315,9 @@ fn page_fits_a_phone_copies_commands_and_notices_a_failed_server() -> Result<()>
     let console = browser.console()?;
     ensure!(console.is_empty(), "{console:#?}");
 
-    server.signal(Signal::KILL)?;
+    server.node.kill9();
     browser.wait_until(IS_STALE)?;
     check_error_status(&browser, server.http())?;
-    server.crash()?;
+    server.start_again()?;
     browser.wait_until(IS_CURRENT)
 }

@@ -11,7 +11,6 @@ pub mod interconnection;
 pub mod legacy_model;
 pub mod metrics;
 pub mod node_files;
-pub mod ovn_ctl;
 pub mod python_idl;
 pub mod roles;
 pub mod schemas;

@@ -1,4 +1,5 @@
 //! Tests that also need root: real packets, network devices, and other users.
 
 mod cluster;
+pub mod ovn_ctl;
 pub mod packets;

@@ -1,6 +1,6 @@
 //! Measures what looks at a large interconnection cost its server, and whether a writer notices them.
 //!
-//! `cargo run --release -p ovn-ic-db-tests --bin look-figures -- [ZONES] [PAIRS]`
+//! `cargo run --release -p ovn-ic-db-bench --bin look-figures -- [ZONES] [PAIRS]`
 //!
 //! `OVN_IC_DB_BIN` selects the program. A pair is a turn of the writer alone and one beside the lookers.
 

@@ -8,13 +8,12 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
-use tempfile::TempDir;
+use serde_json::Value;
 use test_harness::client::Client;
 use test_harness::http::get;
 use test_harness::programs::{Program, executable};
 use test_harness::wait::DEADLINE;
-use test_harness::world::interconnect::Standalone;
+use test_harness::world::standalone::Standalone;
 use test_harness::world::{Interconnect, Side};
 
 /// The kinds of looks: commands, and paths of the HTTP address.
@@ -33,27 +32,18 @@ pub struct MeasuredServer {
     server: Standalone,
     /// The directory of the process in `/proc`.
     process: PathBuf,
-    _files: TempDir,
 }
 
 impl MeasuredServer {
     pub fn start() -> Result<MeasuredServer> {
-        let files = tempfile::tempdir()?;
-        let server = Standalone::start(Program::OvnIcDb, files.path())?;
-        let side = Side::Southbound;
-        let status = Client::unix(&server.socket(side))?
-            .call("ovn_ic_db.status", json!([side.database()]))?;
-        let process = format!("/proc/{}", status["process"]["id"]).into();
-        Ok(MeasuredServer {
-            server,
-            process,
-            _files: files,
-        })
+        let server = Standalone::start()?;
+        let pid = server.node.pid().context("the server is not running")?;
+        let process = format!("/proc/{pid}").into();
+        Ok(MeasuredServer { server, process })
     }
 
     pub fn client(&self, side: Side) -> Result<Client> {
-        let remote = self.server.remotes(side);
-        Ok(Client::tcp(remote.trim_start_matches("tcp:").parse()?)?)
+        Ok(Client::tcp(self.server.address(side))?)
     }
 
     /// Returns the first sentence of `status`.

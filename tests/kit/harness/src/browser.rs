@@ -41,7 +41,11 @@ impl Browser {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_port()?));
         let arguments = vec![OsString::from(format!("--port={}", address.port()))];
         let program = require("chromedriver", "chromium-driver")?;
-        let mut driver = Daemon::new(program, arguments, dir.join("chromedriver"));
+        // The profile, the caches and the crash reports go there.
+        let directories = ["HOME", "TMPDIR", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"];
+        let environment = directories.map(|name| (name.into(), dir.into()));
+        let mut driver = Daemon::new(program, arguments, dir.join("chromedriver"))
+            .with_environment(environment.to_vec());
         driver.start()?;
         let mut browser = Browser {
             driver,
@@ -52,10 +56,14 @@ impl Browser {
             browser.driver.check_alive()?;
             Ok(browser.request("GET", "/status", "").ok())
         })?;
-        let profile = format!("--user-data-dir={}", dir.join("profile").display());
-        let resolver = format!("--host-resolver-rules=MAP {OTHER_HOST} 127.0.0.1");
+        // No other name resolves, so Chromium's own services reach nothing.
+        let resolver = format!(
+            "--host-resolver-rules=MAP {OTHER_HOST} 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"
+        );
+        // Chromium exits when its pipe to the driver closes. With a port instead, it would outlive a killed test.
         let options = json!({"args": [
-            "--headless=new", "--no-sandbox", "--disable-gpu", "--no-proxy-server", resolver, profile
+            "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--no-proxy-server",
+            "--disable-component-update", resolver
         ]});
         let capabilities = json!({"capabilities": {"alwaysMatch": {
             "goog:chromeOptions": options,
@@ -182,7 +190,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Ends Chromium, which is not a child of this process. A drop cannot return an error.
+        // Waits until Chromium has exited, as its directory is removed next. A drop cannot return an error.
         let _ = self.request("DELETE", &format!("/session{}", self.session), "");
     }
 }

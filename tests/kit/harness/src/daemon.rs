@@ -1,7 +1,7 @@
 //! A command line that can be started again after its process has exited.
 
 use std::ffi::OsString;
-use std::fs::{self};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};

@@ -7,7 +7,6 @@ use std::io::Write as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Value, json};
@@ -19,8 +18,6 @@ use crate::ports::free_port;
 use crate::programs::require;
 use crate::wait::wait_for;
 
-/// Timeout for every wait.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
 const PACKAGE: &str = "prometheus";
 
 /// A value with its labels. The metric's name is one of the labels.
@@ -108,7 +105,6 @@ impl Prometheus {
         let mut last = Vec::new();
         let waited = wait_for(expression, || {
             last = self.query(expression)?;
-            std::thread::sleep(Duration::from_millis(50));
             Ok(matches!(&last[..], [one] if one.value == value).then_some(()))
         });
         waited.with_context(|| format!("expected {value}, got {last:?}"))

@@ -7,7 +7,8 @@ import time
 import ovs.db.idl
 import ovs.poller
 
-LIMIT = 40
+# Seconds after which a wait fails. It only ends a test that hangs.
+LIMIT = 120
 UUID = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 
 

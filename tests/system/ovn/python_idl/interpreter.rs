@@ -1,9 +1,8 @@
 //! Python interpreters with the package `ovs`. The first `python3` on `PATH` may lack it.
 
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use test_harness::programs::python_environment;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,23 +24,14 @@ impl Python {
     }
 
     pub fn executable(self) -> Result<PathBuf> {
-        let (python, remedy) = match self {
-            Self::Debian => (
-                "/usr/bin/python3".into(),
-                "apt-get install python3-openvswitch",
-            ),
-            Self::PyPi => (python_environment()?, "make packages"),
-        };
-        let output = Command::new(&python)
-            .args(["-c", "import ovs.db.idl"])
-            .stdin(Stdio::null())
-            .output()
-            .with_context(|| format!("{} does not start: {remedy}", python.display()))?;
+        if self == Self::PyPi {
+            return python_environment();
+        }
+        let package = Path::new("/usr/lib/python3/dist-packages/ovs");
         ensure!(
-            output.status.success(),
-            "{} has no ovs: {remedy}",
-            python.display()
+            package.is_dir(),
+            "Python has no ovs: apt-get install python3-openvswitch"
         );
-        Ok(python)
+        Ok("/usr/bin/python3".into())
     }
 }

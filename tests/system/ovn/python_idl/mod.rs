@@ -4,8 +4,6 @@
 mod interpreter;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -13,6 +11,7 @@ use test_harness::cluster::{Cluster, Kind, Options as ClusterOptions, Wiring, ru
 use test_harness::daemon::Daemon;
 use test_harness::keys::Authority;
 use test_harness::ports::free_port;
+use test_harness::process;
 use test_harness::programs::Program;
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
@@ -22,9 +21,6 @@ use test_harness::world::interconnect::{Side, debian_schema};
 use interpreter::Python;
 
 const SCHEMA: &str = include_str!("things.ovsschema");
-
-/// Maximum time until a client has reconnected. The IDL pauses for up to 8 s between attempts.
-const DEADLINE: Duration = Duration::from_secs(40);
 
 fn program(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -60,7 +56,7 @@ fn run_program_with(
 ) -> Result<String> {
     let schema = server.folder().join("schema");
     std::fs::write(&schema, SCHEMA)?;
-    let output = Command::new(python.executable()?)
+    let output = process::command(&[], python.executable()?)
         .arg("-B")
         .arg(program(name))
         .args(words)
@@ -250,12 +246,12 @@ fn idl_follows_cluster_leader() -> Result<()> {
                 followers.iter_mut().try_for_each(what)
             };
             each(&|follower| follower.wait_line("connected"))?;
-            switches(cluster)?.run("ts-add ask-1")?;
+            switches(cluster)?.run("--may-exist ts-add ask-1")?;
             each(&|follower| follower.wait_answered("ask-1"))?;
             let leader = cluster.wait_for_leader(Side::Northbound, |_| true)?;
             cluster.node_mut(leader).kill9();
             cluster.wait_for_leader(Side::Northbound, |new| new != leader)?;
-            switches(cluster)?.run("--timeout=40 ts-add ask-2")?;
+            switches(cluster)?.run("--may-exist ts-add ask-2")?;
             each(&|follower| follower.wait_answered("ask-2"))?;
             each(&|follower| {
                 let output = std::fs::read_to_string(&follower.output)?;

@@ -5,7 +5,6 @@ use std::ffi::OsString;
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -15,8 +14,7 @@ use test_harness::ports::free_port;
 use test_harness::programs::{Program, require};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
+use test_harness::world::ctl::timeout_option;
 
 /// Permissions of a remote's clients.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -156,7 +154,7 @@ impl RestrictedServer {
         let ports = self.ports.get(permissions).context("no such remote")?;
         let keys = client_keys.clients.get(name).context("no such client")?;
         let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-            .args(["--timeout=20", "transact"])
+            .args([&timeout_option(), "transact"])
             .arg(format!("ssl:{}", ports.tls))
             .arg(params.to_string())
             .args(keys.options())

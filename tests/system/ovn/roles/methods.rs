@@ -67,10 +67,12 @@ fn requests() -> Vec<(&'static str, Value)> {
 }
 
 /// Returns a server's replies, without null results, which `ovsdb-server` omits.
-fn replies(program: Program, permissions: &Permissions) -> Result<Vec<Value>> {
-    let folder = tempfile::tempdir()?;
-    let client_keys = ClientKeys::new(folder.path(), [])?;
-    let server = RestrictedServer::start(program, SCHEMA, &client_keys, [permissions.clone()])?;
+fn replies(
+    program: Program,
+    permissions: &Permissions,
+    client_keys: &ClientKeys,
+) -> Result<Vec<Value>> {
+    let server = RestrictedServer::start(program, SCHEMA, client_keys, [permissions.clone()])?;
     let mut client = server.plain(permissions)?;
     let mut replies = Vec::new();
     // Debian's `ovsdb-server` lets read-only clients convert a schema. Newer versions do not.
@@ -96,8 +98,10 @@ fn compare(role: &str, read_only: bool) -> Result<()> {
         role: role.to_owned(),
         read_only,
     };
-    let expected = replies(Program::OvsdbServer, &permissions)?;
-    let found = replies(Program::OvnIcDb, &permissions)?;
+    let folder = tempfile::tempdir()?;
+    let client_keys = ClientKeys::new(folder.path(), [])?;
+    let expected = replies(Program::OvsdbServer, &permissions, &client_keys)?;
+    let found = replies(Program::OvnIcDb, &permissions, &client_keys)?;
     for (expected, found) in expected.iter().zip(&found) {
         assert_eq!(expected, found);
     }

@@ -1,57 +1,60 @@
 //! `--config-file`, as documented for newer versions of `ovsdb-server`. Debian's version does not have the option.
 
 use std::fs;
-use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use tempfile::TempDir;
 use test_harness::client::Client;
+use test_harness::process::{self, Process};
 use test_harness::programs::{Program, executable};
-use test_harness::wait::wait_for;
+use test_harness::wait::{eventually, wait_for};
 
 use crate::ovn::server_command::create;
 use crate::ovn::server_command::tls::{self, Pki, listening};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// The directory of a server whose databases and remotes are all in its configuration file.
+struct Configured(TempDir);
 
-struct Server(TempDir);
-
-impl Server {
-    fn new() -> Result<Server> {
+impl Configured {
+    fn new() -> Result<Configured> {
         let folder = tempfile::tempdir()?;
         create(folder.path(), "A")?;
         create(folder.path(), "B")?;
-        Ok(Server(folder))
+        Ok(Configured(folder))
     }
 
     fn configure(&self, text: &str) -> Result<()> {
         Ok(fs::write(self.0.path().join("c.json"), text)?)
     }
 
-    /// Starts the server in the background. Returns the output of the command.
-    fn start(&self) -> Result<Output> {
-        self.start_with(&[])
+    /// Starts the server with more options, and waits until it replies on `a.sock`.
+    fn start(&self, options: &[String]) -> Result<Process> {
+        let mut command = self.command()?;
+        command.args(options);
+        let process = Process::spawn(command)?;
+        eventually(|| {
+            Client::unix(&self.0.path().join("a.sock"))?.call("list_dbs", json!([]))?;
+            self.control("version", &[])
+        })?;
+        Ok(process)
     }
 
-    /// Starts the server in the background with more options.
-    fn start_with(&self, options: &[String]) -> Result<Output> {
+    fn command(&self) -> Result<Command> {
         let folder = self.0.path();
-        let mut command = Command::new(executable(Program::OvnIcDb)?);
+        let mut command = process::command(&[], executable(Program::OvnIcDb)?);
         command
-            .args(["ovsdb-server", "--detach", "--no-chdir", "--pidfile=s.pid"])
+            .args(["ovsdb-server", "--no-chdir", "--pidfile=s.pid"])
             .args([
                 "--unixctl=s.ctl",
                 "--log-file=s.log",
                 "--config-file=c.json",
             ])
-            .args(options)
             .env("OVS_RUNDIR", folder)
             .env("OVS_DBDIR", folder)
-            .current_dir(folder)
-            .stdin(Stdio::null());
-        Ok(command.output()?)
+            .current_dir(folder);
+        Ok(command)
     }
 
     fn control(&self, command: &str, arguments: &[&str]) -> Result<String> {
@@ -61,22 +64,11 @@ impl Server {
     }
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        if self.control("exit", &[]).is_ok() {
-            // The server may still be exiting when the next test starts.
-            let pid = self.0.path().join("s.pid");
-            let _ = wait_for("its end", || Ok((!pid.exists()).then_some(())));
-        }
-    }
-}
-
 #[test]
 fn reload_applies_changed_configuration_file() -> Result<()> {
-    let server = Server::new()?;
+    let server = Configured::new()?;
     server.configure(r#"{"remotes":{"punix:a.sock":null},"databases":{"A.db":null}}"#)?;
-    let output = server.start()?;
-    ensure!(output.status.success(), "{output:?}");
+    let _process = server.start(&[])?;
     ensure!(server.control("ovsdb-server/list-dbs", &[])? == "A\n_Server\n");
     let mut client = Client::unix(&server.0.path().join("a.sock"))?;
     client.call("set_db_change_aware", json!([true]))?;
@@ -116,7 +108,7 @@ fn reload_applies_changed_configuration_file() -> Result<()> {
 
 #[test]
 fn configured_relay_connects_to_source_by_tls() -> Result<()> {
-    let server = Server::new()?;
+    let server = Configured::new()?;
     let pki = Pki::new(&server.0.path().join("pki"), &["source", "relay"])?;
     let (port, listen) = listening()?;
     let source = tls::start(
@@ -130,8 +122,7 @@ fn configured_relay_connects_to_source_by_tls() -> Result<()> {
         r#"{{"remotes":{{"punix:a.sock":null}},"databases":{{"D":{{"service-model":"relay",
             "source":{{"ssl:127.0.0.1:{port}":{{"max-backoff":1000}}}}}}}}}}"#
     ))?;
-    let output = server.start_with(&pki.keys("relay").options())?;
-    ensure!(output.status.success(), "{output:?}");
+    let _process = server.start(&pki.keys("relay").options())?;
     let socket = server.0.path().join("a.sock");
     wait_for("the rows of the source", || {
         let results = Client::unix(&socket)?.transact("D", &[tls::select()])?;
@@ -162,9 +153,9 @@ fn invalid_configuration_file_stops_start() -> Result<()> {
             "failed to open database 'none.db': I/O error: none.db: open failed (No such file or directory)",
         ),
     ] {
-        let server = Server::new()?;
+        let server = Configured::new()?;
         server.configure(text)?;
-        let output = server.start()?;
+        let output = server.command()?.arg("--detach").output()?;
         let output_text = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.code() == Some(1), "{text}: {output:?}");
         ensure!(output_text.contains(message), "{text}: {output_text}");

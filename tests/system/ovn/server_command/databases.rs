@@ -1,12 +1,11 @@
 //! Databases are added and removed while clients are connected.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 use test_harness::client::{Client, Received};
 use test_harness::programs::Program;
 use test_harness::server::Server;
+use test_harness::wait::DEADLINE;
 
 use crate::ovn::server_command::{create, reply, schema, start};
 
@@ -76,7 +75,7 @@ fn removal_messages(program: Program) -> Result<(Vec<Value>, bool)> {
     server.control("ovsdb-server/remove-db", &["A"])?;
     let mut messages = Vec::new();
     while messages.len() < 2 {
-        match aware.receive_within(Duration::from_secs(10))? {
+        match aware.receive_within(DEADLINE)? {
             Received::Message(message) => messages.push(message),
             other => anyhow::bail!("{other:?} after {messages:?}"),
         }
@@ -96,7 +95,7 @@ fn removal_messages(program: Program) -> Result<(Vec<Value>, bool)> {
 }
 
 fn is_closed(client: &mut Client) -> Result<bool> {
-    let received = client.receive_within(Duration::from_secs(10))?;
+    let received = client.receive_within(DEADLINE)?;
     Ok(matches!(received, Received::Closed))
 }
 

@@ -3,7 +3,6 @@
 
 mod configuration;
 mod databases;
-mod monitored;
 mod remotes;
 mod tls;
 
@@ -21,7 +20,7 @@ fn schema(name: &str) -> String {
 }
 
 /// Creates a database in a directory. Returns its file.
-fn create(folder: &Path, name: &str) -> Result<PathBuf> {
+pub fn create(folder: &Path, name: &str) -> Result<PathBuf> {
     let (schema_file, file) = (
         folder.join(format!("{name}.ovsschema")),
         folder.join(format!("{name}.db")),

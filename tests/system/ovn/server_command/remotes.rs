@@ -1,11 +1,10 @@
 //! Remotes that are configured by commands and by the database itself.
 
 use std::net::{Ipv4Addr, TcpListener};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use test_harness::client::{Client, Received};
+use test_harness::client::Client;
 use test_harness::ports::free_port;
 use test_harness::programs::Program;
 use test_harness::server::Server;
@@ -13,7 +12,6 @@ use test_harness::wait::wait_for;
 
 use crate::ovn::server_command::{reply, schema, start};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
 const BOTH: [Program; 2] = [Program::OvsdbServer, Program::OvnIcDb];
 
 /// A schema of a database that configures the remotes of its server.
@@ -109,7 +107,7 @@ fn listen_on_configured_port(program: Program) -> Result<Vec<(Value, Vec<String>
                 "connections": ["set", [["named-uuid", "c"]]]}}),
             json!({"op": "insert", "table": "Connection", "uuid-name": "c",
                 "row": {"target": format!("ptcp:{port}:127.0.0.1"), "read_only": true,
-                    "inactivity_probe": 30000}}),
+                    "inactivity_probe": 3_600_000}}),
         ],
     )?;
     let connect = |port: u16| {
@@ -140,12 +138,7 @@ fn listen_on_configured_port(program: Program) -> Result<Vec<(Value, Vec<String>
     let none =
         json!({"op": "update", "table": "Root", "where": [], "row": {"connections": ["set", []]}});
     insert(&server, &[none])?;
-    wait_for("the end of the sessions", || {
-        Ok(match first.receive_within(Duration::from_millis(100))? {
-            Received::Closed => Some(()),
-            _ => None,
-        })
-    })?;
+    while first.receive_or_end()?.is_some() {}
     wait_for("the end of listening", || {
         let refused = Client::tcp((Ipv4Addr::LOCALHOST, port).into());
         Ok(refused.is_err().then_some(()))
@@ -172,7 +165,8 @@ fn connect_to_client(program: Program) -> Result<Vec<String>> {
         &server,
         &[
             json!({"op": "insert", "table": "Root", "row": {"connections": ["set", [["named-uuid", "c"]]]}}),
-            json!({"op": "insert", "table": "Connection", "uuid-name": "c", "row": {"target": target}}),
+            json!({"op": "insert", "table": "Connection", "uuid-name": "c",
+                "row": {"target": target, "inactivity_probe": 0}}),
         ],
     )?;
     let (stream, _) = listener.accept()?;

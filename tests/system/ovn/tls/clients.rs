@@ -1,82 +1,63 @@
 //! The client ports accept connections with and without TLS, and reject invalid certificates.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::keys::{Authority, Keys};
 use test_harness::ports::free_port;
+use test_harness::process::{self, Process};
 use test_harness::programs::{Program, executable, require};
-use test_harness::wait::wait_for;
+use test_harness::server::{Options, Server, Source};
+use test_harness::wait::{eventually, wait_for};
+use test_harness::world::ctl::timeout_option;
+use test_harness::world::interconnect::{Side, debian_schema};
+use test_harness::world::standalone::Standalone;
 
 /// `ovn-ic-db run` with TLS, on free ports.
-struct Server {
+struct TlsNode {
+    running: Standalone,
     folder: tempfile::TempDir,
     authority: Authority,
     keys: Keys,
-    ports: [u16; 2],
-    child: Child,
 }
 
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-impl Server {
-    fn start(variables: &[(&str, &str)]) -> Result<Server> {
+impl TlsNode {
+    fn start(variables: &[(&str, &str)]) -> Result<TlsNode> {
         let folder = tempfile::tempdir()?;
         let at = |name: &str| folder.path().join(name);
         let authority = Authority::new(&at("made"))?;
         let keys = authority.issue("server")?;
         keys.put(&at("tls"))?;
-        let ports = [free_port()?, free_port()?];
-        let output = fs::File::create(at("output"))?;
-        let child = Command::new(executable(Program::OvnIcDb)?)
-            .arg("run")
-            .args(["--listen=127.0.0.1", "--private-key"])
-            .arg(at("tls/key"))
-            .arg("--certificate")
-            .arg(at("tls/cert"))
-            .arg("--ca-cert")
-            .arg(at("tls/cacert"))
-            .arg(format!("--nb-port={}", ports[0]))
-            .arg(format!("--sb-port={}", ports[1]))
-            .env("ENABLE_SSL", "true")
-            .env("OVN_DBDIR", at("db"))
-            .env("OVN_RUNDIR", at("run"))
-            .env("OVN_LOGDIR", at("log"))
-            .envs(variables.iter().copied())
-            .stdin(Stdio::null())
-            .stdout(output.try_clone()?)
-            .stderr(output)
-            .spawn()?;
-        let server = Server {
+        let variables = [&[("ENABLE_SSL", "true")], variables].concat();
+        let [key, certificate, ca] =
+            ["tls/key", "tls/cert", "tls/cacert"].map(|name| at(name).display().to_string());
+        let options = [
+            "--private-key",
+            &key,
+            "--certificate",
+            &certificate,
+            "--ca-cert",
+            &ca,
+        ];
+        let server = TlsNode {
+            running: Standalone::start_with(&options, &variables)?,
             folder,
             authority,
             keys,
-            ports,
-            child,
         };
-        wait_for("the server", || {
-            let listed = server.nbctl(&server.keys, &["ts-list"])?;
-            Ok(listed.status.success().then_some(()))
-        })
-        .and_then(|()| server.wait_for_line(&["OVN_IC_Southbound", "on pssl:"]))
-        .with_context(|| server.output())?;
+        server.nbctl(&["ts-list"])?;
+        server.wait_for_line(&["OVN_IC_Southbound", "on pssl:"])?;
         Ok(server)
     }
 
     fn output(&self) -> String {
-        fs::read_to_string(self.folder.path().join("output")).unwrap_or_default()
+        self.running.node.said()
     }
 
     fn tls(&self) -> PathBuf {
@@ -84,27 +65,28 @@ impl Server {
     }
 
     fn address(&self) -> SocketAddr {
-        SocketAddr::from(([127, 0, 0, 1], self.ports[0]))
+        self.running.address(Side::Northbound)
     }
 
     fn remote(&self, scheme: &str) -> String {
         format!("{scheme}:{}", self.address())
     }
 
-    fn nbctl(&self, keys: &Keys, arguments: &[&str]) -> Result<Output> {
-        let output = Command::new(require("ovn-ic-nbctl", "ovn-ic")?)
-            .args(["--timeout=5", "--no-leader-only"])
+    /// Runs `ovn-ic-nbctl` over TLS until it succeeds. The tool gives up if a handshake takes more than a second.
+    fn nbctl(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new(require("ovn-ic-nbctl", "ovn-ic")?);
+        command
+            .args([&timeout_option(), "--no-leader-only"])
             .arg(format!("--db={}", self.remote("ssl")))
-            .args(keys.options())
-            .args(arguments)
-            .output()?;
-        Ok(output)
+            .args(self.keys.options())
+            .args(arguments);
+        eventually(|| process::output_of(&mut command)).with_context(|| self.output())
     }
 
     /// Runs `ovsdb-client list-dbs` with these options.
     fn list(&self, scheme: &str, options: &[String]) -> Result<Output> {
         let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-            .args(["--timeout=5", "list-dbs"])
+            .args([&timeout_option(), "list-dbs"])
             .arg(self.remote(scheme))
             .args(options)
             .output()?;
@@ -127,47 +109,58 @@ fn has_databases(output: &Output) -> bool {
     output.status.success() && String::from_utf8_lossy(&output.stdout).contains("OVN_IC_Northbound")
 }
 
-/// Sends an `echo` by `openssl s_client` in a TLS version. Returns the reply, or an empty text if the connection fails.
-fn echo_with_version(server: &Server, version: &str) -> Result<String> {
-    let mut child = Command::new(require("openssl", "openssl")?)
-        .args(["s_client", "-quiet", version, "-connect"])
-        .arg(server.address().to_string())
-        .arg("-key")
-        .arg(&server.keys.key)
-        .arg("-cert")
-        .arg(&server.keys.certificate)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let request = br#"{"id":1,"method":"echo","params":["spoken"]}"#;
-    child.stdin.as_mut().context("stdin")?.write_all(request)?;
-    let mut answer = [0; 256];
-    let length = child.stdout.as_mut().context("stdout")?.read(&mut answer)?;
-    child.kill()?;
-    child.wait()?;
-    Ok(String::from_utf8_lossy(&answer[..length]).into_owned())
+/// A session over `openssl s_client`.
+struct Session(Process);
+
+impl Session {
+    /// Connects with these keys, or without a certificate.
+    fn open(server: &TlsNode, keys: Option<&Keys>, options: &[&str]) -> Result<Session> {
+        let mut command = process::command(&[], require("openssl", "openssl")?);
+        let address = server.address().to_string();
+        command
+            .args(["s_client", "-quiet", "-connect", &address])
+            .args(options);
+        if let Some(keys) = keys {
+            command.arg("-key").arg(&keys.key);
+            command.arg("-cert").arg(&keys.certificate);
+        }
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        Process::spawn(command).map(Session)
+    }
+
+    fn echo(&mut self, word: &str) -> Result<()> {
+        let request = format!(r#"{{"id":1,"method":"echo","params":["{word}"]}}"#);
+        let stdin = self.0.child.stdin.as_mut().context("stdin")?;
+        stdin.write_all(request.as_bytes())?;
+        let stdout = self.0.child.stdout.as_mut().context("stdout")?;
+        let mut text = Vec::new();
+        let mut part = [0; 512];
+        while !String::from_utf8_lossy(&text).contains(word) {
+            let length = stdout.read(&mut part)?;
+            ensure!(length > 0, "the session has ended");
+            text.extend_from_slice(&part[..length]);
+        }
+        Ok(())
+    }
 }
 
 #[test]
 fn port_accepts_tls_and_plain_clients() -> Result<()> {
-    let server = Server::start(&[])?;
+    let server = TlsNode::start(&[])?;
     ensure!(has_databases(&server.list("ssl", &server.keys.options())?));
-    for version in ["-tls1_2", "-tls1_3"] {
-        let answer = echo_with_version(&server, version)?;
-        ensure!(answer.contains("spoken"), "{version}: {answer}");
+    for (version, works) in [("-tls1_1", false), ("-tls1_2", true), ("-tls1_3", true)] {
+        let echo = Session::open(&server, Some(&server.keys), &[version])?.echo("spoken");
+        ensure!(echo.is_ok() == works, "{version}: {echo:?}");
     }
-    ensure!(echo_with_version(&server, "-tls1_1")?.is_empty());
     ensure!(has_databases(&server.list("tcp", &[])?));
     server.wait_for_line(&["INFO", "tcp:127.0.0.1:", "connected without TLS"])?;
     // Large requests and replies work.
     for round in 0..3 {
         let name = format!("{round}{}", "x".repeat(300_000));
-        let added = server.nbctl(&server.keys, &["ts-add", &name[..100_000]])?;
-        ensure!(added.status.success(), "{added:?}");
+        server.nbctl(&["ts-add", &name[..100_000]])?;
     }
     let dump = Command::new(require("ovsdb-client", "openvswitch-common")?)
-        .args(["--timeout=10", "dump"])
+        .args([&timeout_option(), "dump"])
         .arg(server.remote("ssl"))
         .arg("OVN_IC_Northbound")
         .args(server.keys.options())
@@ -181,7 +174,7 @@ fn port_accepts_tls_and_plain_clients() -> Result<()> {
 
 #[test]
 fn plain_clients_are_rejected_if_configured() -> Result<()> {
-    let server = Server::start(&[("OVN_IC_DB_PLAINTEXT", "refuse")])?;
+    let server = TlsNode::start(&[("OVN_IC_DB_PLAINTEXT", "refuse")])?;
     ensure!(has_databases(&server.list("ssl", &server.keys.options())?));
     ensure!(!server.list("tcp", &[])?.status.success());
     server.wait_for_line(&[
@@ -189,7 +182,7 @@ fn plain_clients_are_rejected_if_configured() -> Result<()> {
         "tcp:127.0.0.1:",
         "connected without TLS; connection rejected",
     ])?;
-    let control = server.folder.path().join("run/ovn_ic_nb_db.ctl");
+    let control = server.running.node.control_socket("nb");
     let remotes = Client::unix(&control)?.call("ovsdb-server/list-remotes", json!([]))?;
     let remotes = remotes.as_str().context("text")?.to_owned();
     ensure!(
@@ -201,7 +194,7 @@ fn plain_clients_are_rejected_if_configured() -> Result<()> {
 
 #[test]
 fn invalid_certificates_are_rejected() -> Result<()> {
-    let server = Server::start(&[])?;
+    let server = TlsNode::start(&[])?;
     let own = server.keys.options();
     let other = Authority::new(&server.folder.path().join("other"))?;
     let foreign = Keys {
@@ -215,16 +208,8 @@ fn invalid_certificates_are_rejected() -> Result<()> {
     ensure!(!has_databases(&server.list("ssl", &expired.options())?));
     server.wait_for_line(&["WARN", "ssl:127.0.0.1:", "CN=old", "expired on Jan  1"])?;
     // Without a certificate.
-    let mut child = Command::new(require("openssl", "openssl")?)
-        .args(["s_client", "-quiet", "-connect"])
-        .arg(server.address().to_string())
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
+    let _session = Session::open(&server, None, &[])?;
     server.wait_for_line(&["WARN", "ssl:127.0.0.1:", "it shows no certificate"])?;
-    child.kill()?;
-    child.wait()?;
     // The client rejects a server of another authority.
     let distrusting = Keys {
         authority: other.issue("x")?.authority,
@@ -238,7 +223,13 @@ fn invalid_certificates_are_rejected() -> Result<()> {
 
 #[test]
 fn unfinished_handshakes_do_not_block_clients() -> Result<()> {
-    let server = Server::start(&[])?;
+    let server = TlsNode::start(&[])?;
+    // The server closes unfinished handshakes after 10 s, which a stalled machine can reach first. A server that
+    // makes clients wait for them fails every attempt.
+    eventually(|| check_served_before_handshakes_end(&server))
+}
+
+fn check_served_before_handshakes_end(server: &TlsNode) -> Result<()> {
     let mut slow = Vec::new();
     for number in 0..600 {
         let mut stream = TcpStream::connect(server.address())?;
@@ -250,65 +241,19 @@ fn unfinished_handshakes_do_not_block_clients() -> Result<()> {
         }
         slow.push(stream);
     }
-    let started = Instant::now();
     ensure!(has_databases(&server.list("ssl", &server.keys.options())?));
     ensure!(has_databases(&server.list("tcp", &[])?));
-    let took = started.elapsed();
-    // The server gives up on the slow ones after 10 s.
-    ensure!(took < Duration::from_secs(8), "{took:?}");
+    // The oldest ones may have been closed to keep the limit of 512 pending connections.
+    for (number, stream) in slow.iter().enumerate().skip(100) {
+        stream.set_nonblocking(true)?;
+        let state = stream.peek(&mut [0]).map_err(|error| error.kind());
+        ensure!(state == Err(ErrorKind::WouldBlock), "{number}: {state:?}");
+    }
     Ok(())
 }
 
-/// A session over `openssl s_client`.
-struct Session {
-    child: Child,
-}
-
-impl Session {
-    fn open(server: &Server) -> Result<Session> {
-        let child = Command::new(require("openssl", "openssl")?)
-            .args(["s_client", "-quiet", "-connect"])
-            .arg(server.address().to_string())
-            .arg("-key")
-            .arg(&server.keys.key)
-            .arg("-cert")
-            .arg(&server.keys.certificate)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::null())
-            .spawn()?;
-        Ok(Session { child })
-    }
-
-    fn echo(&mut self, word: &str) -> Result<()> {
-        let request = format!(r#"{{"id":1,"method":"echo","params":["{word}"]}}"#);
-        let stdin = self.child.stdin.as_mut().context("stdin")?;
-        stdin.write_all(request.as_bytes())?;
-        let mut text = Vec::new();
-        let mut part = [0; 512];
-        while !String::from_utf8_lossy(&text).contains(word) {
-            let length = self
-                .child
-                .stdout
-                .as_mut()
-                .context("stdout")?
-                .read(&mut part)?;
-            ensure!(length > 0, "the session has ended");
-            text.extend_from_slice(&part[..length]);
-        }
-        Ok(())
-    }
-}
-
-impl Drop for Session {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 /// Returns the subject of the server's certificate.
-fn certificate_subject(server: &Server) -> Result<String> {
+fn certificate_subject(server: &TlsNode) -> Result<String> {
     let output = Command::new(require("openssl", "openssl")?)
         .args(["s_client", "-connect", &server.address().to_string()])
         .stdin(Stdio::null())
@@ -320,8 +265,8 @@ fn certificate_subject(server: &Server) -> Result<String> {
 
 #[test]
 fn new_keys_are_loaded_without_closing_sessions() -> Result<()> {
-    let server = Server::start(&[("OVN_IC_DB_PROBE_INTERVAL", "0")])?;
-    let mut session = Session::open(&server)?;
+    let server = TlsNode::start(&[("OVN_IC_DB_PROBE_INTERVAL", "0")])?;
+    let mut session = Session::open(&server, Some(&server.keys), &[])?;
     session.echo("before")?;
     ensure!(certificate_subject(&server)?.contains("CN = server"));
     // The key does not match the certificate.
@@ -349,11 +294,11 @@ fn new_keys_are_loaded_without_closing_sessions() -> Result<()> {
 
 #[test]
 fn status_command_uses_tls_keys() -> Result<()> {
-    let server = Server::start(&[])?;
+    let server = TlsNode::start(&[])?;
     let status = |options: &[String], remote: &str| -> Result<Output> {
-        let sb = remote.replace(&server.ports[0].to_string(), &server.ports[1].to_string());
+        let sb = format!("ssl:{}", server.running.address(Side::Southbound));
         let output = Command::new(executable(Program::OvnIcDb)?)
-            .args(["status", "--format=json", "--timeout=5"])
+            .args(["status", "--format=json", &timeout_option()])
             .args(["--nb", remote, "--sb", &sb])
             .args(options)
             .output()?;
@@ -390,30 +335,21 @@ fn ovsdb_server_accepts_keys_of_pki_command() -> Result<()> {
         authority: at("pki/cacert"),
     };
     let port = free_port()?;
-    let schema = test_harness::world::interconnect::debian_schema("ovn-ic-nb.ovsschema")?;
-    test_harness::server::create_database(&at("db"), &schema)?;
-    let mut server = Command::new(executable(Program::OvsdbServer)?)
-        .arg(format!("--remote=pssl:{port}:127.0.0.1"))
-        .args(keys("key", "cert").options())
-        .arg("--no-chdir")
-        .arg(format!("--unixctl={}", at("ctl").display()))
-        .arg(at("db"))
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn()?;
-    let listed = wait_for("ovsdb-server", || {
-        if let Some(status) = server.try_wait()? {
-            bail!("ovsdb-server exited with {status}");
-        }
+    let source = Source::Schema(debian_schema(Side::Northbound.schema())?);
+    let mut arguments = vec![format!("--remote=pssl:{port}:127.0.0.1").into()];
+    arguments.extend(keys("key", "cert").options().map(Into::into));
+    let options = Options {
+        arguments,
+        ..Options::default()
+    };
+    let mut server = Server::start(Program::OvsdbServer, &source, &options)?;
+    wait_for("ovsdb-server", || {
+        server.check_alive()?;
         let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-            .args(["--timeout=5", "list-dbs"])
+            .args([&timeout_option(), "list-dbs"])
             .arg(format!("ssl:127.0.0.1:{port}"))
             .args(keys("client.key", "client.cert").options())
             .output()?;
         Ok(has_databases(&output).then_some(()))
-    });
-    server.kill()?;
-    server.wait()?;
-    listed
+    })
 }

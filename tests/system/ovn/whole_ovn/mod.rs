@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 use test_harness::programs::Program;
 use test_harness::world::home::clusters::Clusters;
 use test_harness::world::home::relayed::Relayed;
-use test_harness::world::home::standalone::Standalone;
+use test_harness::world::home::standalone::SingleServer;
 
 use story::{Snapshots, run_scenario};
 
@@ -16,18 +16,18 @@ use story::{Snapshots, run_scenario};
 #[test]
 fn ovn_converges_alike_on_all_database_deployments() -> Result<()> {
     let ovsdb_server = run_scenario("ovsdb-server", Program::OvsdbServer, |folder| {
-        Ok(Box::new(Standalone::start(Program::OvsdbServer, folder)?))
+        Ok(Box::new(SingleServer::start(Program::OvsdbServer, folder)?))
     })?;
     let standalone = run_scenario("ovn-ic-db standalone", Program::OvnIcDb, |folder| {
-        Ok(Box::new(Standalone::start(Program::OvnIcDb, folder)?))
+        Ok(Box::new(SingleServer::start(Program::OvnIcDb, folder)?))
     })?;
     compare("standalone", &ovsdb_server, &standalone)?;
     let relayed = run_scenario("ovn-ic-db with a relay", Program::OvnIcDb, |folder| {
         Ok(Box::new(Relayed::start(Program::OvnIcDb, folder)?))
     })?;
     compare("with a relay", &ovsdb_server, &relayed)?;
-    let clusters = run_scenario("ovn-ic-db clusters", Program::OvnIcDb, |folder| {
-        Ok(Box::new(Clusters::start(Program::OvnIcDb, folder)?))
+    let clusters = run_scenario("ovn-ic-db clusters", Program::OvnIcDb, |_| {
+        Ok(Box::new(Clusters::start(Program::OvnIcDb)?))
     })?;
     compare("in clusters", &ovsdb_server, &clusters)
 }

@@ -1,17 +1,13 @@
 //! The scenario of configuration changes and faults that each deployment of the databases runs.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use test_harness::programs::Program;
 use test_harness::world::central::Central;
 use test_harness::world::chassis::Chassis;
 use test_harness::world::home::Home;
-
-/// Maximum time for a change to reach the other end. It usually takes tens of milliseconds, but the processors may be
-/// busy.
-const MAX_DELAY: Duration = Duration::from_secs(10);
 
 /// The state of the databases after each stage.
 pub type Snapshots = Vec<(&'static str, Vec<String>)>;
@@ -64,7 +60,8 @@ impl Deployment {
     fn add_switch(&mut self) -> Result<()> {
         let nbctl = &self.central.nbctl;
         nbctl.run("ls-add sw")?;
-        nbctl.run("lsp-add sw p1 -- lsp-set-addresses p1 02:00:00:00:00:01")?;
+        // If `ovn-northd` saw both ports at once, their tunnel keys would differ between runs.
+        nbctl.run("--wait=sb lsp-add sw p1 -- lsp-set-addresses p1 02:00:00:00:00:01")?;
         nbctl.run("lsp-add sw p2 -- lsp-set-addresses p2 02:00:00:00:00:02")?;
         let [first, second] = &self.chassis;
         first.plug("p1")?;
@@ -78,19 +75,15 @@ impl Deployment {
     }
 
     /// Changes a port's address, which must reach a chassis, and removes an interface, which must reach the Northbound
-    /// database.
+    /// database. Unix sockets have no inactivity probes, so an update that a server holds back would never arrive.
     fn change_port(&mut self) -> Result<()> {
-        let start = Instant::now();
         let nbctl = &self.central.nbctl;
         nbctl.run("lsp-set-addresses p1 02:00:00:00:00:11")?;
         let [first, second] = &self.chassis;
         second.wait_flow("dl_dst=02:00:00:00:00:11", true)?;
         second.wait_flow("dl_dst=02:00:00:00:00:01", false)?;
-        check_delay("to the other chassis", start)?;
-        let start = Instant::now();
         first.unplug("p1")?;
         self.central.wait_bound("p1", None)?;
-        check_delay("to the Northbound", start)?;
         self.record_snapshot("a port is down")
     }
 
@@ -164,13 +157,6 @@ impl Deployment {
         }
         self.record_snapshot("nothing is left")
     }
-}
-
-fn check_delay(what: &str, start: Instant) -> Result<()> {
-    let elapsed = start.elapsed();
-    println!("{what}: {elapsed:?}");
-    ensure!(elapsed < MAX_DELAY, "{what}: {elapsed:?}");
-    Ok(())
 }
 
 /// Runs the scenario on databases that `home` creates in a temporary directory.

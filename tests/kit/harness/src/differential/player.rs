@@ -1,8 +1,6 @@
 //! Two servers that perform the same actions in lockstep.
 
-use std::time::{Duration, Instant};
-
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
 use super::compare::{Rule, differing, is_update, normal, one, tables};
@@ -12,6 +10,7 @@ use super::requests::{Action, CLIENTS};
 use super::schema::Schema;
 use super::side::{Side, closed};
 use crate::programs::Program;
+use crate::wait::wait_for;
 
 /// Both servers, and the data that their clients have received.
 #[derive(Debug)]
@@ -25,9 +24,6 @@ pub struct Player {
     /// Number of replies that are equal only if the order of JSON members is ignored.
     pub member_orders: usize,
 }
-
-/// Maximum time by which a server may lag behind the other one.
-const MAX_LAG: Duration = Duration::from_secs(4);
 
 impl Player {
     /// Starts both servers with empty databases.
@@ -62,28 +58,14 @@ impl Player {
                 replicas.forget(*client);
             }
         }
-        let start = Instant::now();
-        let difference = loop {
-            for side in &mut self.sides {
-                side.collect()?;
-            }
-            let mut rule = self.rule(action);
-            let answers = self.answers(rule);
-            if answers[0] == answers[1] {
-                break None;
-            }
-            rule.any_member_order = true;
-            let loose = self.answers(rule);
-            if loose[0] == loose[1] {
-                self.member_orders += 1;
-                break None;
-            }
+        let mut difference = None;
+        let waited = wait_for("the messages of the slower server", || {
+            self.sides.iter_mut().try_for_each(Side::collect)?;
+            difference = self.compare_messages(action);
             // More messages can only help if a server lags: received ones do not change.
-            if start.elapsed() > MAX_LAG || !self.may_catch_up() {
-                break Some(differing([&answers[0], &answers[1]]));
-            }
-            std::thread::sleep(Duration::from_millis(2));
-        };
+            Ok((difference.is_none() || !self.may_catch_up()).then_some(()))
+        });
+        waited.with_context(|| difference.clone().unwrap_or_default())?;
         if difference.is_some() {
             return Ok(difference);
         }
@@ -106,6 +88,22 @@ impl Player {
             )));
         }
         Ok(None)
+    }
+
+    /// Returns the difference between the messages that have arrived in this step, or `None` if there is none.
+    fn compare_messages(&mut self, action: &Action) -> Option<String> {
+        let mut rule = self.rule(action);
+        let answers = self.answers(rule);
+        if answers[0] == answers[1] {
+            return None;
+        }
+        rule.any_member_order = true;
+        let loose = self.answers(rule);
+        if loose[0] == loose[1] {
+            self.member_orders += 1;
+            return None;
+        }
+        Some(differing([&answers[0], &answers[1]]))
     }
 
     /// Returns how strictly this step is compared. A server may merge the commits of a step if several requests were

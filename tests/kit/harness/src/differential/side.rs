@@ -1,16 +1,19 @@
 //! One of the two servers, with its clients.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::fs;
+use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use super::requests::{Action, CLIENTS};
 use super::symbols::Symbols;
 use crate::client::{Client, Received};
-use crate::programs::Program;
+use crate::programs::{Program, tool};
 use crate::server::{Options, Server, Source};
+use crate::wait::{DEADLINE, wait_for};
 
 /// Returns the value that represents the end of a connection among a client's messages.
 #[must_use]
@@ -32,10 +35,8 @@ pub struct Side {
     clients: [Option<Client>; CLIENTS],
     barriers: u64,
     server: Server,
+    _dir: TempDir,
 }
-
-/// Timeout for a reply. It leaves time for a busy machine.
-const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Side {
     /// Starts a server with an empty database.
@@ -43,7 +44,12 @@ impl Side {
     /// # Errors
     /// If the server does not start.
     pub fn start(program: Program, schema: &Value) -> Result<Self> {
-        let source = Source::SchemaText(schema.to_string());
+        // Both servers must read the schema in the form that `ovsdb-tool` writes.
+        let dir = tempfile::tempdir()?;
+        let [file, schema_file] = ["db", "schema"].map(|name| dir.path().join(name));
+        fs::write(&schema_file, schema.to_string())?;
+        tool("ovsdb-tool", [Path::new("create"), &file, &schema_file])?;
+        let source = Source::File(file);
         let server = Server::start(program, &source, &Options::default())?;
         let mut side = Self {
             symbols: Symbols::default(),
@@ -53,6 +59,7 @@ impl Side {
             clients: Default::default(),
             barriers: 0,
             server,
+            _dir: dir,
         };
         let select =
             json!({"op": "select", "table": "Database", "where": [], "columns": ["_uuid", "name"]});
@@ -124,7 +131,7 @@ impl Side {
         let _ = client.send(&request);
         let before = self.received[index].len();
         loop {
-            match client.receive_within(REPLY_TIMEOUT)? {
+            match client.receive_within(DEADLINE)? {
                 Received::Message(message) if message["id"] == barrier => break,
                 Received::Message(message) => {
                     if message.get("method").is_none()
@@ -180,11 +187,16 @@ impl Side {
     /// Returns whether the process has ended by itself.
     ///
     /// # Errors
-    /// If its status cannot be read.
+    /// If it hangs.
     pub fn has_ended(&mut self) -> Result<bool> {
         // The connections of an ending process can close before the process ends.
-        std::thread::sleep(Duration::from_millis(100));
-        Ok(self.server.ended()?.is_some())
+        wait_for("the server's exit or reply", || {
+            if self.server.ended()?.is_some() {
+                return Ok(Some(true));
+            }
+            let was_stopped = self.server.pid().is_none();
+            Ok((was_stopped || self.server.control("version", &[]).is_ok()).then_some(false))
+        })
     }
 
     /// Returns whether the server is `ovsdb-server`.

@@ -18,8 +18,13 @@ use crate::wait::{eventually, wait_for};
 /// # Errors
 /// If `ovsdb-tool` fails.
 pub fn create_cluster(file: &Path, schema: &Path, address: &str) -> Result<()> {
+    create_with_timer(file, schema, address, None)
+}
+
+fn create_with_timer(file: &Path, schema: &Path, address: &str, timer: Option<u32>) -> Result<()> {
+    let timer = timer.map(|milliseconds| format!("--election-timer={milliseconds}"));
     let arguments = ["create-cluster".as_ref(), file, schema, address.as_ref()];
-    tool("ovsdb-tool", arguments).map(drop)
+    tool("ovsdb-tool", timer.iter().map(Path::new).chain(arguments)).map(drop)
 }
 
 /// Creates the file of a server that joins a cluster through `remotes`.
@@ -43,6 +48,8 @@ pub struct Members {
     servers: Vec<Server>,
     addresses: Vec<String>,
     database: String,
+    /// The election timer in milliseconds, or `None` for the default.
+    election_timer: Option<u32>,
     dir: TempDir,
 }
 
@@ -60,8 +67,16 @@ impl Members {
             servers: Vec::new(),
             addresses: Vec::new(),
             database: database.to_owned(),
+            election_timer: None,
             dir,
         })
+    }
+
+    /// Sets the election timer that the cluster is created with. A long one keeps the leader on a busy machine.
+    #[must_use]
+    pub fn with_election_timer(mut self, milliseconds: u32) -> Self {
+        self.election_timer = Some(milliseconds);
+        self
     }
 
     /// Starts one member for each program on free TCP ports, and waits until all have joined.
@@ -105,7 +120,7 @@ impl Members {
         let index = self.servers.len();
         let file = self.path(&format!("{index}.db"));
         match remotes {
-            [] => create_cluster(&file, &self.path("schema"), address)?,
+            [] => create_with_timer(&file, &self.path("schema"), address, self.election_timer)?,
             _ => join_cluster(&file, &self.database, address, remotes)?,
         }
         self.servers

@@ -48,6 +48,19 @@ pub struct Options {
     pub environment: Vec<(OsString, OsString)>,
     /// Maximum number of open files (`ulimit -n`), or `None` for the default.
     pub file_limit: Option<u32>,
+    /// Another version of the program, or `None` for the usual one.
+    pub executable: Option<PathBuf>,
+}
+
+impl Options {
+    /// Returns the options of a server that also listens on TCP.
+    #[must_use]
+    pub fn with_tcp() -> Self {
+        Self {
+            tcp: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// A running server, with a temporary directory for its sockets and logs. Dropping it kills the process and removes the
@@ -124,7 +137,10 @@ impl Server {
     /// See [`Server::start`]. Also if the server still runs.
     pub fn start_again(&mut self) -> Result<()> {
         ensure!(self.process.is_none(), "the server is still running");
-        let executable = executable(self.program)?;
+        let executable = match &self.options.executable {
+            Some(path) => path.clone(),
+            None => executable(self.program)?,
+        };
         let mut command = match self.options.file_limit {
             None => process::command(&[], executable),
             Some(limit) => {
@@ -193,6 +209,17 @@ impl Server {
         match &mut self.process {
             None => Ok(None),
             Some(process) => process.exit_status(),
+        }
+    }
+
+    /// Checks that the server still runs, unless it was stopped.
+    ///
+    /// # Errors
+    /// If it has exited by itself. The error contains the end of its log.
+    pub fn check_alive(&mut self) -> Result<()> {
+        match self.ended()? {
+            None => Ok(()),
+            Some(status) => bail!("the server exited with {status}: {}", self.said()),
         }
     }
 

@@ -121,7 +121,7 @@ impl Central {
     /// # Errors
     /// If that takes too long.
     pub fn synchronize(&self) -> Result<()> {
-        self.nbctl.run("--timeout=50 --wait=hv sync")?;
+        self.nbctl.run("--wait=hv sync")?;
         Ok(())
     }
 

@@ -4,13 +4,12 @@
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use super::ctl::Ctl;
+use super::ctl::{Ctl, timeout_option};
 use crate::daemon::Daemon;
-use crate::programs::{Program, require};
+use crate::programs::{Program, require, tool};
 use crate::server::{Options, Server, Source};
 use crate::wait::wait_for;
 
@@ -82,7 +81,7 @@ impl Chassis {
         chassis.vsctl.run(&format!(
             "set Open_vSwitch . external-ids:system-id={name} external-ids:hostname={name} \
              external-ids:ovn-remote={southbound} external-ids:ovn-encap-type=geneve \
-             external-ids:ovn-encap-ip={address} \
+             external-ids:ovn-encap-ip={address} external-ids:ovn-remote-probe-interval=0 \
              -- add-br br-int -- set Bridge br-int datapath_type=dummy fail-mode=secure"
         ))?;
         chassis.controller.start()?;
@@ -96,7 +95,7 @@ impl Chassis {
     /// If the command fails or takes too long.
     pub fn plug(&self, port: &str) -> Result<()> {
         self.vsctl.run(&format!(
-            "--timeout=40 add-port br-int if-{port} -- set Interface if-{port} type=dummy \
+            "add-port br-int if-{port} -- set Interface if-{port} type=dummy \
              external_ids:iface-id={port}"
         ))?;
         Ok(())
@@ -116,13 +115,11 @@ impl Chassis {
     /// # Errors
     /// If the switch does not reply.
     pub fn flows(&self) -> Result<String> {
-        let output = Command::new(require("ovs-ofctl", "openvswitch-common")?)
-            .args(["--timeout=15", "-O", "OpenFlow15", "dump-flows"])
-            .arg(format!("unix:{}", self.dir.join("br-int.mgmt").display()))
-            .output()?;
-        let said = String::from_utf8_lossy(&output.stderr).into_owned();
-        ensure!(output.status.success(), "ovs-ofctl: {said}");
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        let bridge = format!("unix:{}", self.dir.join("br-int.mgmt").display());
+        tool(
+            "ovs-ofctl",
+            [&timeout_option(), "-O", "OpenFlow15", "dump-flows", &bridge],
+        )
     }
 
     /// Waits until a flow with this text exists, or until none does if `there` is false.
@@ -152,8 +149,7 @@ impl Chassis {
     pub fn check_alive(&mut self) -> Result<()> {
         self.switch.check_alive()?;
         self.controller.check_alive()?;
-        let ended = self.server.ended()?;
-        ensure!(ended.is_none(), "the server ended: {}", self.server.said());
+        self.server.check_alive()?;
         self.server.pid().context("the server is not running")?;
         Ok(())
     }

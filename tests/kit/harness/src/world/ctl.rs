@@ -6,6 +6,13 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 use crate::programs::require;
+use crate::wait::DEADLINE;
+
+/// Returns the option that ends a tool of Open vSwitch or OVN, or a command of ovn-ic-db, only if it hangs.
+#[must_use]
+pub fn timeout_option() -> String {
+    format!("--timeout={}", DEADLINE.as_secs())
+}
 
 /// One of the tools, with its database.
 #[derive(Clone, Debug)]
@@ -50,7 +57,7 @@ impl Ctl {
     pub fn ask(&self, arguments: &[&str]) -> Result<Said> {
         let output = Command::new(&self.program)
             .arg(format!("--db={}", self.remotes))
-            .arg("--timeout=15")
+            .arg(timeout_option())
             .args(arguments)
             .output()
             .with_context(|| format!("cannot start {}", self.program.display()))?;

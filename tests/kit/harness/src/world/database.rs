@@ -1,7 +1,6 @@
 //! Access to a running database over a persistent connection. Waiting for a change therefore starts no processes.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -9,12 +8,6 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::cluster::status::announcement;
 use crate::wait::wait_for;
-
-/// Timeout for every wait.
-///
-/// Most changes take milliseconds. But a client that has lost its server waits up to 8 s before it reconnects, and the
-/// machine may be busy.
-pub const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A database behind a Unix socket, or behind the socket of the leader of several servers. It reconnects when needed.
 #[derive(Debug)]
@@ -109,7 +102,7 @@ impl Database {
     /// failed attempt, as the server may be restarting.
     ///
     /// # Errors
-    /// If that takes longer than [`DEADLINE`]. The error contains the last rows.
+    /// If that does not happen. The error contains the last rows.
     pub fn wait_for(
         &mut self,
         what: &str,

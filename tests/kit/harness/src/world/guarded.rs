@@ -2,20 +2,21 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
-use super::interconnect::{Interconnect, Side, Standalone};
+use super::ctl::timeout_option;
+use super::interconnect::{Interconnect, Side};
+use super::standalone::Standalone;
+use crate::process::output_of;
 use crate::programs::{Program, executable};
 use crate::relay::Relay;
 
 /// The server, and for each zone and side a proxy that gives the zone its address.
-#[derive(Debug)]
 pub struct Guarded {
     server: Standalone,
-    dir: PathBuf,
     relays: Vec<(u8, Side, Relay)>,
 }
 
@@ -24,18 +25,16 @@ impl Guarded {
     ///
     /// # Errors
     /// If the server does not start, or a command fails.
-    pub fn start(dir: &Path) -> Result<Self> {
+    pub fn start() -> Result<Self> {
         let mut guarded = Self {
-            server: Standalone::start(Program::OvnIcDb, dir)?,
-            dir: dir.to_owned(),
+            server: Standalone::start()?,
             relays: Vec::new(),
         };
         for zone in [1, 2] {
             let host = Ipv4Addr::new(127, 0, 1, zone);
             guarded.guard(&format!("zone az{zone} --from {host}"))?;
             for side in Side::BOTH {
-                let remote = guarded.server.remotes(side);
-                let address = remote.strip_prefix("tcp:").context("no TCP")?.parse()?;
+                let address = guarded.server.address(side);
                 guarded
                     .relays
                     .push((zone, side, Relay::from_host(address, host)?));
@@ -50,10 +49,8 @@ impl Guarded {
         command
             .arg("guard")
             .args(line.split_whitespace())
-            .args(["--timeout", "60"]);
-        let output = command.arg("--run-dir").arg(&self.dir).output()?;
-        ensure!(output.status.success(), "guard {line}: {output:?}");
-        Ok(String::from_utf8(output.stdout)?)
+            .arg(timeout_option());
+        output_of(command.arg("--run-dir").arg(self.server.node.path("run")))
     }
 
     /// Checks that the guard still enforces, and has refused nothing since the first start.
@@ -68,7 +65,11 @@ impl Guarded {
         );
         // Only the logs outlast the restarts.
         for side in ["nb", "sb"] {
-            let log = fs::read_to_string(self.dir.join(format!("ovsdb-server-ic-{side}.log")))?;
+            let log = fs::read_to_string(
+                self.server
+                    .node
+                    .path(&format!("log/ovsdb-server-ic-{side}.log")),
+            )?;
             let refusals: Vec<&str> = log
                 .lines()
                 .filter(|line| line.contains("refused: guard"))

@@ -13,7 +13,7 @@ use super::report::Report;
 use super::zone::Zone;
 
 /// All running programs, and access to them.
-pub struct World<'a> {
+pub struct TwoZones<'a> {
     /// The server under test.
     pub interconnect: &'a mut dyn Interconnect,
     /// The two zones. Zone 1 is the first.
@@ -30,7 +30,7 @@ pub struct World<'a> {
     _dir: TempDir,
 }
 
-impl<'a> World<'a> {
+impl<'a> TwoZones<'a> {
     /// Starts two zones for a running server, without a transit switch.
     ///
     /// # Errors
@@ -104,9 +104,9 @@ pub fn run_faults(interconnect: &mut dyn Interconnect, faults: &mut [Fault<'_>])
 /// Starts two zones, performs checks with them, and checks that their programs are still running.
 fn with_zones(
     interconnect: &mut dyn Interconnect,
-    perform_checks: impl FnOnce(&mut World<'_>) -> Result<()>,
+    perform_checks: impl FnOnce(&mut TwoZones<'_>) -> Result<()>,
 ) -> Result<()> {
-    let mut world = World::start(interconnect)?;
+    let mut world = TwoZones::start(interconnect)?;
     if let Err(error) = perform_checks(&mut world) {
         let seen = world.sb.contents().unwrap_or_default().join("\n");
         return Err(error.context(format!("rows of the southbound database:\n{seen}")));

@@ -9,11 +9,11 @@ use serde_json::json;
 
 use super::ctl::Ctl;
 use super::database::{Database, Row, entry, text};
-use super::interconnect::{Side, debian_schema, ovsdb_server};
+use super::interconnect::{Side, debian_schema};
 use super::newer_ovn;
-use crate::container::docker::run;
 use crate::daemon::Daemon;
-use crate::programs::require;
+use crate::programs::{Program, require, tool};
+use crate::server::{Options, Server, Source};
 
 /// A zone and its programs.
 #[derive(Debug)]
@@ -30,19 +30,26 @@ pub struct Zone {
     pub nb: Database,
     /// The southbound database.
     pub sb: Database,
-    daemons: Vec<Daemon>,
+    /// `ovn-northd` and `ovn-ic`.
+    daemons: [Daemon; 2],
+    /// The servers of the northbound and the southbound database.
+    servers: [Server; 2],
 }
 
 impl Zone {
-    /// Starts a zone with its files in `dir`. It has a gateway chassis, a router with one subnet, and automatic
-    /// routes. `remotes` returns the value of `--db` for the interconnection databases.
+    /// Starts a zone with its daemons' files in `dir`. It has a gateway chassis, a router with one subnet, and
+    /// automatic routes. `remotes` returns the value of `--db` for the interconnection databases.
     ///
     /// # Errors
     /// If a program is missing or does not start.
     pub fn start(number: u8, dir: &Path, remotes: &dyn Fn(Side) -> String) -> Result<Self> {
         fs::create_dir_all(dir)?;
-        let own = |stem: &str| format!("unix:{}", dir.join(stem).display());
-        let (nb, sb) = (own("nb.sock"), own("sb.sock"));
+        let serve = |schema: &str| {
+            let source = Source::Schema(debian_schema(schema)?);
+            Server::start(Program::OvsdbServer, &source, &Options::default())
+        };
+        let servers = [serve("ovn-nb.ovsschema")?, serve("ovn-sb.ovsschema")?];
+        let [nb, sb] = servers.each_ref().map(remote);
         let client = |program: &str, package: &str, more: Vec<String>| -> Result<Daemon> {
             let file = |end: &str| dir.join(format!("{program}{end}")).display().to_string();
             let mut arguments = vec![
@@ -64,9 +71,7 @@ impl Zone {
             format!("--ic-nb-db={}", remotes(Side::Northbound)),
             format!("--ic-sb-db={}", remotes(Side::Southbound)),
         ];
-        let daemons = vec![
-            ovsdb_server(dir, "nb", &debian_schema("ovn-nb.ovsschema")?, None)?,
-            ovsdb_server(dir, "sb", &debian_schema("ovn-sb.ovsschema")?, None)?,
+        let daemons = [
             client("ovn-northd", "ovn-central", Vec::new())?,
             client("ovn-ic", "ovn-ic", interconnection)?,
         ];
@@ -74,29 +79,27 @@ impl Zone {
             number,
             nbctl: Ctl::new("ovn-nbctl", "ovn-common", &nb)?,
             sbctl: Ctl::new("ovn-sbctl", "ovn-common", &sb)?,
-            nb: Database::new(dir.join("nb.sock"), "OVN_Northbound"),
-            sb: Database::new(dir.join("sb.sock"), "OVN_Southbound"),
+            nb: Database::new(servers[0].socket(), "OVN_Northbound"),
+            sb: Database::new(servers[1].socket(), "OVN_Southbound"),
             daemons,
+            servers,
         };
-        zone.start_again()?;
+        zone.start_daemons()?;
         zone.create_rows()?;
         Ok(zone)
     }
 
-    /// Starts the programs, also again after [`Zone::kill`].
+    /// Starts the programs again after [`Zone::kill`].
     ///
     /// # Errors
     /// If a program does not start.
     pub fn start_again(&mut self) -> Result<()> {
-        let (databases, clients) = self.daemons.split_at_mut(2);
-        for daemon in databases {
-            daemon.start()?;
-        }
-        self.nb.wait_until_served("NB_Global")?;
-        self.sb.wait_until_served("SB_Global")?;
-        for daemon in clients {
-            daemon.start()?;
-        }
+        self.servers.iter_mut().try_for_each(Server::start_again)?;
+        self.start_daemons()
+    }
+
+    fn start_daemons(&mut self) -> Result<()> {
+        self.daemons.iter_mut().try_for_each(Daemon::start)?;
         self.check_alive()
     }
 
@@ -105,29 +108,21 @@ impl Zone {
     /// # Errors
     /// If a conversion fails, or a program does not start.
     pub fn upgrade(&mut self) -> Result<()> {
-        self.kill()?;
-        for (stem, database, ctl) in [
-            ("nb", &self.nb, &mut self.nbctl),
-            ("sb", &self.sb, &mut self.sbctl),
+        self.kill();
+        for (stem, server, ctl) in [
+            ("nb", &self.servers[0], &mut self.nbctl),
+            ("sb", &self.servers[1], &mut self.sbctl),
         ] {
-            let socket = database.socket();
             let schema = newer_ovn::schemas()?.join(format!("ovn-{stem}.ovsschema"));
-            let [file, schema] =
-                [socket.with_extension("db"), schema].map(|path| path.display().to_string());
-            run(
+            tool(
                 "ovsdb-tool",
-                "openvswitch-common",
-                &["convert", &file, &schema],
+                [Path::new("convert"), server.database(), &schema],
             )?;
-            *ctl = newer_ovn::ctl(
-                &format!("ovn-{stem}ctl"),
-                &format!("unix:{}", socket.display()),
-            )?;
+            *ctl = newer_ovn::ctl(&format!("ovn-{stem}ctl"), &remote(server))?;
         }
-        if let [.., northd, ic] = self.daemons.as_mut_slice() {
-            northd.set_executable(newer_ovn::path("ovn-northd")?);
-            ic.set_executable(newer_ovn::path("ovn-ic")?);
-        }
+        let [northd, ic] = &mut self.daemons;
+        northd.set_executable(newer_ovn::path("ovn-northd")?);
+        ic.set_executable(newer_ovn::path("ovn-ic")?);
         self.start_again()
     }
 
@@ -244,15 +239,17 @@ impl Zone {
     /// # Errors
     /// If a program has ended by itself.
     pub fn check_alive(&mut self) -> Result<()> {
+        self.servers.iter_mut().try_for_each(Server::check_alive)?;
         self.daemons.iter_mut().try_for_each(Daemon::check_alive)
     }
 
     /// Kills all programs of the zone.
-    ///
-    /// # Errors
-    /// If waiting for the end of a program fails.
-    pub fn kill(&mut self) -> Result<()> {
+    pub fn kill(&mut self) {
         self.daemons.iter_mut().rev().for_each(Daemon::kill9);
-        Ok(())
+        self.servers.iter_mut().for_each(Server::kill9);
     }
+}
+
+fn remote(server: &Server) -> String {
+    format!("unix:{}", server.socket().display())
 }

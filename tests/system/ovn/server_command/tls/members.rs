@@ -3,57 +3,24 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 use serde_json::json;
 use test_harness::keys::Keys;
 use test_harness::ports::free_port;
 use test_harness::programs::{Program, require};
-use test_harness::server::{Server, Source};
-use test_harness::wait::wait_for;
+use test_harness::server::{Members, Server, create_database};
+use test_harness::wait::eventually;
 
-use super::{
-    Pki, keys_in, start, start_with, wait_for_certificate, wait_for_line, wait_for_numbers, write,
-};
+use super::{Pki, keys_in, options, wait_for_certificate, wait_for_line, wait_for_numbers};
+use crate::ovn::server_command::schema;
 
-/// Creates the files of a cluster with `count` members. The first member has created the cluster. Returns each file
-/// with the member's port.
-fn files(folder: &Path, count: usize) -> Result<Vec<(Source, u16)>> {
-    let schema = folder.join("D.ovsschema");
-    std::fs::write(&schema, crate::ovn::server_command::schema("D"))?;
-    let ports: Vec<u16> = (0..count).map(|_| free_port()).collect::<Result<_>>()?;
-    let address = |port: u16| format!("ssl:127.0.0.1:{port}");
-    let mut files = Vec::new();
-    for (number, port) in ports.iter().enumerate() {
-        let file = folder.join(format!("{number}.db"));
-        let mut tool = Command::new(require("ovsdb-tool", "openvswitch-common")?);
-        match number {
-            0 => tool.arg("create-cluster").args([&file, &schema]),
-            _ => tool.arg("join-cluster").arg(&file).arg("D"),
-        };
-        tool.arg(address(*port));
-        if number > 0 {
-            tool.arg(address(ports[0]));
-        }
-        let output = tool.output()?;
-        ensure!(output.status.success(), "{output:?}");
-        files.push((Source::File(file), *port));
-    }
-    Ok(files)
+fn address(port: u16) -> String {
+    format!("ssl:127.0.0.1:{port}")
 }
 
-/// Waits until a server is a member of a cluster that has `count` members and a leader.
-fn wait_for_members(server: &Server, count: usize) -> Result<()> {
-    let whole = wait_for("a whole cluster", || {
-        let Ok(status) = server.control("cluster/status", &["D"]) else {
-            return Ok(None);
-        };
-        let servers = status.lines().filter(|line| line.contains(" at ssl:"));
-        let is = status.contains("Status: cluster member")
-            && !status.contains("Leader: unknown")
-            && servers.count() == count;
-        Ok(is.then_some(()))
-    });
-    whole.with_context(|| server.said())
+/// Writes a number, also if an election interrupts the first attempt. A `select` returns equal rows only once.
+fn write(server: &Server, n: i64) -> Result<()> {
+    eventually(|| super::write(server, n))
 }
 
 /// Connects to a member's port with these keys, or without a certificate.
@@ -74,10 +41,10 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
     let at = |name: &str| folder.path().join(name);
     let own = Pki::new(&at("own"), &["0", "1", "2", "newer"])?;
     let foreign = Pki::new(&at("foreign"), &["foreign"])?;
-    let files = files(folder.path(), 3)?;
+    let ports = [free_port()?, free_port()?, free_port()?];
     let programs = [Program::OvnIcDb, Program::OvsdbServer, Program::OvnIcDb];
-    let mut servers = Vec::new();
-    for (number, (program, (file, _))) in programs.into_iter().zip(&files).enumerate() {
+    let mut servers = Members::new(&schema("D"))?;
+    for (number, (program, port)) in programs.into_iter().zip(ports).enumerate() {
         let path = at(&format!("{number}-tls"));
         own.keys(&number.to_string()).put(&path)?;
         let mut keys = keys_in(&path).options();
@@ -86,11 +53,15 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
             keys[2] = format!("--bootstrap-ca-cert={}", at("2.pem").display());
         }
         let shown = format!("--peer-ca-cert={}", own.authority().display());
-        servers.push(start_with(program, file, &keys, &[shown])?);
+        let first = (number > 0).then(|| address(ports[0]));
+        servers.add_through(
+            program,
+            &address(port),
+            first.as_slice(),
+            &options(&keys, &[shown]),
+        )?;
     }
-    for server in &servers {
-        wait_for_members(server, 3)?;
-    }
+    servers.wait_until_whole()?;
     wait_for_line(
         &servers[2],
         &["successfully bootstrapped CA cert to", "2.pem"],
@@ -106,7 +77,7 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
     }
     all(&servers, &[0, 1, 2])?;
     // The first member rejects a foreign certificate, and a connection without one.
-    let port = files[0].1;
+    let port = ports[0];
     connect_with(port, Some(&foreign.keys("foreign")))?;
     connect_with(port, None)?;
     let rejected = [
@@ -124,7 +95,7 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
     write(&servers[0], 3)?;
     for restarted in [1, 2] {
         servers[restarted].restart()?;
-        wait_for_members(&servers[restarted], 3)?;
+        servers.wait_for_member(restarted, 3)?;
     }
     write(&servers[0], 4)?;
     write(&servers[1], 5)?;
@@ -136,25 +107,31 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
 fn member_uses_keys_from_database() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let pki = Pki::new(&folder.path().join("pki"), &["0", "1", "newer"])?;
-    let files = files(folder.path(), 2)?;
+    let mut servers = Members::new(&schema("D"))?;
     let schema = r#"{"name":"Keys","version":"1.0.0","tables":{"SSL":{"isRoot":true,"columns":{
         "private_key":{"type":"string"},"certificate":{"type":"string"},"ca_cert":{"type":"string"}}}}}"#;
     let (schema_file, keys_file) = (folder.path().join("schema"), folder.path().join("keys.db"));
     std::fs::write(&schema_file, schema)?;
-    test_harness::server::create_database(&keys_file, &schema_file)?;
+    create_database(&keys_file, &schema_file)?;
     let named = ["private-key", "certificate", "ca-cert"]
         .map(|option| format!("--{option}=db:Keys,SSL,{}", option.replace('-', "_")));
     let keys_file = keys_file.display().to_string();
-    let first = start_with(Program::OvnIcDb, &files[0].0, &named, &[keys_file])?;
-    let port = files[0].1;
+    let port = free_port()?;
+    servers.add(
+        Program::OvnIcDb,
+        &address(port),
+        &options(&named, &[keys_file]),
+    )?;
     // The server leads its cluster of one, and rejects connections without keys of its own.
-    write(&first, 1)?;
-    let second = start(Program::OvsdbServer, &files[1].0, &pki.keys("1"), &[])?;
+    write(&servers[0], 1)?;
+    let with_keys = options(&pki.keys("1").options(), &[]);
+    servers.add(Program::OvsdbServer, &address(free_port()?), &with_keys)?;
+    let (first, second) = (&servers[0], &servers[1]);
     let rejected = [
         "ssl:127.0.0.1:",
         "TLS handshake failed (no TLS keys configured)",
     ];
-    wait_for_line(&first, &rejected)?;
+    wait_for_line(first, &rejected)?;
     let row = |name: &str| {
         let keys = pki.keys(name);
         let text = |path: &Path| path.display().to_string();
@@ -163,14 +140,12 @@ fn member_uses_keys_from_database() -> Result<()> {
     };
     let insert = json!({"op": "insert", "table": "SSL", "row": row("0")});
     first.client()?.transact("Keys", &[insert])?;
-    for server in [&first, &second] {
-        wait_for_members(server, 2)?;
-    }
-    write(&second, 2)?;
-    wait_for_numbers(&first, &[1, 2])?;
+    servers.wait_until_whole()?;
+    write(second, 2)?;
+    wait_for_numbers(first, &[1, 2])?;
     let update = json!({"op": "update", "table": "SSL", "where": [], "row": row("newer")});
     first.client()?.transact("Keys", &[update])?;
     wait_for_certificate(port, "newer")?;
-    write(&first, 3)?;
-    wait_for_numbers(&second, &[1, 2, 3])
+    write(first, 3)?;
+    wait_for_numbers(second, &[1, 2, 3])
 }

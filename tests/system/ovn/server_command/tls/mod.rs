@@ -7,7 +7,6 @@ mod members;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
@@ -16,8 +15,7 @@ use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable, require};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
+use test_harness::world::ctl::timeout_option;
 
 /// A certificate authority and the keys that it has issued.
 pub struct Pki(PathBuf);
@@ -69,11 +67,14 @@ fn start_with(
     keys: &[String],
     more: &[String],
 ) -> Result<Server> {
-    let options = Options {
+    Server::start(program, source, &options(keys, more))
+}
+
+fn options(keys: &[String], more: &[String]) -> Options {
+    Options {
         arguments: keys.iter().chain(more).map(Into::into).collect(),
         ..Options::default()
-    };
-    Server::start(program, source, &options)
+    }
 }
 
 /// Returns a new database with this name.
@@ -154,7 +155,11 @@ fn wait_for_certificate(port: u16, name: &str) -> Result<()> {
 /// Returns the output of `ovsdb-client list-dbs` for a port, including errors.
 fn list(port: u16, keys: &Keys) -> Result<String> {
     let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-        .args(["--timeout=5", "list-dbs", &format!("ssl:127.0.0.1:{port}")])
+        .args([
+            &timeout_option(),
+            "list-dbs",
+            &format!("ssl:127.0.0.1:{port}"),
+        ])
         .args(keys.options())
         .output()?;
     let text = [output.stdout, output.stderr].concat();

@@ -4,7 +4,7 @@
 use anyhow::{Result, ensure};
 
 use crate::world::ctl::Ctl;
-use crate::world::{Interconnect, Report, Side, World};
+use crate::world::{Interconnect, Report, Side, TwoZones};
 
 /// A command: its arguments, and a text that its standard output must contain. `None` means that the command must fail.
 type Command<'a> = (&'a [&'a str], Option<&'a str>);
@@ -31,7 +31,7 @@ pub fn initial(server: &dyn Interconnect, report: &mut Report) -> Result<()> {
 ///
 /// # Errors
 /// If a command does not have the expected result.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let northbound = world.nbctl.clone();
     let mut texts = Vec::new();
     report.check(

@@ -7,15 +7,15 @@ use super::registration::converged;
 use super::routes::new_route;
 use crate::wait::wait_for;
 use crate::world::ctl::Ctl;
-use crate::world::{Report, Side, World};
+use crate::world::{Report, Side, TwoZones};
 
 /// Kills the second zone, checks the first one without it, removes the second zone's rows as Kube-OVN's script does,
 /// and starts the second zone again.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
-    world.zones[1].kill()?;
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
+    world.zones[1].kill();
     world.nbctl.run("ts-add lonely")?;
     report.check("a zone was killed: the other one gets a new switch", || {
         world.zones[0].wait_switch("lonely", true)
@@ -51,7 +51,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
 }
 
 /// Removes a zone from its own host: first the rows that refer to the zone, then the row of the zone.
-fn clean_up(world: &World<'_>, number: u8) -> Result<()> {
+fn clean_up(world: &TwoZones<'_>, number: u8) -> Result<()> {
     let zone = format!("az{number}");
     let remotes = world.interconnect.remotes_of_zone(number, Side::Southbound);
     let sbctl = Ctl::new("ovn-ic-sbctl", "ovn-ic", &remotes)?;

@@ -6,14 +6,14 @@ use super::registration::converged;
 use super::routes::new_route;
 use crate::wait::wait_for;
 use crate::world::zone::Zone;
-use crate::world::{Fault, Report, World};
+use crate::world::{Fault, Report, TwoZones};
 
 /// Causes each fault after the zones have converged. Afterwards no row may be missing, and each zone must learn new
 /// routes of the other one. Then causes the fault again while the first zone's `ovn-ic` writes.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report, faults: &mut [Fault<'_>]) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report, faults: &mut [Fault<'_>]) -> Result<()> {
     for fault in faults {
         let name = fault.name;
         let before = [world.nb.contents()?, world.sb.contents()?];
@@ -35,7 +35,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report, faults: &mut [Fault<'_>])
     Ok(())
 }
 
-fn inflict(world: &mut World<'_>, fault: &mut Fault<'_>) -> Result<()> {
+fn inflict(world: &mut TwoZones<'_>, fault: &mut Fault<'_>) -> Result<()> {
     (fault.inflict)(world.interconnect)?;
     // The connections of the checks ended with the server.
     world.nb.wait_until_served("IC_NB_Global")?;
@@ -44,7 +44,7 @@ fn inflict(world: &mut World<'_>, fault: &mut Fault<'_>) -> Result<()> {
 
 /// Checks that each zone learns a route of the other one. After that both `ovn-ic` are connected again, so the times of
 /// later checks do not contain the reconnection.
-fn check_both_zones(world: &mut World<'_>) -> Result<()> {
+fn check_both_zones(world: &mut TwoZones<'_>) -> Result<()> {
     let [first, second] = &mut world.zones;
     let route = |zone: &Zone, verb: &str, hop: &str| {
         let n = zone.number;
@@ -62,7 +62,7 @@ fn check_both_zones(world: &mut World<'_>) -> Result<()> {
 }
 
 fn check_during_changes(
-    world: &mut World<'_>,
+    world: &mut TwoZones<'_>,
     report: &mut Report,
     fault: &mut Fault<'_>,
 ) -> Result<()> {

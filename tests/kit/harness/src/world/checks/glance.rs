@@ -5,15 +5,17 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
+use crate::process::output_of;
 use crate::programs::{Program, executable};
 use crate::wait::wait_for;
-use crate::world::{Report, Side, World};
+use crate::world::ctl::timeout_option;
+use crate::world::{Report, Side, TwoZones};
 
 /// Checks that the output has both zones with their gateways, ports and routes.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     report.check("ovn-ic-db status shows both zones", || {
         // A zone binds its port some time after it has created the port.
         let mut last = Value::Null;
@@ -71,12 +73,9 @@ fn is_complete(zones: &Value, n: u8) -> bool {
         })
 }
 
-fn status(world: &World<'_>, more: &[&str]) -> Result<String> {
+fn status(world: &TwoZones<'_>, more: &[&str]) -> Result<String> {
     let [nb, sb] = Side::BOTH.map(|side| world.interconnect.remotes(side));
-    let output = Command::new(executable(Program::OvnIcDb)?)
-        .args(["status", "--nb", &nb, "--sb", &sb])
-        .args(more)
-        .output()?;
-    ensure!(output.status.success(), "{output:?}");
-    Ok(String::from_utf8(output.stdout)?)
+    let mut command = Command::new(executable(Program::OvnIcDb)?);
+    command.args(["status", "--nb", &nb, "--sb", &sb, &timeout_option()]);
+    output_of(command.args(more))
 }

@@ -3,14 +3,14 @@
 use anyhow::{Result, ensure};
 use serde_json::json;
 
-use crate::world::database::{Row, entry, uuid};
-use crate::world::{Report, World};
+use crate::world::database::{Row, entry, text, uuid};
+use crate::world::{Report, TwoZones};
 
 /// Registers both zones, creates the transit switch, and connects both routers to it.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     for n in [1, 2] {
         report.check(&format!("zone az{n} registers"), || {
             world.sb.wait_for(
@@ -43,8 +43,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
         world
             .sb
             .wait_for("two bound ports", "Port_Binding", json!([]), |rows| {
-                let bound =
-                    |row: &Row| !matches!(row.get("gateway"), Some(value) if value.is_array());
+                let bound = |row: &Row| !text(row, "gateway").is_empty();
                 rows.len() == 2
                     && rows.iter().all(bound)
                     && rows[0].get("tunnel_key") != rows[1].get("tunnel_key")
@@ -83,7 +82,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
 ///
 /// # Errors
 /// If that takes too long.
-pub fn attach_both(world: &mut World<'_>, report: &mut Report, time: &str) -> Result<()> {
+pub fn attach_both(world: &mut TwoZones<'_>, report: &mut Report, time: &str) -> Result<()> {
     report.check(&format!("switch ts appears in both zones, {time}"), || {
         world.zones.iter_mut().try_for_each(|zone| {
             zone.wait_switch("ts", true)?;
@@ -100,7 +99,7 @@ pub fn attach_both(world: &mut World<'_>, report: &mut Report, time: &str) -> Re
 ///
 /// # Errors
 /// If that takes too long.
-pub fn converged(world: &mut World<'_>, report: &mut Report, time: &str) -> Result<()> {
+pub fn converged(world: &mut TwoZones<'_>, report: &mut Report, time: &str) -> Result<()> {
     for (zone, other) in world.zones.iter_mut().zip([2, 1]) {
         let n = zone.number;
         report.check(

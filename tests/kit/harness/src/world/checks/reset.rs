@@ -7,13 +7,13 @@ use serde_json::json;
 use super::registration::attach_both;
 use super::routes::new_route;
 use crate::world::database::uuid;
-use crate::world::{Report, World};
+use crate::world::{Report, TwoZones};
 
 /// Resets the switch in both ways.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let mut old = Vec::new();
     for zone in &mut world.zones {
         for row in zone.wait_switch("ts", true)? {

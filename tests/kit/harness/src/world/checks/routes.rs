@@ -4,13 +4,13 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use crate::world::database::text;
-use crate::world::{Report, World};
+use crate::world::{Report, TwoZones};
 
 /// Checks the routes between two connected zones, and restores the initial state.
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     advertise(world, report)?;
     blacklist(world, report)?;
     manual(world, report)
@@ -21,7 +21,7 @@ pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
 /// # Errors
 /// If the second zone does not learn the route or does not remove it.
 pub fn new_route(
-    world: &mut World<'_>,
+    world: &mut TwoZones<'_>,
     report: &mut Report,
     prefix: &str,
     time: &str,
@@ -39,7 +39,7 @@ pub fn new_route(
     })
 }
 
-fn advertise(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn advertise(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let [first, second] = &mut world.zones;
     first
         .nbctl
@@ -81,7 +81,7 @@ fn advertise(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     })
 }
 
-fn blacklist(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn blacklist(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let [first, second] = &mut world.zones;
     first
         .nbctl
@@ -121,7 +121,7 @@ fn blacklist(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     })
 }
 
-fn manual(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn manual(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     for zone in &world.zones {
         zone.nbctl
             .run("set NB_Global . options:ic-route-adv=false options:ic-route-learn=false")?;

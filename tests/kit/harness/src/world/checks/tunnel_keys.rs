@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use anyhow::{Result, ensure};
 use serde_json::{Map, Value, json};
 
-use crate::world::{Report, World};
+use crate::world::{Report, TwoZones};
 
 /// Returns the number of different values in a column.
 fn distinct(rows: &[Map<String, Value>], column: &str) -> usize {
@@ -23,7 +23,7 @@ const SWITCHES: usize = 30;
 ///
 /// # Errors
 /// If a check fails.
-pub fn run(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn run(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let names: Vec<String> = (0..SWITCHES).map(|i| format!("race{i}")).collect();
     let (together, single) = names.split_at(SWITCHES * 2 / 3);
     let add: Vec<String> = together

@@ -10,7 +10,7 @@ use super::registration::converged;
 use super::routes::new_route;
 use crate::world::ctl::Ctl;
 use crate::world::database::{entry, uuid};
-use crate::world::{Report, Side, World, newer_ovn};
+use crate::world::{Report, Side, TwoZones, newer_ovn};
 
 /// The route that the second zone advertises with a tag.
 const TAGGED: &str = "10.50.0.0/24";
@@ -19,7 +19,7 @@ const TAGGED: &str = "10.50.0.0/24";
 ///
 /// # Errors
 /// If a check fails.
-pub fn one_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn one_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     world.zones[1].upgrade()?;
     advertise_tag(world, report)?;
     learn_from_older_zone(world, report)?;
@@ -41,7 +41,7 @@ pub fn one_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
 ///
 /// # Errors
 /// If a check fails.
-pub fn other_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+pub fn other_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let nbctl = newer_nbctl(world)?;
     report.transcribe(&nbctl.run("get IC_NB_Global . nb_ic_cfg sb_ic_cfg")?);
     world.zones[0].upgrade()?;
@@ -57,7 +57,7 @@ pub fn other_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     filter_by_tag(world, report)
 }
 
-fn newer_nbctl(world: &World<'_>) -> Result<Ctl> {
+fn newer_nbctl(world: &TwoZones<'_>) -> Result<Ctl> {
     newer_ovn::ctl(
         "ovn-ic-nbctl",
         &world.interconnect.remotes(Side::Northbound),
@@ -65,7 +65,7 @@ fn newer_nbctl(world: &World<'_>) -> Result<Ctl> {
 }
 
 /// Checks the remedy in docs/user/reference/schemas.md: OVN 25.03.0 ignores routes without `lr-id`, which 23.03 does not write.
-fn learn_from_older_zone(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn learn_from_older_zone(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let subnet = "192.168.1.1/24";
     let routes = world
         .sb
@@ -89,7 +89,7 @@ fn learn_from_older_zone(world: &mut World<'_>, report: &mut Report) -> Result<(
     })
 }
 
-fn advertise_tag(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn advertise_tag(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let [older, newer] = &mut world.zones;
     newer.nbctl.run(&format!(
         "set Logical_Router_Port lr2-ts options:ic-route-tag=blue -- lr-route-add lr2 {TAGGED} 192.168.2.10"
@@ -105,7 +105,7 @@ fn advertise_tag(world: &mut World<'_>, report: &mut Report) -> Result<()> {
     })
 }
 
-fn filter_by_tag(world: &mut World<'_>, report: &mut Report) -> Result<()> {
+fn filter_by_tag(world: &mut TwoZones<'_>, report: &mut Report) -> Result<()> {
     let [first, second] = &mut world.zones;
     first
         .nbctl

@@ -1,137 +1,55 @@
 //! Each database as a cluster of three servers, and a relay of the Southbound database for the first chassis.
 
-use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::fs;
+use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 
 use super::relayed::start_relay;
-use super::{Bound, Fault, Home, kill, revive};
-use crate::cluster::status::{Status, announcement};
+use super::{Bound, Fault, Home, revive};
 use crate::ports::free_port;
-use crate::programs::{Program, require};
-use crate::server::{Options, Server, Source};
-use crate::wait::wait_for;
+use crate::programs::Program;
+use crate::server::{Members, Options, Server};
 use crate::world::interconnect::debian_schema;
+
+/// The election timer in milliseconds. A busy machine must not cause an election: `ovn-nbctl` would repeat a command
+/// that is already committed, and fail.
+const ELECTION_TIMER: u32 = 16_000;
 
 /// The seven servers.
 #[derive(Debug)]
 pub struct Clusters {
-    north: Cluster,
-    south: Cluster,
+    north: Members,
+    south: Members,
     relay: Server,
 }
 
-/// The three members of one database.
-#[derive(Debug)]
-struct Cluster {
-    bound: Bound,
-    members: Vec<Server>,
+fn start_members(program: Program, bound: Bound) -> Result<Members> {
+    let schema = fs::read_to_string(debian_schema(bound.schema())?)?;
+    let mut members = Members::new(&schema)?.with_election_timer(ELECTION_TIMER);
+    for _ in 0..3 {
+        let address = format!("tcp:127.0.0.1:{}", free_port()?);
+        members.add(program, &address, &Options::with_tcp())?;
+        members.wait_until_whole()?;
+    }
+    Ok(members)
 }
 
-impl Cluster {
-    /// Creates the files with `ovsdb-tool`, and starts the servers.
-    fn start(program: Program, bound: Bound, dir: &Path) -> Result<Self> {
-        let mut addresses = Vec::new();
-        let mut members = Vec::new();
-        for number in 0..3 {
-            let file = dir.join(format!("{}{number}.db", bound.database()));
-            let address = format!("tcp:127.0.0.1:{}", free_port()?);
-            make_file(bound, &file, &address, &addresses)?;
-            addresses.push(address);
-            let options = Options {
-                tcp: true,
-                ..Options::default()
-            };
-            members.push(Server::start(program, &Source::File(file), &options)?);
-        }
-        let cluster = Self { bound, members };
-        cluster.wait_until_complete()?;
-        Ok(cluster)
-    }
-
-    /// Waits until all members have joined and know a leader.
-    fn wait_until_complete(&self) -> Result<()> {
-        let name = self.bound.database();
-        for member in &self.members {
-            let mut last = String::new();
-            let waited = wait_for("a member", || {
-                last = match member.control("cluster/status", &[name]) {
-                    Ok(text) => text,
-                    Err(error) => format!("{error:#}"),
-                };
-                let status = Status::parse(&last).unwrap_or_default();
-                let whole = status.status == "cluster member"
-                    && status.leader != "unknown"
-                    && status.servers.len() == self.members.len();
-                Ok(whole.then_some(()))
-            });
-            waited.with_context(|| format!("{last}\n{}", member.said()))?;
-        }
-        Ok(())
-    }
-
-    /// Returns the index of the leader.
-    fn leader(&self) -> Result<usize> {
-        wait_for("a leader", || {
-            let leads = |member: &Server| -> Result<bool> {
-                let mut client = member.client()?;
-                Ok(announcement(&mut client, self.bound.database())?.leader)
-            };
-            let running = self.members.iter().map(|member| member.pid().is_some());
-            let mut running = running.zip(&self.members);
-            Ok(running.position(|(runs, member)| runs && leads(member).unwrap_or(false)))
-        })
-    }
-
-    fn remotes(&self) -> String {
-        let addresses = self.members.iter().filter_map(Server::tcp_address);
-        let remotes: Vec<String> = addresses.map(|address| format!("tcp:{address}")).collect();
-        remotes.join(",")
-    }
-
-    fn kill_leader(&mut self) -> Result<()> {
-        let leader = self.leader()?;
-        self.members[leader].kill9();
-        Ok(())
-    }
-
-    fn mend(&mut self) -> Result<()> {
-        revive(&mut self.members)?;
-        self.wait_until_complete()
-    }
-}
-
-/// Creates a file for the first member, or for one that joins `others`.
-fn make_file(bound: Bound, file: &Path, address: &str, others: &[String]) -> Result<()> {
-    let mut command = Command::new(require("ovsdb-tool", "openvswitch-common")?);
-    let (what, with) = match others {
-        [] => ("create-cluster", debian_schema(bound.schema())?),
-        _ => ("join-cluster", bound.database().into()),
-    };
-    command
-        .args([OsStr::new(what), file.as_os_str(), with.as_os_str()])
-        .arg(address)
-        .args(others);
-    let output = command.output()?;
-    ensure!(
-        output.status.success(),
-        "{command:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
+fn tcp_remotes(members: &Members) -> String {
+    let addresses = members.iter().filter_map(Server::tcp_address);
+    let remotes: Vec<String> = addresses.map(|address| format!("tcp:{address}")).collect();
+    remotes.join(",")
 }
 
 impl Clusters {
-    /// Starts all servers, with files in `dir`.
+    /// Starts all servers.
     ///
     /// # Errors
     /// If a server does not start or join.
-    pub fn start(program: Program, dir: &Path) -> Result<Self> {
-        let north = Cluster::start(program, Bound::North, dir)?;
-        let south = Cluster::start(program, Bound::South, dir)?;
-        let relay = start_relay(program, &south.remotes())?;
+    pub fn start(program: Program) -> Result<Self> {
+        let north = start_members(program, Bound::North)?;
+        let south = start_members(program, Bound::South)?;
+        let relay = start_relay(program, &tcp_remotes(&south))?;
         Ok(Self {
             north,
             south,
@@ -139,7 +57,7 @@ impl Clusters {
         })
     }
 
-    fn cluster(&self, bound: Bound) -> &Cluster {
+    fn cluster(&self, bound: Bound) -> &Members {
         match bound {
             Bound::North => &self.north,
             Bound::South => &self.south,
@@ -149,7 +67,7 @@ impl Clusters {
 
 impl Home for Clusters {
     fn remotes(&self, bound: Bound) -> String {
-        self.cluster(bound).remotes()
+        tcp_remotes(self.cluster(bound))
     }
 
     fn remotes_of_chassis(&self, number: usize) -> String {
@@ -160,8 +78,7 @@ impl Home for Clusters {
     }
 
     fn sockets(&self, bound: Bound) -> Vec<PathBuf> {
-        let members = &self.cluster(bound).members;
-        members.iter().map(Server::socket).collect()
+        self.cluster(bound).iter().map(Server::socket).collect()
     }
 
     fn faults(&self) -> &'static [Fault] {
@@ -180,20 +97,26 @@ impl Home for Clusters {
     fn inflict(&mut self, fault: usize) -> Result<()> {
         match fault {
             0 => {
-                self.south.kill_leader()?;
-                self.north.kill_leader()
+                for members in [&mut self.south, &mut self.north] {
+                    let leader = members.leader()?;
+                    members[leader].kill9();
+                }
             }
-            _ => kill(&mut self.south.members),
+            _ => self.south.iter_mut().for_each(Server::kill9),
         }
+        Ok(())
     }
 
     fn mend(&mut self) -> Result<()> {
-        self.north.mend()?;
-        self.south.mend()
+        for members in [&mut self.north, &mut self.south] {
+            revive(members)?;
+            members.wait_until_whole()?;
+        }
+        Ok(())
     }
 
     fn servers(&mut self) -> Vec<&mut Server> {
-        let members = self.north.members.iter_mut().chain(&mut self.south.members);
+        let members = self.north.iter_mut().chain(self.south.iter_mut());
         members.chain([&mut self.relay]).collect()
     }
 

@@ -157,12 +157,6 @@ fn difference_of(first: &mut Database, others: &mut [Database]) -> Result<String
     Ok(String::new())
 }
 
-/// Kills servers. Some of them may have ended already.
-fn kill(servers: &mut [Server]) -> Result<()> {
-    servers.iter_mut().for_each(Server::kill9);
-    Ok(())
-}
-
 /// Starts all servers that do not run.
 fn revive(servers: &mut [Server]) -> Result<()> {
     servers

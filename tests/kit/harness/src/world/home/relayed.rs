@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-use super::standalone::Standalone;
-use super::{Bound, Fault, Home, kill, revive};
+use super::standalone::SingleServer;
+use super::{Bound, Fault, Home, revive};
 use crate::programs::Program;
 use crate::server::{Options, Server, Source};
 
 /// Both servers.
 #[derive(Debug)]
 pub struct Relayed {
-    source: Standalone,
+    source: SingleServer,
     relay: Server,
 }
 
@@ -28,7 +28,7 @@ impl Relayed {
     /// # Errors
     /// If a server does not start.
     pub fn start(program: Program, dir: &Path) -> Result<Self> {
-        let source = Standalone::start(program, dir)?;
+        let source = SingleServer::start(program, dir)?;
         let address = source.server.tcp_address().context("no TCP")?;
         let relay = start_relay(program, &format!("tcp:{address}"))?;
         Ok(Self { source, relay })
@@ -63,9 +63,10 @@ impl Home for Relayed {
 
     fn inflict(&mut self, fault: usize) -> Result<()> {
         match fault {
-            0 => self.source.inflict(0),
-            _ => kill(std::slice::from_mut(&mut self.relay)),
+            0 => self.source.inflict(0)?,
+            _ => self.relay.kill9(),
         }
+        Ok(())
     }
 
     fn mend(&mut self) -> Result<()> {

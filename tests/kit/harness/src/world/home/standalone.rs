@@ -4,18 +4,18 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::{Bound, Fault, Home, kill, revive};
+use super::{Bound, Fault, Home, revive};
 use crate::programs::Program;
 use crate::server::{Options, Server, Source, create_database};
 use crate::world::interconnect::debian_schema;
 
 /// The server.
 #[derive(Debug)]
-pub struct Standalone {
+pub struct SingleServer {
     pub(super) server: Server,
 }
 
-impl Standalone {
+impl SingleServer {
     /// Starts `program` with new databases. The file of the Northbound database is in `dir`.
     ///
     /// # Errors
@@ -34,7 +34,7 @@ impl Standalone {
     }
 }
 
-impl Home for Standalone {
+impl Home for SingleServer {
     fn remotes(&self, _: Bound) -> String {
         format!("unix:{}", self.server.socket().display())
     }
@@ -51,7 +51,8 @@ impl Home for Standalone {
     }
 
     fn inflict(&mut self, _: usize) -> Result<()> {
-        kill(std::slice::from_mut(&mut self.server))
+        self.server.kill9();
+        Ok(())
     }
 
     fn mend(&mut self) -> Result<()> {

@@ -6,10 +6,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::programs::earlier_ovn_ic_db;
 
-use crate::ovn::helm_chart::CHART;
-use crate::ovn::helm_chart::control_plane::NAMESPACE;
-use crate::ovn::helm_chart::kubelet::{EARLIER_IMAGE, MISSING_IMAGE, Pod};
-use crate::ovn::helm_chart::release::{Release, nodes, with_masters};
+use super::CHART;
+use super::control_plane::NAMESPACE;
+use super::kubelet::{EARLIER_IMAGE, MISSING_IMAGE, Pod};
+use super::release::{Release, nodes, with_masters};
 
 const THREE: [usize; 3] = [0, 1, 2];
 

@@ -4,10 +4,11 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use test_harness::cluster::network::Namespaces;
 use test_harness::programs::require;
+use test_harness::world::ctl::timeout_option;
 
-use crate::ovn::helm_chart::CHART;
-use crate::ovn::helm_chart::control_plane::{ControlPlane, wait_until};
-use crate::ovn::helm_chart::kubelet::{Kubelet, Pod};
+use super::CHART;
+use super::control_plane::{ControlPlane, wait_until};
+use super::kubelet::{Kubelet, Pod};
 
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/ovn-ic-server";
 
@@ -145,7 +146,7 @@ impl Release {
         let database = format!("--db={}", remotes.join(","));
         let fixed = [
             program.to_str().context("UTF-8")?,
-            "--timeout=60",
+            &timeout_option(),
             &database,
         ];
         self.plane.run(&[&fixed, arguments].concat())

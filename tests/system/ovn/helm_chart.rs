@@ -1,15 +1,18 @@
-//! The chart as Helm renders it without a cluster. `REWRITE=1` generates the manifest from it.
+//! The chart as Helm renders it without a cluster. `UPDATE_EXPECT=1` generates the manifest from it.
+
+// The Python package with Helm exists for this CPU only.
+#![cfg(target_arch = "x86_64")]
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use expect_test::expect_file;
 use serde_json::{Value, json};
 use test_harness::programs::python_environment;
 
-use crate::ovn::helm_chart::CHART;
-
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/chart");
 const MANIFEST: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../../docker/kubernetes/ovn-ic-db.yaml"
@@ -20,7 +23,7 @@ const MANIFEST_HEAD: &str = "\
 # Before `kubectl apply -f`: set NODE_IPS to the addresses of the three hosts, label these hosts
 # kube-ovn/role=master, and let them have the image. docs/user/reference/packaging.md says more.
 #
-# Generated from packaging/chart: REWRITE=1 cargo test -p ovn-ic-db-tests --test helm_chart manifest
+# Generated from packaging/chart: UPDATE_EXPECT=1 cargo test -p ovn-ic-db-tests helm_chart::manifest
 ";
 
 const THREE: [&str; 3] = ["192.168.65.3", "192.168.65.4", "192.168.65.5"];
@@ -63,11 +66,7 @@ fn variables<'a>(template: &'a Value, name: &str) -> Vec<&'a Value> {
 #[test]
 fn manifest_is_the_chart_with_three_nodes() -> Result<()> {
     let generated = MANIFEST_HEAD.to_owned() + &render(&json!({"nodes": THREE}), 1)?;
-    if std::env::var_os("REWRITE").is_some() {
-        fs::write(MANIFEST, &generated)?;
-    }
-    let is_current = fs::read_to_string(MANIFEST)? == generated;
-    ensure!(is_current, "{MANIFEST} is stale: run with REWRITE=1");
+    expect_file![MANIFEST].assert_eq(&generated);
     Ok(())
 }
 

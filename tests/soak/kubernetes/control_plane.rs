@@ -2,7 +2,7 @@
 //! host has a namespace of its own.
 
 use std::ffi::OsString;
-use std::fs::{self};
+use std::fs;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,16 @@ use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_harness::cluster::network::Namespaces;
-use test_harness::process::{self, Process};
+use test_harness::process::{self, Process, output_of};
 use test_harness::programs::require;
-use test_harness::wait::wait_for;
+use test_harness::wait::{DEADLINE, Wait};
 
 /// The router's address at which pods reach the API server.
 pub const API_ADDRESS: &str = "10.77.1.254";
 /// The path of the namespace that the chart is installed in.
 pub const NAMESPACE: &str = "/api/v1/namespaces/kube-system";
-/// Timeout for every wait. It leaves time for a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(300);
+/// Time after which a wait fails. A rollout takes minutes on a busy machine.
+const ROLLOUT_DEADLINE: Duration = Duration::from_secs(300);
 /// Pause between two requests of a wait, which would otherwise take the CPU from the control plane.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -111,10 +111,7 @@ impl ControlPlane {
 
     /// Runs a program at the router, and returns its output.
     pub fn run(&self, line: &[&str]) -> Result<String> {
-        let output = self.command(self.network.at_router()).args(line).output()?;
-        let error = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{}: {error}", line.join(" "));
-        Ok(String::from_utf8(output.stdout)?)
+        output_of(self.command(self.network.at_router()).args(line))
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -136,7 +133,7 @@ impl ControlPlane {
             body => body.to_string(),
         };
         let mut stream = UnixStream::connect(self.path("api.sock"))?;
-        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_read_timeout(Some(DEADLINE))?;
         let length = body.len();
         let head = format!("Host: localhost\r\nContent-Type: {kind}\r\nContent-Length: {length}");
         stream.write_all(format!("{method} {path} HTTP/1.0\r\n{head}\r\n\r\n{body}").as_bytes())?;
@@ -173,10 +170,9 @@ impl ControlPlane {
 }
 
 pub fn wait_until(what: &str, mut condition: impl FnMut() -> Result<bool>) -> Result<()> {
-    wait_for(what, || {
-        std::thread::sleep(POLL_INTERVAL);
-        Ok(condition()?.then_some(()))
-    })
+    let wait = Wait::new(what).deadline(ROLLOUT_DEADLINE);
+    wait.every(POLL_INTERVAL)
+        .until(|| Ok(condition()?.then_some(())))
 }
 
 /// Returns the object of a host. Its IPv6 address is only listed.

@@ -2,59 +2,63 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
-use tempfile::TempDir;
+use anyhow::{Result, ensure};
 use test_harness::keys::Authority;
 use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
 use test_harness::world::ctl::Ctl;
 
+use super::DaemonHost;
+
 const SCRIPT: &str = "/usr/share/ovn/scripts/ovn-ctl";
-const DEADLINE: Duration = Duration::from_secs(30);
+const NO_TIME_LIMITS: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/namespaces/daemons/no-time-limits.sh"
+);
 
 /// Directories and a `PATH` of their own for the script, set by its variables. Dropping it stops the servers that the
 /// script started.
-struct Sandbox {
-    folder: TempDir,
+pub struct Sandbox {
+    host: DaemonHost,
     path: OsString,
 }
 
 impl Sandbox {
     /// Creates the directories, with `program` as `ovsdb-server`.
-    fn new(program: Program) -> Result<Self> {
+    pub fn new(program: Program) -> Result<Self> {
         ensure!(
             Path::new(SCRIPT).is_file(),
             "{SCRIPT} is missing: apt-get install ovn-common"
         );
-        let folder = tempfile::Builder::new().prefix("ovn-ctl-").tempdir()?;
-        let programs = folder.path().join("bin");
+        let host = DaemonHost::new()?;
+        let programs = host.folder().join("bin");
         fs::create_dir(&programs)?;
         let executable = fs::canonicalize(executable(program)?)?;
         symlink(executable, programs.join("ovsdb-server"))?;
+        for name in ["ovs-appctl", "ovsdb-client", "sleep"] {
+            symlink(NO_TIME_LIMITS, programs.join(name))?;
+        }
         // The script appends the usual directories.
         let mut path = programs.into_os_string();
         path.push(":");
         path.push(std::env::var_os("PATH").unwrap_or_default());
-        Ok(Self { folder, path })
+        Ok(Self { host, path })
     }
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.folder.path().join(name)
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.host.folder().join(name)
     }
 
     /// Runs the script. Returns its exit status and both of its outputs, without the text that differs in each run.
-    fn run(&self, arguments: &[&str]) -> Result<String> {
+    pub fn run(&self, arguments: &[&str]) -> Result<String> {
         // The output goes to a file, because the servers keep inherited pipes open.
         let output = self.path("output");
         let file = File::create(&output)?;
-        let mut command = Command::new(SCRIPT);
+        let mut command = self.host.namespace.command(SCRIPT);
         for (name, path) in [
             ("RUNDIR", "run"),
             ("LOGDIR", "log"),
@@ -67,12 +71,14 @@ impl Sandbox {
         let status = command
             .args(arguments)
             .env("PATH", &self.path)
-            .stdin(Stdio::null())
+            .env("OVS_BINDIR", self.path("bin"))
+            // The script's own variable is then exported to `sleep`.
+            .env("pid", "")
             .stdout(file.try_clone()?)
             .stderr(file)
             .status()?;
         let result = fs::read_to_string(&output)?;
-        let result = result.replace(&self.folder.path().display().to_string(), "FOLDER");
+        let result = result.replace(&self.host.folder().display().to_string(), "FOLDER");
         // The script's own clients may log connection attempts while the cluster has no leader yet.
         let is_stable =
             |line: &&str| !line.contains("|reconnect|") && !line.contains("connection failed");
@@ -96,53 +102,20 @@ impl Sandbox {
         Ok(format!("{command}: {status}\n{result}\n"))
     }
 
-    fn pid(&self, stem: &str) -> Result<i32> {
-        let text = fs::read_to_string(self.path("run").join(format!("{stem}.pid")))?;
-        text.trim().parse().context("a process id")
+    fn pid(&self, stem: &str) -> Result<u32> {
+        self.host.pid(&format!("run/{stem}.pid"))
     }
 
-    fn ctl(&self, program: &str, stem: &str) -> Result<Ctl> {
+    /// Reads a file in a server's directory in `/proc`.
+    pub fn process_file(&self, stem: &str, name: &str) -> Result<String> {
+        let process = self.host.process(self.pid(stem)?);
+        Ok(fs::read_to_string(process.join(name))?)
+    }
+
+    pub fn ctl(&self, program: &str, stem: &str) -> Result<Ctl> {
         let socket = self.path("run").join(format!("{stem}.sock"));
         Ctl::new(program, "ovn-common", &format!("unix:{}", socket.display()))
     }
-}
-
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        for stem in ["ovn_ic_nb_db", "ovn_ic_sb_db", "ovnnb_db"] {
-            // The check of the command line guards against a stale pid file whose ID belongs to another process.
-            if let Ok(pid) = self.pid(stem)
-                && has_directory(pid, self.folder.path())
-                && let Some(pid) = Pid::from_raw(pid)
-            {
-                // The monitor process exits with the server, because it does not restart a server after SIGTERM.
-                let _ = kill_process(pid, Signal::TERM);
-            }
-        }
-    }
-}
-
-fn command_line(pid: i32) -> String {
-    let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-    String::from_utf8_lossy(&line).replace('\0', " ")
-}
-
-fn has_directory(pid: i32, folder: &Path) -> bool {
-    command_line(pid).contains(&*folder.to_string_lossy())
-}
-
-/// Returns all processes with the directory in their command line.
-fn processes(folder: &Path) -> Result<Vec<i32>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        if let Some(pid) = name.to_str().and_then(|name| name.parse().ok())
-            && has_directory(pid, folder)
-        {
-            found.push(pid);
-        }
-    }
-    Ok(found)
 }
 
 /// Runs the script and the tools, and returns their output. `demote_ic_nb` fails with both programs, because the script
@@ -156,7 +129,7 @@ fn run_standalone(program: Program) -> Result<String> {
     output += &sandbox.run(&["status_ic_ovsdb"])?;
     let before = sandbox.pid("ovn_ic_nb_db")?;
     for stem in ["ovn_ic_nb_db", "ovn_ic_sb_db"] {
-        let name = fs::read_to_string(format!("/proc/{}/comm", sandbox.pid(stem)?))?;
+        let name = sandbox.process_file(stem, "comm")?;
         output += &format!("{stem} is {name}");
     }
     output += &sandbox.run(&["start_ic_ovsdb"])?;
@@ -180,8 +153,7 @@ fn run_standalone(program: Program) -> Result<String> {
     output += &tcp.run("show")?;
 
     // A crashed server is restarted with its databases and remotes.
-    let pid = Pid::from_raw(before).context("a process id")?;
-    kill_process(pid, Signal::SEGV)?;
+    sandbox.host.signal(before, "SEGV")?;
     wait_for("a restarted process", || {
         let pid = sandbox.pid("ovn_ic_nb_db").unwrap_or(before);
         Ok((pid != before && nbctl.ask(&["show"])?.status == 0).then_some(()))
@@ -189,13 +161,18 @@ fn run_standalone(program: Program) -> Result<String> {
     output += &nbctl.run("show")?;
     output += &sandbox.run(&["restart_ic_nb_ovsdb"])?;
     output += &nbctl.run("show")?;
-    output += &sandbox.run(&["--db-ic-nb-sync-from-addr=127.0.0.1", "demote_ic_nb"])?;
+    let unused = format!("--db-ic-nb-sync-from-port={}", free_port()?);
+    output += &sandbox.run(&[
+        "--db-ic-nb-sync-from-addr=127.0.0.1",
+        &unused,
+        "demote_ic_nb",
+    ])?;
     output += &sandbox.run(&["promote_ic_nb"])?;
     output += &sandbox.run(&["stop_ic_ovsdb"])?;
     output += &sandbox.run(&["status_ic_ovsdb"])?;
     output += &sandbox.run(&["stop_ic_ovsdb"])?;
     wait_for("every process' end", || {
-        Ok(processes(sandbox.folder.path())?.is_empty().then_some(()))
+        Ok((!sandbox.host.has_servers()?).then_some(()))
     })?;
     Ok(output)
 }
@@ -206,7 +183,7 @@ fn ovn_ctl_manages_server_as_ovsdb_server() -> Result<()> {
 }
 
 /// Checks that both programs produce the same lines. Reports the first lines that differ.
-fn compare(scenario: impl Fn(Program) -> Result<String>) -> Result<()> {
+pub fn compare(scenario: impl Fn(Program) -> Result<String>) -> Result<()> {
     let (expected, found) = (scenario(Program::OvsdbServer)?, scenario(Program::OvnIcDb)?);
     for (expected, found) in expected.lines().zip(found.lines()) {
         ensure!(
@@ -248,33 +225,6 @@ fn run_cluster(program: Program) -> Result<String> {
 #[test]
 fn ovn_ctl_creates_joins_and_upgrades_cluster() -> Result<()> {
     compare(run_cluster)
-}
-
-/// Runs the servers and their files as another user. Only the monitor process keeps its user.
-fn run_as_other_user(program: Program) -> Result<String> {
-    let sandbox = Sandbox::new(program)?;
-    fs::set_permissions(sandbox.folder.path(), fs::Permissions::from_mode(0o755))?;
-    let user = "--ovn-user=nobody:nogroup";
-    let mut output = sandbox.run(&[user, "start_ic_ovsdb"])?;
-    output += &sandbox
-        .run(&["status_ic_sb"])?
-        .replace("OVN_IC_Southbound", "active");
-    let pid = sandbox.pid("ovn_ic_sb_db")?;
-    let status = fs::read_to_string(format!("/proc/{pid}/status"))?;
-    for name in ["Uid:", "Gid:"] {
-        let line = status.lines().find(|line| line.starts_with(name));
-        output += &format!("{}\n", line.unwrap_or_default());
-    }
-    let sbctl = sandbox.ctl("ovn-ic-sbctl", "ovn_ic_sb_db")?;
-    sbctl.run("create Availability_Zone name=az1")?;
-    output += &sbctl.run("show")?;
-    output += &sandbox.run(&[user, "stop_ic_ovsdb"])?;
-    Ok(output)
-}
-
-#[test]
-fn ovn_ctl_runs_servers_as_other_user() -> Result<()> {
-    compare(run_as_other_user)
 }
 
 /// The server uses the keys that are configured in its database.

@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::{Context, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use test_harness::cluster::network::Namespaces;
 use test_harness::process::Process;
 use test_harness::programs::{Program, earlier_ovn_ic_db, executable};
 
-use crate::ovn::helm_chart::control_plane::{API_ADDRESS, ControlPlane, NAMESPACE, POLL_INTERVAL};
+use super::control_plane::{API_ADDRESS, ControlPlane, NAMESPACE, POLL_INTERVAL};
 
 /// The image with the program of the earlier version.
 pub const EARLIER_IMAGE: &str = "ovn-ic-db:earlier";
@@ -31,12 +31,12 @@ pub struct Kubelet {
 #[derive(Default)]
 struct State {
     /// The servers by the names of their pods.
-    servers: BTreeMap<String, Server>,
+    servers: BTreeMap<String, PodServer>,
     /// For each server that was told to stop, the number of those that went on serving.
     left_serving: Vec<usize>,
 }
 
-struct Server {
+struct PodServer {
     process: Process,
     /// Whether the process has been ready. A probe that fails later may just have met an election.
     has_served: bool,
@@ -76,7 +76,7 @@ impl State {
         if pod.host().is_none() {
             return Ok(());
         }
-        let has_exited = |server: &mut Server| !matches!(server.process.child.try_wait(), Ok(None));
+        let has_exited = |server: &mut PodServer| !matches!(server.process.exit_status(), Ok(None));
         self.servers.retain(|_, server| !has_exited(server));
         if pod.is_deleted() {
             return self.terminate(plane, pod);
@@ -109,8 +109,8 @@ impl State {
             return plane.request("DELETE", &pod.path(), &options).map(drop);
         };
         if !std::mem::replace(&mut server.terminated, true) {
-            kill_process(Pid::from_child(&server.process.child), Signal::TERM)?;
-            let serves = |server: &&Server| server.has_served && !server.terminated;
+            server.process.signal(Signal::TERM)?;
+            let serves = |server: &&PodServer| server.has_served && !server.terminated;
             self.left_serving
                 .push(self.servers.values().filter(serves).count());
         }
@@ -161,7 +161,7 @@ impl Pod<'_> {
         &self.0["spec"]["containers"][0]
     }
 
-    fn start(&self, plane: &ControlPlane) -> Result<Server> {
+    fn start(&self, plane: &ControlPlane) -> Result<PodServer> {
         let name = self.0["spec"]["serviceAccountName"].as_str();
         let name = name.context("no service account")?;
         let pod = json!({"apiVersion": "v1", "kind": "Pod", "name": self.name()});
@@ -173,7 +173,7 @@ impl Pod<'_> {
         fs::write(account.join("token"), token)?;
         fs::copy(plane.path("ca.crt"), account.join("ca.crt"))?;
         let command = self.command(plane, &self.container()["command"])?;
-        Ok(Server {
+        Ok(PodServer {
             process: Process::spawn_logged(command, &plane.path(&format!("{}.log", self.name())))?,
             has_served: false,
             terminated: false,

@@ -1,0 +1,8 @@
+//! The Helm chart on a real Kubernetes control plane.
+
+mod control_plane;
+mod kubelet;
+mod release;
+mod stories;
+
+const CHART: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/chart");
