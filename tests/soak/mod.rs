@@ -1,5 +1,7 @@
 //! The tests of `make soak`. They take long, or need an earlier release or Kubernetes, so each is marked `#[ignore]`.
 
 mod before_guard;
+mod catalogue;
 pub mod kubernetes;
+mod packets;
 mod upgrade;

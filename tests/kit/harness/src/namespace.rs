@@ -124,6 +124,24 @@ impl Namespace {
         process::command(&self.enter(), program)
     }
 
+    /// Returns a command that runs in the namespace, but in `directory` and in the network namespace that is mounted at
+    /// `network`. Both are paths among the namespace's mounts.
+    ///
+    /// # Panics
+    /// Without [`Isolation::Processes`], as nothing would kill the program when the test exits.
+    #[must_use]
+    pub fn command_in(&self, network: &str, directory: &str, program: &str) -> Command {
+        assert!(self.options.contains(&"--pid"));
+        let mut line = self.enter();
+        line.retain(|word| word != "--net" && word != "--");
+        let mut command = Command::new(&line[0]);
+        command.args(&line[1..]);
+        command.arg(format!("--net={}", self.path(network).display()));
+        command.arg(format!("--wd={}", self.path(directory).display()));
+        command.args(["--", program]).stdin(Stdio::null());
+        command
+    }
+
     /// Runs commands of `ip` in the namespace.
     ///
     /// # Errors

@@ -1,7 +1,8 @@
 //! Holds `ping` and `--zone` against the entries of the catalogue that the interconnection databases do not judge.
 
 use anyhow::{Result, ensure};
-use test_harness::packets::{World, eventually};
+use test_harness::packets::World;
+use test_harness::wait::eventually;
 
 use crate::root::packets::entry::{Answer, Probe, Script};
 

@@ -2,22 +2,18 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use test_harness::packets::{Options, Ovn, World, eventually};
+use test_harness::packets::{Options, Ovn, World};
+use test_harness::wait::eventually;
 
 /// Defines `clean_up ZONE`: what Kube-OVN's controller runs when its interconnection is turned off.
 const CLEAN_UP: &str = r#"clean_up() {
-    local zone table row sbctl='ovn-ic-sbctl --timeout=30 --bare'
+    local zone table row sbctl='ovn-ic-sbctl --bare'
     zone=$($sbctl --columns=_uuid find Availability_Zone "name=$1")
     for table in ${zone:+Port_Binding Gateway Route}; do
         for row in $($sbctl --columns=_uuid find $table "availability_zone=$zone"); do $sbctl destroy $table $row; done
     done
     [ -z "$zone" ] || $sbctl destroy Availability_Zone $zone
 }"#;
-
-/// Waits until a line succeeds, as an election or a connection that is not back yet may fail it. Returns its output.
-fn retried(world: &World, host: &str, line: &str) -> Result<String> {
-    eventually(|| world.run(host, line))
-}
 
 /// Waits until the guard on `db1` shows all parts.
 fn wait_shown(world: &World, parts: &[&str]) -> Result<()> {
@@ -51,23 +47,17 @@ fn routes_of_az1(world: &World, marker: u8) -> Result<String> {
         &format!("ovn-nbctl lr-route-add router 10.17.{marker}.0/24 10.17.0.2"),
     )?;
     let list = "ovn-nbctl lr-route-list router";
-    retried(
-        world,
-        "az1",
-        &format!("{list} | grep -F 10.17.{marker}.0/24"),
-    )?;
+    world.run_until_ok("az1", &format!("{list} | grep -F 10.17.{marker}.0/24"))?;
     world.run("az1", &format!("ovn-nbctl --wait=hv sync; {list}"))
 }
 
 fn enforce_suggested_rules(world: &World) -> Result<()> {
     // The view needs a moment to tell which host is which zone.
-    retried(
-        world,
+    world.run_until_ok(
         "db1",
         "ovn-ic-db guard suggest | sh -e; ovn-ic-db guard report",
     )?;
-    retried(
-        world,
+    world.run_until_ok(
         "db1",
         "ovn-ic-db guard suggest | sh -e; ovn-ic-db guard enforce",
     )?;
@@ -85,7 +75,7 @@ fn copied_name(world: &World) -> Result<()> {
     world.add_zone(4, "az2")?;
     wait_shown(world, &[r#""kind":"connection""#, "198.51.100.4"])?;
     // With a rule of its own it is admitted, and still has the wrong name.
-    retried(world, "db1", "ovn-ic-db guard zone az4 --from 198.51.100.4")?;
+    world.run_until_ok("db1", "ovn-ic-db guard zone az4 --from 198.51.100.4")?;
     eventually(|| {
         // A twin's ovn-ic of OVN 25.03.0 can crash.
         world.run("az4", r#"kill -0 "$(cat ovn-ic.pid)" || start_ic"#)?;
@@ -128,18 +118,12 @@ fn clean_up_of_another_zone(world: &World) -> Result<()> {
 }
 
 fn deleted_switch(world: &World) -> Result<()> {
-    wait_refused(world, "az3", "ovn-ic-nbctl --timeout=30 ts-del ts")?;
+    wait_refused(world, "az3", "ovn-ic-nbctl ts-del ts")?;
     routes_of_az1(world, 205).map(drop)
 }
 
 fn kill_leader(world: &World) -> Result<()> {
-    let status = "ovn-appctl -t $HOME/ovn_ic_sb_db.ctl cluster/status OVN_IC_Southbound | grep '^Role: leader'";
-    let leader = eventually(|| {
-        let mut nodes = ["db1", "db2", "db3"].into_iter();
-        nodes
-            .find(|node| world.run(node, status).is_ok())
-            .context("no leader")
-    })?;
+    let leader = &world.leader()?;
     world.run(leader, "stop database KILL")?;
     routes_of_az1(world, 206)?;
     world
@@ -163,10 +147,11 @@ fn commands_work_on_member(world: &World, node: &str) -> Result<()> {
     ];
     lines
         .iter()
-        .try_for_each(|line| retried(world, node, line).map(drop))
+        .try_for_each(|line| world.run_until_ok(node, line).map(drop))
 }
 
-fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
+/// Plays all accidents in one world.
+pub fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
     let options = Options {
         ovn,
         nodes,
@@ -203,7 +188,7 @@ fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
 
         // The same clean-up is a zone's right for its own rows.
         world.run("az3", "stop ovn-ic")?;
-        retried(world, "az3", &format!("{CLEAN_UP}; clean_up az3"))?;
+        world.run_until_ok("az3", &format!("{CLEAN_UP}; clean_up az3"))?;
         world.wait_cut_off("pod1", "10.18.0.2")?;
         pings[0].check_none_lost()
     })
@@ -212,15 +197,4 @@ fn play(ovn: Ovn, nodes: u8, kills_leader: bool) -> Result<()> {
 #[test]
 fn accidents_of_one_zone_cost_the_others_no_ping() -> Result<()> {
     play(Ovn::Installed, 3, false)
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn accidents_cost_no_ping_with_any_release_and_number_of_nodes() -> Result<()> {
-    for ovn in [Ovn::Installed, Ovn::Newer] {
-        for nodes in [1, 3] {
-            play(ovn, nodes, nodes > 1).with_context(|| format!("{ovn:?} on {nodes} nodes"))?;
-        }
-    }
-    Ok(())
 }

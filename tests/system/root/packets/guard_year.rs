@@ -1,16 +1,13 @@
 //! A year under the enforcing guard. The operator types what `doctor` prints, and the other zones lose no ping.
 
 use anyhow::{Context, Result, ensure};
-use test_harness::packets::{Options, World, eventually};
+use test_harness::packets::{Options, World};
+use test_harness::wait::eventually;
 
 /// Starts the server with TLS beside plain TCP.
 const START_DATABASE: &str = "ENABLE_SSL=true setsid ovn-ic-db run -p pki/server-privkey.pem -c pki/server-cert.pem \
     -C pki/ca/switchca/cacert.pem </dev/null >>database.log 2>&1 & echo $! >database.pid; await ovn-ic-db health";
 const PKI: &str = "mkdir -p pki; cd pki; pki() { ovs-pki --dir=$PWD/ca --log=$PWD/log --batch --force \"$@\"; }; pki";
-
-fn retried(world: &World, host: &str, line: &str) -> Result<String> {
-    eventually(|| world.run(host, line))
-}
 
 /// Waits for a finding whose first command has a text, and types that command. `NAME` in it stands for az4.
 fn follow_advice(world: &World, kind: &str, text: &str) -> Result<()> {
@@ -28,18 +25,27 @@ fn follow_advice(world: &World, kind: &str, text: &str) -> Result<()> {
     world.run("db1", &line).map(drop)
 }
 
+/// Waits until the dry run of a command prints a text. It reads the view, which follows the rows with a delay.
+fn wait_for_preview(world: &World, command: &str, text: &str) -> Result<()> {
+    eventually(|| {
+        let preview = world.run("db1", &format!("ovn-ic-db {command} --dry-run"))?;
+        ensure!(preview.contains(text), "{preview}");
+        Ok(())
+    })
+}
+
 /// Gives az4 a subnet within its prefixes, and waits until az1 has learned it.
 fn wait_learned(world: &World, number: u8) -> Result<()> {
     world.run(
         "az4",
         &format!("ovn-nbctl lr-route-add router 10.19.{number}.0/24 10.19.0.2"),
     )?;
-    retried(
-        world,
-        "az1",
-        &format!("ovn-nbctl lr-route-list router | grep -F 10.19.{number}.0/24"),
-    )
-    .map(drop)
+    world
+        .run_until_ok(
+            "az1",
+            &format!("ovn-nbctl lr-route-list router | grep -F 10.19.{number}.0/24"),
+        )
+        .map(drop)
 }
 
 fn zone_is_added(world: &World) -> Result<()> {
@@ -58,15 +64,11 @@ fn zone_gets_a_subnet(world: &World) -> Result<()> {
     world.run("az4", "add_subnet pod5 10.40.0.1/24 10.40.0.2")?;
     follow_advice(world, "routes_withheld", "--add-prefixes 10.40.0.0/24")?;
     world.wait_reaches("pod1", "10.40.0.2")?;
-    let preview = world.run(
-        "db1",
-        "ovn-ic-db guard zone az4 --remove-prefixes 10.40.0.0/24 --dry-run",
-    )?;
-    ensure!(
-        preview.contains("cuts the path from az1, az2, az3 to 10.40.0.0/24"),
-        "{preview}"
-    );
-    Ok(())
+    wait_for_preview(
+        world,
+        "guard zone az4 --remove-prefixes 10.40.0.0/24",
+        "cuts the path from az1, az2, az3 to 10.40.0.0/24",
+    )
 }
 
 fn ovn_ic_moves(world: &World) -> Result<()> {
@@ -103,9 +105,8 @@ fn zone_is_renamed(world: &World) -> Result<()> {
 
 fn zone_is_removed(world: &World) -> Result<()> {
     world.run("az4", "stop ovn-ic")?;
-    let preview = world.run("db1", "ovn-ic-db zone remove paris --dry-run")?;
-    ensure!(preview.contains("cuts the path from az1"), "{preview}");
-    retried(world, "db1", "ovn-ic-db zone remove paris")?;
+    wait_for_preview(world, "zone remove paris", "cuts the path from az1")?;
+    world.run_until_ok("db1", "ovn-ic-db zone remove paris")?;
     world.run("db1", "ovn-ic-db guard remove paris")?;
     world.wait_cut_off("pod1", "10.19.0.2")
 }
@@ -117,13 +118,13 @@ fn southbound_file_is_lost(world: &World) -> Result<()> {
         "ovn-nbctl lr-route-add router 10.17.0.0/25 10.18.0.2",
     )?;
     let withheld = "ovn-ic-db guard | grep -F 10.17.0.0/25";
-    retried(world, "db1", withheld)?;
+    world.run_until_ok("db1", withheld)?;
     let rules = world.run("db1", "ovn-ic-db guard export")?;
     world.run(
         "db1",
         &format!("stop database; rm ovn_ic_sb_db.db; {START_DATABASE}"),
     )?;
-    retried(world, "db1", withheld)?;
+    world.run_until_ok("db1", withheld)?;
     ensure!(world.run("db1", "ovn-ic-db guard export")? == rules);
     world.wait_reaches("pod1", "10.17.0.2")?;
     world
@@ -147,8 +148,7 @@ fn events_of_a_year_cost_the_other_zones_no_ping() -> Result<()> {
                 "ovn-nbctl lr-route-add router 10.$((15 + NUMBER)).9.0/24 10.$((15 + NUMBER)).0.2",
             )?;
         }
-        retried(
-            world,
+        world.run_until_ok(
             "db1",
             "ovn-ic-db guard suggest | sh -e; ovn-ic-db guard enforce",
         )?;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Result, ensure};
 use test_harness::keys::{Authority, Keys};
-use test_harness::packets::{Options, World, ZONES, eventually, host_address};
+use test_harness::packets::{Options, World, ZONES, host_address};
 
 use crate::root::packets::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
 
@@ -52,7 +52,8 @@ fn three_nodes(keys: Option<&Keys>) -> Options {
     }
 }
 
-fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
+/// Changes the leader, and kills it. With a CA, all connections use TLS.
+pub fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
     let of_nodes = authority.map(|it| it.issue("node")).transpose()?;
     World::start(&three_nodes(of_nodes.as_ref()))?.with_logs(|world| {
         for zone in ZONES {
@@ -69,14 +70,14 @@ fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
         }
         let method = if authority.is_some() { "ssl" } else { "tcp" };
         let (zone, member) = (host_address(1), host_address(101));
-        world.run(
+        world.run_until_ok(
             "db3",
             &format!("grep '{method}:{zone}:[0-9]*: connected through {member}' *-sb.log"),
         )?;
         check_lock_has_one_owner(world)?;
         // `az3` has no server then, and keeps its routes.
         world.run("db3", "stop database KILL")?;
-        traffic.learners = "az1";
+        traffic.learners = &["az1"];
         traffic.check("the leader's death")
     })
 }
@@ -85,12 +86,6 @@ fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
 fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
     let directory = tempfile::tempdir()?;
     play(Guard::Enforcing, Some(&Authority::new(directory.path())?))
-}
-
-#[test]
-#[ignore = "repeats the test above: make soak"]
-fn each_zone_knows_another_member_without_tls_and_the_guard() -> Result<()> {
-    play(Guard::Off, None)
 }
 
 /// Replaces the program of a node by two `ovsdb-server`s, on the same files and ports.
@@ -107,7 +102,7 @@ fn zones_with_all_addresses_find_a_leader_that_is_an_ovsdb_server() -> Result<()
         let mut traffic = Traffic::start(world, Guard::Off)?;
         world.run("db1", START_OVSDB_SERVERS)?;
         let transfer = format!("ovn-ic-db cluster transfer-leader {}", host_address(101));
-        eventually(|| world.run("db2", &transfer))?;
+        world.run_until_ok("db2", &transfer)?;
         // The zones try one member after the other, with their pauses.
         traffic.learn_subnet()?;
         traffic.check("an ovsdb-server has become the leader")

@@ -1,8 +1,8 @@
 //! The manual's procedures that change hosts, typed as printed while zones ping each other and exchange subnets.
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
 use test_harness::manual::steps;
-use test_harness::packets::{Options, VIRTUAL_ADDRESS, World, ZONES, eventually};
+use test_harness::packets::{Options, VIRTUAL_ADDRESS, World, ZONES, host_address};
 
 use crate::root::packets::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
 
@@ -12,7 +12,13 @@ fn follow(world: &World, traffic: &mut Traffic<'_>, link: &str) -> Result<()> {
         world.type_in(&step)?;
         let edits = ["ovn-ic-db-node set ", "ovn-ic-db-node copy-to "];
         if !edits.iter().any(|edit| step.command.starts_with(edit)) {
-            traffic.check(&format!("{}# {}", step.host, step.command))?;
+            let node = (1..)
+                .zip("ABCDEF".chars())
+                .find(|(_, name)| step.host.starts_with(*name));
+            let stopped = node.filter(|_| step.command.starts_with("ovn-ic-db-node "));
+            let stopped = stopped.map(|(number, _)| host_address(100 + number));
+            let step = format!("{}# {}", step.host, step.command);
+            traffic.check_except(&step, stopped.as_deref())?;
         }
     }
     Ok(())
@@ -33,14 +39,15 @@ fn start(nodes: u8, hosts: u8) -> Result<World> {
 fn wait_for_doctor(world: &World, node: &str, condition: &str) -> Result<()> {
     let line =
         format!("ovn-ic-db doctor >doctor.txt || true; cat doctor.txt; {condition} doctor.txt");
-    eventually(|| world.run(node, &line)).map(drop)
+    world.run_until_ok(node, &line).map(drop)
 }
 
-fn replace_dead_node(guard: Guard) -> Result<()> {
+pub fn replace_dead_node(guard: Guard) -> Result<()> {
     start(3, 4)?.with_logs(|world| {
         let traffic = &mut Traffic::start(world, guard)?;
         let lose_disk = "stop database KILL; rm ovn_ic_?b_db.db";
         make_leader(world, 3)?;
+        traffic.check("a transfer of the leadership")?;
         world.run("db3", lose_disk)?;
         traffic.check("the leader's death")?;
         follow(
@@ -61,7 +68,22 @@ fn replace_dead_node(guard: Guard) -> Result<()> {
     })
 }
 
-fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
+/// Moves the address away from `db1`. A zone that is still connected then would notice it only with its next probe.
+fn move_virtual_address(world: &World) -> Result<()> {
+    for step in steps("nodes.md#move-the-zones")? {
+        if step.command.starts_with("ip address del") {
+            let open = world.run(
+                "db1",
+                &format!("ss -Htn state established src {VIRTUAL_ADDRESS}"),
+            )?;
+            ensure!(open.is_empty(), "zones are still connected:\n{open}");
+        }
+        world.type_in(&step)?;
+    }
+    Ok(())
+}
+
+pub fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
     start(3, 6)?.with_logs(|world| {
         if has_virtual_address {
             world.run(
@@ -78,8 +100,8 @@ fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
             // The address moves from one follower to another. An update in between would make the zones notice it.
             make_leader(world, 2)?;
             traffic.check("a transfer of the leadership")?;
-            world.follow("nodes.md#move-the-zones")?;
-            traffic.check("the move of the virtual address")?;
+            move_virtual_address(world)?;
+            traffic.check_except("the move of the virtual address", Some(VIRTUAL_ADDRESS))?;
         } else {
             for zone in ZONES {
                 connect_zone(world, zone, &nodes(&[4, 5, 6]))?;
@@ -91,11 +113,12 @@ fn move_to_new_hosts(guard: Guard, has_virtual_address: bool) -> Result<()> {
     })
 }
 
-fn grow_from_one_node(guard: Guard) -> Result<()> {
+pub fn grow_from_one_node(guard: Guard) -> Result<()> {
     start(1, 3)?.with_logs(|world| {
         let traffic = &mut Traffic::start(world, guard)?;
         world.follow("nodes.md#grow-from-one-node-to-three")?;
-        println!("{:?} after the one restart", traffic.learn_subnet()?);
+        // The zones have no server during the restart.
+        traffic.learn_subnet()?;
         follow(world, traffic, "nodes.md#start-the-other-two")?;
         make_leader(world, 2)?;
         traffic.check("a new node has become the leader")?;
@@ -121,19 +144,4 @@ fn cluster_moves_with_its_virtual_address_under_the_guard() -> Result<()> {
 #[test]
 fn one_node_becomes_three_under_the_guard() -> Result<()> {
     grow_from_one_node(Guard::Enforcing)
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn hosts_change_without_the_guard() -> Result<()> {
-    replace_dead_node(Guard::Off).context("replace")?;
-    move_to_new_hosts(Guard::Off, true).context("move")?;
-    grow_from_one_node(Guard::Off).context("grow")
-}
-
-#[test]
-#[ignore = "takes minutes: make soak"]
-fn cluster_moves_without_a_virtual_address() -> Result<()> {
-    move_to_new_hosts(Guard::Off, false)?;
-    move_to_new_hosts(Guard::Enforcing, false)
 }

@@ -8,7 +8,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
 use serde_json::Value;
-use test_harness::packets::{Pings, World, ZONES, eventually, in_parallel};
+use test_harness::packets::{Pings, World, ZONES, in_parallel};
+use test_harness::wait::eventually;
 
 use crate::root::packets::entry::{Answer, Manager, Probe, Script};
 

@@ -2,17 +2,13 @@
 
 use anyhow::Result;
 use test_harness::manual::{Step, example, steps};
-use test_harness::packets::{Options, World, eventually};
+use test_harness::packets::{Options, World};
 
 /// Gives a zone the policies with which Kube-OVN sends all that leaves a subnet to a node.
 const ADD_POLICIES: &str = r#"net=10.$((15 + NUMBER)).0
     ovn-nbctl lsp-add "net-pod$NUMBER" node -- lsp-set-addresses node "$(mac node) $net.254" \
         -- lr-policy-add router 31000 "ip4.dst == $net.0/16" allow \
         -- lr-policy-add router 29000 "ip4.src == $net.0/16" reroute "$net.254""#;
-
-fn wait_until(world: &World, host: &str, line: &str) -> Result<()> {
-    eventually(|| world.run(host, line)).map(drop)
-}
 
 /// Follows a section that is written for one zone in another one.
 fn follow_in(world: &World, link: &str, written: &str, zone: &str) -> Result<()> {
@@ -54,7 +50,7 @@ fn third_cluster_has_the_default_subnet(world: &World) -> Result<()> {
     let join =
         r#"ovn-nbctl lrp-add router to-twin "$(mac twin)" 10.16.0.1/16; kubectl apply -f az3.yaml"#;
     world.run("az3", join)?;
-    wait_until(world, "db1", "ovn-ic-db guard | grep -F 198.51.100.3")?;
+    world.run_until_ok("db1", "ovn-ic-db guard | grep -F 198.51.100.3")?;
     pings.check_none_lost()?;
     world.run("az3", "ovn-nbctl lrp-del to-twin").map(drop)
 }
@@ -109,8 +105,8 @@ fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
             world.run(zone, "join_switch ts 169.254.100.$NUMBER/24")?;
         }
         world.follow("incus.md#check")?;
-        wait_until(world, "az1", "recompute; on pod1 ping -c 1 -W 1 10.17.0.2")?;
-        wait_until(world, "db1", "ovn-ic-db trace az1 az3")?;
+        world.run_until_ok("az1", "recompute; on pod1 ping -c 1 -W 1 10.17.0.2")?;
+        world.run_until_ok("db1", "ovn-ic-db trace az1 az3")?;
 
         let mut pings = world.start_pings("pod1", "10.17.0.2")?;
         world.follow("guard.md#write-the-rules")?;

@@ -1,14 +1,15 @@
 //! Pods of three zones ping each other through real OVN and Open vSwitch. See `docs/dev/packets.md`.
 
-mod catalogue;
-mod entry;
+pub mod catalogue;
+pub mod entry;
 mod evidence;
-mod guard;
+pub mod guard;
 mod guard_year;
-mod hand_over;
-mod hosts;
+pub mod hand_over;
+pub mod hosts;
 mod judge;
 mod manual;
+mod sessions;
 mod stories;
-mod traffic;
+pub mod traffic;
 mod zones;

@@ -1,7 +1,8 @@
 //! What happens to the packets when the database fails, and when routes change.
 
-use anyhow::{Context, Result, ensure};
-use test_harness::packets::{Options, Ovn, World, eventually};
+use anyhow::{Result, ensure};
+use test_harness::packets::{Options, Ovn, World, in_parallel};
+use test_harness::wait::eventually;
 
 fn play(ovn: Ovn, nodes: u8, stories: &[fn(&World) -> Result<()>]) -> Result<()> {
     let options = Options {
@@ -37,19 +38,9 @@ fn death_of_the_database_loses_no_ping(world: &World) -> Result<()> {
     pings.check_none_lost()
 }
 
-/// Returns the node that leads the southbound database.
-fn leader(world: &World) -> Result<String> {
-    let is_leader = "ovn-appctl -t $HOME/ovn_ic_sb_db.ctl cluster/status OVN_IC_Southbound | grep '^Role: leader'";
-    eventually(|| {
-        let mut nodes = ["db1", "db2", "db3"].into_iter();
-        let leader = nodes.find(|node| world.run(node, is_leader).is_ok());
-        leader.map(str::to_owned).context("no leader")
-    })
-}
-
 fn changes_of_leader_lose_no_ping(world: &World) -> Result<()> {
     let mut pings = world.start_pings("pod1", "10.17.0.2")?;
-    let killed = leader(world)?;
+    let killed = world.leader()?;
     world.run(&killed, "stop database KILL")?;
     world.run("az2", "add_subnet new 10.30.0.1/16 10.30.0.2")?;
     world.wait_reaches("pod1", "10.30.0.2")?;
@@ -62,17 +53,16 @@ fn changes_of_leader_lose_no_ping(world: &World) -> Result<()> {
 }
 
 fn withdrawn_subnet_is_cut_off(world: &World) -> Result<()> {
-    let mut withdrawn = world.start_pings("pod1", "10.30.0.2")?;
+    let mut withdrawn = world.start_pings("pod3", "10.30.0.2")?;
     let mut other = world.start_pings("pod1", "10.17.0.2")?;
     world.run("az2", "filter_routes 10.30.0.0/16")?;
-    world.run(
-        "az1",
-        "await not eval 'ovn-nbctl lr-route-list router | grep -F 10.30.'",
-    )?;
-    world.run("az1", "ovn-nbctl --wait=hv sync")?;
-    // The datapath's cached flows follow a moment later.
+    // The datapath's cached flows follow in the next whole round of the revalidator.
+    let applied = "await not eval 'ovn-nbctl lr-route-list router | grep -F 10.30.'
+        ovn-nbctl --wait=hv sync; ovs-appctl revalidator/wait; ovs-appctl revalidator/wait";
+    in_parallel(&["az1", "az3"], |zone| world.run(zone, applied))?;
     world.wait_cut_off("pod1", "10.30.0.2")?;
     world.wait_cut_off("pod3", "10.30.0.2")?;
+    world.wait_ping_handled("pod3")?;
     world.run("az2", "filter_routes 10.99.0.0/16")?;
     ensure!(!withdrawn.lost()?.is_empty(), "no loss was counted");
     other.check_none_lost()

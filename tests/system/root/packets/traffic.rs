@@ -1,12 +1,9 @@
-//! Zones that must not notice what happens to the nodes: they lose no ping, and learn each new subnet in time.
+//! Zones that must not notice what happens to the nodes: they lose no ping, and learn each new subnet.
 
-use std::time::Duration;
+use anyhow::{Context, Result};
+use test_harness::packets::{Pings, World, ZONES, host_address};
 
-use anyhow::{Context, Result, ensure};
-use test_harness::packets::{Pings, World, ZONES, eventually, host_address};
-
-/// Time within which the other zones must have learned a new subnet.
-const MAX_DELAY: Duration = Duration::from_secs(2);
+use crate::root::packets::sessions::{SessionLogs, Setback, check_setbacks};
 
 /// Whether the guard is off or enforcing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,9 +41,10 @@ pub fn make_leader(world: &World, node: u8) -> Result<()> {
 pub struct Traffic<'a> {
     world: &'a World,
     pings: [Pings; 2],
+    logs: SessionLogs,
     subnets: u8,
     /// The zones that must learn the subnets of `az2`.
-    pub learners: &'static str,
+    pub learners: &'static [&'static str],
 }
 
 impl<'a> Traffic<'a> {
@@ -61,7 +59,7 @@ impl<'a> Traffic<'a> {
                 world.run("db1", &rule)?;
             }
             // The members need a moment to announce the guard to each other.
-            eventually(|| world.run("db1", "ovn-ic-db guard enforce"))?;
+            world.run_until_ok("db1", "ovn-ic-db guard enforce")?;
         }
         let pings = [
             world.start_pings("pod1", "10.17.0.2")?,
@@ -70,40 +68,44 @@ impl<'a> Traffic<'a> {
         let mut traffic = Traffic {
             world,
             pings,
+            logs: SessionLogs::default(),
             subnets: 0,
-            learners: "az1 az3",
+            learners: &["az1", "az3"],
         };
         traffic.learn_subnet()?;
         Ok(traffic)
     }
 
-    /// Gives `az2` a new subnet. Returns the time until the other zones have learned it.
-    pub fn learn_subnet(&mut self) -> Result<Duration> {
+    /// Gives `az2` a new subnet, and waits until the other zones have learned it. Returns what has held the zones up since
+    /// the previous subnet.
+    pub fn learn_subnet(&mut self) -> Result<Vec<Setback>> {
         self.subnets += 1;
-        let (number, learners) = (self.subnets, self.learners);
+        let (number, learners) = (self.subnets, self.learners.join(" "));
         let line = format!(
-            r#"knows() {{ ovn-nbctl --db=unix:/run/hosts/$1/ovnnb_db.sock lr-route-list router | grep -F 10.17.{number}.0/24; }}
-            ovn-nbctl lrp-add router new{number} "$(mac new{number})" 10.17.{number}.1/24
-            start=${{EPOCHREALTIME/./}}
-            for zone in {learners}; do
-                until knows $zone >/dev/null; do
-                    [ $SECONDS -lt 60 ] || {{ echo "$zone has not learned the subnet" >&2; exit 1; }}
-                    sleep 0.02
-                done
-            done
-            echo $((${{EPOCHREALTIME/./}} - start))"#
+            r#"knows() {{ [[ $(ovn-nbctl --db=unix:../$1/ovnnb_db.sock lr-route-list router) == *10.17.{number}.0/24* ]]; }}
+            ovn-nbctl lrp-add router new{number} 02:00:00:00:02:{number:02x} 10.17.{number}.1/24
+            for zone in {learners}; do echo "waiting for $zone"; await knows $zone; done"#
         );
-        Ok(Duration::from_micros(
-            self.world.run("az2", &line)?.trim().parse()?,
-        ))
+        self.world.run("az2", &line)?;
+        let mut setbacks = Vec::new();
+        for zone in self.learners.iter().chain(&["az2"]) {
+            setbacks.extend(self.logs.read_when_connected(self.world, zone)?);
+        }
+        Ok(setbacks)
     }
 
-    /// Checks that the zones learn a new subnet in time, and that no ping was lost. `step` is what has just happened.
+    /// Checks that the zones learn a new subnet, that no member has held them up, and that no ping was lost. `step` is what
+    /// has just happened.
     pub fn check(&mut self, step: &str) -> Result<()> {
+        self.check_except(step, None)
+    }
+
+    /// Does the same after a step that has stopped or started the node at an address. That node may turn zones away.
+    pub fn check_except(&mut self, step: &str, stopped: Option<&str>) -> Result<()> {
         let context = || format!("after {step}");
-        let delay = self.learn_subnet().with_context(context)?;
-        println!("{:5} ms after {step}", delay.as_millis());
-        ensure!(delay <= MAX_DELAY, "a subnet took {delay:?} after {step}");
+        let setbacks = self.learn_subnet().with_context(context)?;
+        println!("after {step}: {setbacks:?}");
+        check_setbacks(&setbacks, stopped).with_context(context)?;
         let mut pings = self.pings.iter_mut();
         pings
             .try_for_each(Pings::check_none_lost)

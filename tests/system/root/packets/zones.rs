@@ -1,7 +1,8 @@
 //! Losses that the interconnection databases cannot show: `ping` or `--zone` must name the zone and the cause.
 
 use anyhow::{Result, ensure};
-use test_harness::packets::{Options, Ovn, World, eventually};
+use test_harness::packets::{Options, Ovn, World};
+use test_harness::wait::eventually;
 
 use crate::root::packets::evidence::{PING, ZONES};
 
@@ -28,7 +29,13 @@ fn ping_finds_losses(world: &World) -> Result<()> {
     let with = |capabilities| format!("setpriv --bounding-set=-all{capabilities} {PING}");
     expect(world, &with(",+net_raw"), 0, "1442")?;
     expect(world, &with(""), 2, "NET_RAW")?;
-    expect(world, &format!("timeout 4 {PING} --watch"), 124, "1442")?;
+    // Each report has a line for each of the two other zones, so a third line is from a later run.
+    let watch = format!(
+        r#": >watched; {PING} --watch >>watched &
+        await eval '! kill -0 $! || [ "$(grep -c "az[23].*1442" watched)" -gt 2 ]'
+        cat watched; kill $!; wait $!"#
+    );
+    expect(world, &watch, 0, "1442")?;
     world.run("internet", "ip link set wan2 mtu 1300")?;
     expect(world, PING, 3, "az2 need an MTU of at most 124")?;
     world.run("internet", "ip link set wan2 mtu 1500 down")?;

@@ -210,11 +210,22 @@ reconcile() {
     establish "$wanted" && applied=$wanted && touch settled
 }
 
+# Succeeds if the last round is over, and no file that it depends on has changed since it began.
+is_up_to_date() {
+    local file
+    for file in configmap private ovnnb_db.db ../db*/ovn_ic_nb_db.db; do
+        [[ -e round && round-began -nt $file ]] || return
+    done
+}
+
+# A round starts some twenty programs, so without a change or a failure there is only one in five seconds.
 controller() {
-    local applied= known=
+    local applied='' known='' pauses
     while true; do
-        reconcile
-        touch round
-        sleep 1
+        echo >round-began
+        reconcile && pauses=9 || pauses=1
+        : >round
+        sleep 0.5
+        while ((pauses--)) && is_up_to_date; do sleep 0.5; done
     done
 }

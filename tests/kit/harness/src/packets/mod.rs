@@ -15,15 +15,16 @@ use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::Value;
 
 use crate::programs::{Program, executable};
+use crate::wait::eventually;
 
-pub use crate::wait::eventually;
 pub use pages::VIRTUAL_ADDRESS;
 pub use pings::Pings;
 pub use programs::{Ovn, libfaketime};
 pub use sandbox::{Output, Sandbox};
 
-/// Timeout for a condition. It only passes in a test that fails.
-pub const DEADLINE: Duration = Duration::from_secs(120);
+/// Election timer of the nodes. It is long, so that a busy machine causes no election. A leader whose process exits is
+/// replaced without it.
+const ELECTION_TIMER_MS: u32 = 5000;
 /// The numbers of the zones that a world starts with.
 pub const ZONES: [u8; 3] = [1, 2, 3];
 /// The port of the page, on the loopback address of each node.
@@ -131,6 +132,7 @@ impl World {
             let mut variables = vec![
                 ("OVN_IC_DB_HTTP", format!("127.0.0.1:{HTTP_PORT}")),
                 ("TS_NAME", String::new()),
+                ("OVN_IC_DB_ELECTION_TIMER", ELECTION_TIMER_MS.to_string()),
             ];
             if addresses.len() > 1 {
                 variables.push(("NODE_IPS", addresses.join(",")));
@@ -172,7 +174,7 @@ impl World {
     /// Waits until the pods of the first three zones reach each other.
     ///
     /// # Errors
-    /// After [`DEADLINE`].
+    /// After the deadline.
     pub fn wait_all_reach(&self) -> Result<()> {
         let pairs = [(1, 2), (2, 3), (3, 1)];
         let wait =
@@ -202,6 +204,27 @@ impl World {
         let output = self.output(host, line)?;
         ensure!(output.is_success(), "{host}$ {line}\n{output}");
         Ok(output.stdout)
+    }
+
+    /// Repeats a line until it succeeds, and returns its standard output.
+    ///
+    /// # Errors
+    /// The last failure, after the deadline.
+    pub fn run_until_ok(&self, host: &str, line: &str) -> Result<String> {
+        eventually(|| self.run(host, line))
+    }
+
+    /// Waits until a node leads the southbound database, and returns its name.
+    ///
+    /// # Errors
+    /// After the deadline.
+    pub fn leader(&self) -> Result<String> {
+        let is_leader = "ovn-appctl -t $HOME/ovn_ic_sb_db.ctl cluster/status OVN_IC_Southbound | grep '^Role: leader'";
+        eventually(|| {
+            let mut nodes = (1..=self.nodes).map(|number| format!("db{number}"));
+            let leader = nodes.find(|node| self.run(node, is_leader).is_ok());
+            leader.context("no leader")
+        })
     }
 
     /// Runs a line that prints JSON, whatever its exit status.

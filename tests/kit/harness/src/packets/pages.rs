@@ -2,8 +2,9 @@
 
 use anyhow::{Context, Result, ensure};
 
-use super::{World, ZONES, assignments, eventually, host_address};
+use super::{World, ZONES, assignments, host_address};
 use crate::manual::{Step, missing, steps};
+use crate::wait::eventually;
 
 /// The virtual address of the manual, in a world.
 pub const VIRTUAL_ADDRESS: &str = "198.51.100.200";

@@ -7,8 +7,8 @@ ovn-ic-db-node() {
     start)
         ovn-ic-db-node stop
         start_database
-        await ovn-ic-db health
-        ovn-ic-db health
+        await eval 'ovn-ic-db health >health.txt'
+        cat health.txt
         ;;
     copy-to)
         local number=${2##*.}

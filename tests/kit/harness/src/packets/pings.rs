@@ -3,13 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::{DEADLINE, World, eventually};
+use super::World;
+use crate::process::Process;
+use crate::wait::{DEADLINE, eventually, wait_for};
 
 impl World {
     /// Returns whether one of three pings from a pod is answered within a second.
@@ -62,6 +64,18 @@ impl World {
         })
     }
 
+    /// Waits until a pod has sent a further ping, and its zone's switch has forwarded or dropped it.
+    ///
+    /// # Errors
+    /// After [`DEADLINE`].
+    pub fn wait_ping_handled(&self, pod: &str) -> Result<()> {
+        let count = || self.run(pod, "nstat -asz IcmpOutEchos");
+        let before = count()?;
+        wait_for("a ping", || Ok((count()? != before).then_some(())))?;
+        // The switch reads a pod's packets in their order.
+        self.wait_reaches(pod, "$(ip route show default | cut -d' ' -f3)")
+    }
+
     /// Starts five pings a second from a pod, and waits for the first reply. Losses count from then on.
     ///
     /// # Errors
@@ -70,8 +84,9 @@ impl World {
         self.wait_reaches(pod, address)?;
         let line = format!("ping -nD -i0.2 {address} & read -r _ || kill $!");
         let mut command = self.sandbox.command(pod, &line);
-        let mut child = (command.stdin(Stdio::piped()).stdout(Stdio::piped())).spawn()?;
-        let output = BufReader::new(child.stdout.take().context("no output")?);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut process = Process::spawn(command)?;
+        let output = BufReader::new(process.child.stdout.take().context("no output")?);
         let (sender, replies) = channel();
         std::thread::spawn(move || {
             let lines = output.lines().map_while(Result::ok);
@@ -80,7 +95,7 @@ impl World {
         });
         let mut pings = Pings {
             name: format!("pings from {pod} to {address}"),
-            child,
+            process,
             replies,
             answered: BTreeSet::new(),
             first: 0,
@@ -114,7 +129,7 @@ impl Reply {
 #[derive(Debug)]
 pub struct Pings {
     name: String,
-    child: Child,
+    process: Process,
     replies: Receiver<Reply>,
     answered: BTreeSet<u32>,
     /// The sequence number from which losses count.
@@ -174,7 +189,7 @@ impl Pings {
 impl Drop for Pings {
     fn drop(&mut self) {
         // `wait` closes the standard input first. A drop cannot return an error.
-        let _ = self.child.wait();
+        let _ = self.process.child.wait();
     }
 }
 

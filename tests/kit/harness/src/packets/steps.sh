@@ -18,9 +18,14 @@ set +a
 
 . /run/world/kube_ovn.sh
 
-# Repeats a command until it succeeds. The caller of the shell has a deadline.
+# Repeats a command until it succeeds. The caller of the shell has a deadline. The pause grows to about half a second, so
+# that a long wait leaves the CPUs to the daemons.
 await() {
-    until "$@" >/dev/null 2>&1; do sleep 0.05; done
+    local pause_ms=50
+    until "$@" >/dev/null 2>&1; do
+        sleep "${pause_ms}e-3"
+        ((pause_ms > 400)) || ((pause_ms += pause_ms / 2))
+    done
 }
 
 not() {
@@ -49,7 +54,7 @@ new_namespace() {
 # plug NETWORK: connects this host to `mgmt` or `wan`, by a link of that name.
 plug() {
     ip link add "$1" up type veth peer name "$1$NUMBER" netns internet
-    on internet ip link set "$1$NUMBER" master "$1" up
+    nsenter --net=/run/netns/internet ip link set "$1$NUMBER" master "$1" up
 }
 
 # add_host NAME NUMBER
@@ -86,8 +91,10 @@ start_database() {
     echo $! >database.pid
 }
 
+# The debug lines of `ovsdb_cs` tell the tests how far each session has got.
 start_ic() {
-    daemon ovn-ic ovn-ic --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB" ${IC_KEYS-}
+    # shellcheck disable=SC2086 # IC_KEYS is a list of options.
+    daemon ovn-ic ovn-ic -vovsdb_cs:file:dbg --ic-nb-db="$OVN_IC_NB_DB" --ic-sb-db="$OVN_IC_SB_DB" ${IC_KEYS-}
 }
 
 is_running() {
@@ -228,7 +235,9 @@ add_subnet() {
     new_namespace "$pod"
     echo "ADDRESS=$address" >"/run/hosts/$pod/variables"
     ip link add "$pod" up type veth peer name eth0 address "$mac" mtu 1400 netns "$pod"
-    on "$pod" ip -batch - <<END
+    # By default the kernel drops the pod's packets if a stalled ovs-vswitchd does not answer ARP for three seconds.
+    nsenter --net="/run/netns/$pod" ip -batch - <<END
+ntable change name arp_cache dev eth0 ucast_probes 100 mcast_probes 100
 link set eth0 up
 address add $address/$length dev eth0
 route add default via $router
