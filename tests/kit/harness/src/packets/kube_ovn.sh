@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2155 # The controller checks the exit statuses that matter.
 # A model of Kube-OVN's ovn-ic-controller, and of the `kubectl` commands in remedies and in the manual. It follows the
 # behaviour of the release lines `master` (v1.15.24 and later) and `1.14`, as far as remedies depend on it, for IPv4.
 #
@@ -27,8 +28,7 @@ configure() {
 
 # Waits until a controller that runs has made a whole round with the present ConfigMap.
 await_round() {
-    local round
-    for round in 1 2; do
+    for _ in 1 2; do
         rm -f round
         ! is_running controller || await test -e round
     done

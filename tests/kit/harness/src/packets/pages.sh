@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # `ovn-ic-db-node` for nodes that are plain processes. A node's settings are its `variables`.
 
 ovn-ic-db-node() {

@@ -1,3 +1,4 @@
+# shellcheck shell=bash source=/dev/null disable=SC2016,SC2153 # Variables come from files, or expand at another host.
 # The environment of each shell at a host, and the steps that build and change the world. Each step acts at the host
 # where it is called, and must be called under `set -e`.
 #
@@ -7,9 +8,9 @@
 
 set -a
 . /run/world/variables
-OVS_RUNDIR=$HOME OVS_DBDIR=$HOME OVS_LOGDIR=$HOME OVS_SYSCONFDIR=$HOME
-OVN_RUNDIR=$HOME OVN_DBDIR=$HOME OVN_LOGDIR=$HOME OVN_SYSCONFDIR=$HOME
-OVS_SYSLOG_METHOD=null
+export OVS_RUNDIR=$HOME OVS_DBDIR=$HOME OVS_LOGDIR=$HOME OVS_SYSCONFDIR=$HOME
+export OVN_RUNDIR=$HOME OVN_DBDIR=$HOME OVN_LOGDIR=$HOME OVN_SYSCONFDIR=$HOME
+export OVS_SYSLOG_METHOD=null
 # At a node, the tools use its Unix sockets.
 [[ $HOST == db* ]] || OVN_IC_NB_DB=$NB_REMOTES OVN_IC_SB_DB=$SB_REMOTES
 [ ! -e "$HOME/variables" ] || . "$HOME/variables"
@@ -37,7 +38,7 @@ remember() {
     local assignment
     for assignment; do
         printf '%s=%q\n' "${assignment%%=*}" "${assignment#*=}" >>"$HOME/variables"
-        export "$assignment"
+        export "${assignment?}"
     done
 }
 
