@@ -29,7 +29,9 @@ trap 'rm -rf "$work"' EXIT
 chmod +x "$work/slim"
 # What dpkg leaves out is said by the same file as in an image that is built on a pulled base.
 sed -n 's/^path-/--dpkgopt=path-/p' "$here/dpkg-excludes" >"$work/options"
-mmdebstrap --quiet --mode=$mode --variant=apt --include="$packages" \
+# mmdebstrap starts Python for each package, and a wrapper earlier in PATH, such as pyenv, makes that slow.
+# shellcheck disable=SC2046
+PATH=/usr/bin:$PATH mmdebstrap --quiet --mode=$mode --variant=apt --include="$packages" \
     $(cat "$work/options") --customize-hook="$work/slim" \
     "$release" "$work/base.tar" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} >&2
 docker import --change 'CMD ["bash"]' "$work/base.tar" "$name" >/dev/null

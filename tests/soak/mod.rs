@@ -3,5 +3,6 @@
 mod before_guard;
 mod catalogue;
 pub mod kubernetes;
+mod package;
 mod packets;
 mod upgrade;

@@ -4,10 +4,10 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-use test_harness::container::Sandbox;
 use test_harness::container::compose::Composed;
 use test_harness::container::docker::run;
-use test_harness::wait::wait_for;
+use test_harness::container::{HostNetwork, Sandbox};
+use test_harness::wait::eventually;
 use test_harness::world::ctl::Ctl;
 
 const HEALTH: [&str; 2] = ["ovn-ic-db", "health"];
@@ -38,18 +38,19 @@ fn single_node_uses_host_network_and_directories() -> Result<()> {
     for folder in ["etc/ovn", "var/run/ovn", "var/log/ovn"] {
         fs::create_dir_all(host.join(folder))?;
     }
-    let composed = Composed::new(&sandbox, "one", &host)?;
+    // The test replaces this setting by a stand-in.
+    let file: Value = serde_saphyr::from_str(include_str!("../../../../docker/compose.yaml"))?;
+    ensure!(file["services"]["one"]["network_mode"] == "host");
+    let network = HostNetwork::new(&sandbox)?;
+    let composed = Composed::one(&sandbox, &network, &host)?;
     check_config(&composed)?;
     composed.up()?;
     let container = composed.container("one")?;
     container.wait_for(&HEALTH)?;
-    let zones = Ctl::new("ovn-ic-nbctl", "ovn-ic", "tcp:127.0.0.1:6645")?;
-    ensure!(zones.run("ts-list")?.contains("(ts)"));
+    network.wait_for_transit_switch()?;
     ensure!(host.join("etc/ovn/ovn_ic_sb_db.db").is_file());
     ensure!(host.join("var/run/ovn/ovn_ic_sb_db.pid").is_file());
-    let (_, status) = container.stop()?;
-    ensure!(status == 0, "{}", container.logs()?);
-    Ok(())
+    container.stop()
 }
 
 /// The file at the top level only adds the build, so what the next test shows holds for it too.
@@ -79,7 +80,7 @@ fn top_level_file_has_the_nodes_of_profile_three() -> Result<()> {
 #[test]
 fn three_nodes_tolerate_one_failure() -> Result<()> {
     let sandbox = Sandbox::new()?;
-    let composed = Composed::new(&sandbox, "three", sandbox.folder())?;
+    let composed = Composed::three(&sandbox)?;
     check_config(&composed)?;
     composed.up()?;
     let nodes = ["node1", "node2", "node3"].map(|service| composed.container(service));
@@ -90,16 +91,20 @@ fn three_nodes_tolerate_one_failure() -> Result<()> {
     let subnet = composed.subnet();
     let remotes = [11, 12, 13].map(|last| format!("tcp:{subnet}.{last}:6645"));
     let zones = Ctl::new("ovn-ic-nbctl", "ovn-ic", &remotes.join(","))?;
-    zones.run("ts-add one")?;
+    eventually(|| zones.run("--may-exist ts-add one"))?;
+    // The cluster tolerates a failure only when all three have joined.
+    let members = "ovn-ic-db cluster members | grep 'Quorum: 3 of 3'";
+    nodes[0].wait_for(&["sh", "-c", members])?;
     nodes[0].kill()?;
-    zones.run("ts-add two")?;
+    eventually(|| zones.run("--may-exist ts-add two"))?;
     // The node restarts with its volume.
     nodes[0].start()?;
     nodes[0].wait_for(&HEALTH)?;
     let own = Ctl::new("ovn-ic-nbctl", "ovn-ic", &remotes[0])?;
-    wait_for("all switches at the restarted node", || {
+    eventually(|| {
         let list = own.run("--no-leader-only ts-list")?;
         let all = ["(ts)", "(one)", "(two)"];
-        Ok(all.iter().all(|name| list.contains(name)).then_some(()))
+        ensure!(all.iter().all(|name| list.contains(name)), "{list}");
+        Ok(())
     })
 }

@@ -8,12 +8,13 @@ use test_harness::container::docker::docker;
 use test_harness::container::{Container, Place, Sandbox};
 use test_harness::http::get;
 use test_harness::kubernetes::{ApiServer, Manifest};
-use test_harness::wait::wait_for;
+use test_harness::wait::{Wait, wait_for};
 
 /// Directory of the service account in a pod.
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-struct Cluster {
+/// The three pods of the manifest.
+struct Deployment {
     sandbox: Sandbox,
     manifest: Manifest,
     addresses: Vec<String>,
@@ -51,8 +52,8 @@ fn strs(words: &[String]) -> Vec<&str> {
     words.iter().map(String::as_str).collect()
 }
 
-impl Cluster {
-    fn new() -> Result<Cluster> {
+impl Deployment {
+    fn new() -> Result<Deployment> {
         let mut sandbox = Sandbox::new()?;
         let addresses = (0..3).map(|number| sandbox.address(number));
         let addresses = addresses.collect::<Result<_>>()?;
@@ -61,7 +62,7 @@ impl Cluster {
         for number in 0..3 {
             api.add_pod(&pod(number));
         }
-        Ok(Cluster {
+        Ok(Deployment {
             manifest: Manifest::read()?,
             sandbox,
             addresses,
@@ -140,48 +141,47 @@ impl Cluster {
 
 #[test]
 fn pods_with_the_minimal_image_become_ready() -> Result<()> {
-    let cluster = Cluster::new()?;
-    cluster.start_all(&cluster.sandbox.images.minimal).map(drop)
+    let deployment = Deployment::new()?;
+    deployment
+        .start_all(&deployment.sandbox.images.minimal)
+        .map(drop)
 }
 
 #[test]
 fn pod_labels_name_leaders() -> Result<()> {
-    let cluster = Cluster::new()?;
-    let pods = cluster.start_all(&cluster.sandbox.images.ours)?;
-    for address in &cluster.addresses {
+    let deployment = Deployment::new()?;
+    let pods = deployment.start_all(&deployment.sandbox.images.ours)?;
+    for address in &deployment.addresses {
         let metrics = get((address.parse::<IpAddr>()?, 6649).into(), "/metrics")?;
         ensure!(metrics.status == 200, "{metrics:?}");
     }
     // `kubectl ko icnbctl` also finds a pod by its label and runs the tool in it.
     for (side, tool) in [(0, "ovn-ic-nbctl"), (1, "ovn-ic-sbctl")] {
-        let leader = wait_for("one leader's label", || {
-            let leads = (0..3).map(|number| cluster.api.leads(&pod(number))[side]);
-            let leads: Vec<Option<bool>> = leads.collect();
-            let leaders = leads.iter().filter(|leads| **leads == Some(true)).count();
-            let whole = leads.iter().all(Option::is_some) && leaders == 1;
-            Ok(leads
-                .iter()
-                .position(|leads| *leads == Some(true))
-                .filter(|_| whole))
+        // The tool refuses a follower, and the label follows an election with a delay.
+        Wait::new("one label, on the leader").until_ok(|| {
+            let labels = [0, 1, 2].map(|number| deployment.api.leads(&pod(number))[side]);
+            let followers = labels.iter().filter(|label| **label == Some(false));
+            ensure!(followers.count() == 2, "{labels:?}");
+            let leader = labels.iter().position(|label| *label == Some(true));
+            let leader = &pods[leader.context("no pod has the label")?];
+            leader.exec(&[tool, "--timeout=30", "show"])?;
+            leader.exec(&[tool, "--timeout=30", "init"])
         })?;
-        pods[leader].exec(&[tool, "show"])?;
-        pods[leader].exec(&[tool, "--timeout=30", "init"])?;
     }
     wait_for("three transit switches", || {
-        let switches = pods[0].exec(&["ovn-ic-nbctl", "--no-leader-only", "ts-list"])?;
+        let switches = pods[0].ctl("ovn-ic-nbctl", "ts-list")?;
         Ok((switches.lines().count() == 3).then_some(()))
     })?;
     for (number, container) in pods.iter().enumerate() {
-        let (_, status) = container.stop()?;
-        ensure!(status == 0, "{}", container.logs()?);
-        let after = cluster.api.leads(&pod(number));
+        container.stop()?;
+        let after = deployment.api.leads(&pod(number));
         ensure!(
             after == [Some(false); 2],
             "{after:?}: {}",
             container.logs()?
         );
     }
-    let complaints = cluster.api.complaints();
+    let complaints = deployment.api.complaints();
     ensure!(complaints.is_empty(), "{complaints:?}");
     Ok(())
 }

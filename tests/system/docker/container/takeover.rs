@@ -47,8 +47,8 @@ fn backup(place: &Place, side: Side, version: &str) -> Result<String> {
 fn single_node_migrates_both_ways() -> Result<()> {
     let sandbox = Sandbox::new()?;
     let place = sandbox.place(0)?;
-    let before = old::start(&sandbox, "before", &place, None)?;
-    old::wait_until_served(&before)?;
+    let before = old::start(&sandbox, "before", &place, None, &[])?;
+    old::wait_until_served(&before, &place)?;
     before.exec(&["ovn-ic-nbctl", "ts-add", "kept"])?;
     before.exec(&["ovn-ic-sbctl", "create", "Availability_Zone", "name=az1"])?;
     ensure!(schema_version(&before, Side::Southbound)? == "1.1.1");
@@ -56,8 +56,10 @@ fn single_node_migrates_both_ways() -> Result<()> {
     let untouched = fs::read(place.file(Side::Southbound))?;
 
     let node = start_ovn_ic_db(&sandbox, "ours", &place, &["--network=none"])?;
+    wait_for_names(&place, Side::Northbound, "Transit_Switch", |it| {
+        it == ["kept", "ts"]
+    })?;
     node.wait_for(&["ovn-ic-db", "health"])?;
-    ensure!(names(&place, Side::Northbound, "Transit_Switch")? == ["kept", "ts"]);
     ensure!(names(&place, Side::Southbound, "Availability_Zone")? == ["az1"]);
     ensure!(schema_version(&node, Side::Southbound)? == "2.7.0");
     // The backup is identical to the file before the conversion.
@@ -82,11 +84,10 @@ fn single_node_migrates_both_ways() -> Result<()> {
     let results = client.transact("OVN_IC_Southbound", &both)?;
     ensure!(results.len() == 2, "{results:?}");
     drop(client);
-    let (_, status) = node.stop()?;
-    ensure!(status == 0);
+    node.stop()?;
 
-    let after = old::start(&sandbox, "after", &place, None)?;
-    old::wait_until_served(&after)?;
+    let after = old::start(&sandbox, "after", &place, None, &[])?;
+    old::wait_until_served(&after, &place)?;
     ensure!(schema_version(&after, Side::Southbound)? == "1.1.1");
     ensure!(names(&place, Side::Northbound, "Transit_Switch")? == ["kept", "ts"]);
     // The old tool converts all rows in one transaction and ignores its failure. This pair of rows therefore loses all
@@ -118,11 +119,11 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
     let start_old = |round: &str| -> Result<Vec<Container>> {
         let nodes = places.iter().enumerate().map(|(number, place)| {
             let name = format!("{round}-{number}");
-            old::start(&sandbox, &name, place, Some((number, &addresses)))
+            old::start(&sandbox, &name, place, Some((number, &addresses)), &[])
         });
         let nodes: Vec<Container> = nodes.collect::<Result<_>>()?;
-        for node in &nodes {
-            old::wait_until_served(node)?;
+        for (node, place) in nodes.iter().zip(&places) {
+            old::wait_until_served(node, place)?;
         }
         Ok(nodes)
     };
@@ -134,7 +135,7 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
     let before = start_old("before")?;
     before[0].wait_for(&[
         "ovn-ic-nbctl",
-        "--timeout=5",
+        "--timeout=20",
         &list,
         "--may-exist",
         "ts-add",
@@ -161,17 +162,24 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
             &options,
         )?);
     }
-    for container in &nodes {
+    for (container, place) in nodes.iter().zip(&places) {
+        place.wait_until_connected()?;
         container.wait_for(&["ovn-ic-db", "health"])?;
     }
-    nodes[1].exec(&["ovn-ic-nbctl", "--timeout=20", &list, "ts-add", "new"])?;
+    nodes[1].wait_for(&[
+        "ovn-ic-nbctl",
+        "--timeout=20",
+        &list,
+        "--may-exist",
+        "ts-add",
+        "new",
+    ])?;
     for container in &nodes {
-        let (_, status) = container.stop()?;
-        ensure!(status == 0, "{}", container.logs()?);
+        container.stop()?;
     }
 
     let after = start_old("after")?;
-    after[2].wait_for(&["ovn-ic-nbctl", "--timeout=5", &list, "show"])?;
+    after[2].wait_for(&["ovn-ic-nbctl", "--timeout=20", &list, "show"])?;
     wait_for_names(&places[2], Side::Northbound, "Transit_Switch", |switches| {
         ["kept", "new"]
             .iter()

@@ -1,31 +1,18 @@
 //! Nodes that are lost: one, most, all.
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use test_harness::container::writers::{Writers, wait_for_names};
 use test_harness::manual::Site;
 use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 use test_harness::world::zone::Zone;
 
-use crate::docker::operations::three_nodes;
-
-fn add_switch(site: &Site, machine: char, name: &str) -> Result<()> {
-    let line = ["ovn-ic-nbctl", "--no-leader-only", "--timeout=20", "ts-add"];
-    let container = site.container(machine);
-    container.exec(&[&line[..], &[name]].concat()).map(drop)
-}
+use crate::docker::operations::{add_switch, three_nodes};
 
 /// Waits until each of these machines knows as many members as they are.
 fn wait_for_members(site: &Site, machines: &str) -> Result<()> {
     for machine in machines.chars() {
-        wait_for("the members", || {
-            let counted = Side::BOTH.iter().all(|side| {
-                let status = site.place(machine).status(*side);
-                status.is_ok_and(|status| status.servers.len() == machines.len())
-            });
-            Ok(counted.then_some(()))
-        })
-        .with_context(|| machine.to_string())?;
+        site.place(machine).wait_for_members(machines.len())?;
     }
     Ok(())
 }
@@ -78,10 +65,9 @@ fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
 
     site.lose('B')?;
     site.lose('C')?;
-    let survivor = site.container('A');
     wait_for("a survivor that says that nobody leads", || {
-        let health = survivor.exec(&["ovn-ic-db", "health"]);
-        Ok(health.is_err().then_some(()))
+        let (status, _) = site.run('A', "ovn-ic-db health --timeout=120")?;
+        Ok((status != Some(0)).then_some(()))
     })?;
     site.follow("lost-majority.md#one-node-is-left")?;
     wait_for_members(&site, "ABC")?;
@@ -89,6 +75,7 @@ fn most_nodes_and_then_all_are_lost_and_a_zone_goes_on() -> Result<()> {
     add_switch(&site, 'C', "three")?;
     zone.wait_switch("three", true)?;
 
+    check(&site, "A", &["one", "three", "ts", "two"])?;
     site.follow("backup.md#back-up-now")?;
     add_switch(&site, 'C', "later")?;
     zone.wait_switch("later", true)?;

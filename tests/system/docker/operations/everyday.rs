@@ -2,9 +2,10 @@
 
 use anyhow::{Result, ensure};
 use test_harness::container::writers::{Writers, wait_for_names};
+use test_harness::wait::eventually;
 use test_harness::world::interconnect::Side;
 
-use crate::docker::operations::three_nodes;
+use crate::docker::operations::{add_switch, three_nodes};
 
 #[test]
 fn cluster_is_made_ready_for_production() -> Result<()> {
@@ -22,9 +23,11 @@ fn cluster_is_made_ready_for_production() -> Result<()> {
     site.lose('C')?;
     site.follow("nodes.md#replace-a-node-at-the-same-address")?;
     let scrape = r"exec 3<>/dev/tcp/192.168.65.5/6649 && printf 'GET /metrics HTTP/1.0\r\n\r\n' >&3 && cat <&3";
-    let (_, metrics) = site.run('D', scrape)?;
-    ensure!(metrics.contains("ovn_ic_db_findings"), "{metrics}");
-    Ok(())
+    eventually(|| {
+        let (_, metrics) = site.run('D', scrape)?;
+        ensure!(metrics.contains("ovn_ic_db_findings"), "{metrics}");
+        Ok(())
+    })
 }
 
 #[test]
@@ -38,15 +41,13 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
             })
         })
     };
-    let nbctl = |line: [&str; 2]| {
-        let fixed = ["ovn-ic-nbctl", "--no-leader-only", "--timeout=20"];
-        site.container('B').exec(&[&fixed[..], &line].concat())
-    };
-    nbctl(["ts-add", "copied"])?;
+    add_switch(&site, 'B', "copied")?;
     wait_for_switches(&["copied", "ts"])?;
     site.follow("backup.md#back-up-now")?;
-    nbctl(["ts-del", "copied"])?;
-    nbctl(["ts-add", "mistake"])?;
+    site.container('B')
+        .ctl("ovn-ic-nbctl", "--if-exists ts-del copied")?;
+    add_switch(&site, 'B', "mistake")?;
+    wait_for_switches(&["mistake", "ts"])?;
     site.follow("backup.md#restore")?;
     site.follow("backup.md#check")?;
     wait_for_switches(&["copied", "ts"])?;

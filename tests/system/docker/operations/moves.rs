@@ -7,17 +7,17 @@ use test_harness::container::writers::{Writers, wait_for_names};
 use test_harness::manual::{Old, Site};
 use test_harness::world::interconnect::Side;
 
-use crate::docker::operations::prepared_hosts;
+use crate::docker::operations::{add_switch, prepared_hosts, wait_for_status_line};
 
 /// Makes a switch and a zone at one of the machines.
 fn write(site: &Site, machine: char, name: &str) -> Result<()> {
-    let container = site.container(machine);
-    let patience = "--timeout=20";
-    container.exec(&["ovn-ic-nbctl", "--no-leader-only", patience, "ts-add", name])?;
-    let row = format!("name={name}");
-    let create = ["create", "Availability_Zone", &row];
-    let fixed = ["ovn-ic-sbctl", "--no-leader-only", patience];
-    container.exec(&[&fixed[..], &create].concat())?;
+    add_switch(site, machine, name)?;
+    // An attempt that an election has ended may have created the zone.
+    let sbctl = "ovn-ic-sbctl --no-leader-only";
+    let line = format!(
+        "{sbctl} create Availability_Zone name={name} || {sbctl} list Availability_Zone {name}"
+    );
+    site.container(machine).wait_for(&["sh", "-c", &line])?;
     Ok(())
 }
 
@@ -38,7 +38,7 @@ fn check(site: &Site, machines: &str, expected: &[&str]) -> Result<()> {
 
 #[test]
 fn one_node_there_and_back() -> Result<()> {
-    let mut site = prepared_hosts()?;
+    let site = prepared_hosts()?;
     site.start_old(Old::Alone)?;
     write(&site, 'A', "before")?;
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
@@ -52,7 +52,7 @@ fn one_node_there_and_back() -> Result<()> {
 
 #[test]
 fn three_nodes_at_once_there_and_back() -> Result<()> {
-    let mut site = prepared_hosts()?;
+    let site = prepared_hosts()?;
     site.start_old(Old::ClusterWithTls)?;
     write(&site, 'B', "before")?;
     site.follow("upgrade.md#all-nodes-at-once")?;
@@ -70,10 +70,7 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
                 "{line}: {settings}"
             );
         }
-        let hosts = site.hosts("ABC");
-        let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
-        let said = site.container(machine).exec(&status)?;
-        ensure!(said.contains("leader ssl:"), "{said}");
+        wait_for_status_line(&site, machine, |line| line.contains("leader ssl:"))?;
     }
     write(&site, 'C', "meanwhile")?;
     site.follow("upgrade.md#go-back-to-the-old-container")?;
@@ -84,7 +81,7 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
 
 #[test]
 fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
-    let mut site = prepared_hosts()?;
+    let site = prepared_hosts()?;
     site.start_old(Old::Cluster)?;
     let places = site.places("ABC");
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;

@@ -3,9 +3,9 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use test_harness::container::writers::names;
+use test_harness::container::writers::wait_for_names;
 use test_harness::manual::Site;
-use test_harness::wait::wait_for;
+use test_harness::wait::{eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
 use crate::docker::operations::prepared_hosts;
@@ -20,8 +20,10 @@ fn expect(site: &Site, line: &str, status: i32, text: &str) -> Result<()> {
     Ok(())
 }
 
-fn switches(site: &Site) -> Result<Vec<String>> {
-    names(site.place('A'), Side::Northbound, "Transit_Switch")
+fn wait_for_switches(site: &Site, expected: &[&str]) -> Result<()> {
+    wait_for_names(site.place('A'), Side::Northbound, "Transit_Switch", |it| {
+        it == expected
+    })
 }
 
 #[test]
@@ -31,7 +33,7 @@ fn tutorial_container_is_taken_over_and_watched_by_cron() -> Result<()> {
     let container = site.container('A');
     container.exec(&["ovn-ic-nbctl", "ts-add", "kept"])?;
     site.follow("install.md#start-one-node")?;
-    ensure!(switches(&site)? == ["kept", "ts"]);
+    wait_for_switches(&site, &["kept", "ts"])?;
 
     ensure!(site.run_cron_job('A', "backup.md")?.is_empty());
     let check = "ovn-ic-db check /var/backups/ovn-ic-db/*day";
@@ -49,7 +51,7 @@ fn tutorial_container_is_taken_over_and_watched_by_cron() -> Result<()> {
         let mail = site.run_cron_job('A', "alerts.md")?;
         Ok(mail.contains("critical").then_some(()))
     })?;
-    expect(&site, "ovn-ic-db status", 0, "critical")?;
+    eventually(|| expect(&site, "ovn-ic-db status", 0, "critical"))?;
 
     site.follow("troubleshooting.md#report-a-bug")?;
     let report = "cat /var/backups/ovn-ic-db-report.txt";
@@ -64,7 +66,7 @@ fn host_with_an_old_c_library_serves_incus() -> Result<()> {
     let site = prepared_hosts()?;
     fs::write(site.place('A').path().join("old-libc"), "")?;
     site.follow("incus.md#start-the-server")?;
-    ensure!(switches(&site)?.is_empty());
+    wait_for_switches(&site, &[])?;
     site.follow("backup.md#back-up-now")
 }
 
@@ -86,12 +88,15 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
     expect(&site, remove, 0, "")?;
 
     expect(&site, &run, 0, "")?;
+    // Process 1 ignores SIGTERM until it has a handler, and Docker would then wait before it kills the process.
+    site.container('A').wait_for(&["ovn-ic-db", "health"])?;
     expect(&site, start, 0, "healthy")?;
+    wait_for_switches(&site, &["ts", "ts1"])?;
     expect(&site, "ovn-ic-db-node set", 0, "TS_NUM=2")?;
     expect(&site, "ovn-ic-db-node set node_ips=x", 1, "in capitals")?;
     expect(&site, "ovn-ic-db-node copy-to 192.168.65.4", 1, "LOCAL_IP")?;
     expect(&site, "ovn-ic-db-node start no-such:image", 1, "no image")?;
-    expect(&site, "ovn-ic-db health", 0, "healthy")?;
+    expect(&site, "ovn-ic-db health --timeout=120", 0, "healthy")?;
 
     expect(&site, "ovn-ic-db-node set TS_NUM=many", 0, "")?;
     expect(&site, start, 1, "TS_NUM")?;
@@ -99,6 +104,5 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
     expect(&site, "ovn-ic-db-node unset TS_NUM", 1, "is not set")?;
     expect(&site, "ovn-ic-db-node set ENABLE_TLS=true", 0, "")?;
     expect(&site, start, 0, "the setting is named ENABLE_SSL")?;
-    ensure!(switches(&site)? == ["ts", "ts1"]);
-    Ok(())
+    wait_for_switches(&site, &["ts", "ts1"])
 }

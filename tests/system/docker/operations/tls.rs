@@ -1,11 +1,12 @@
 //! TLS on a cluster that serves.
 
 use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::client::Client;
 use test_harness::container::writers::Writers;
-use test_harness::wait::wait_for;
 use test_harness::world::interconnect::Side;
 
-use crate::docker::operations::{prepared_hosts, three_nodes};
+use crate::docker::operations::{prepared_hosts, three_nodes, wait_for_status_line};
 
 #[test]
 fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
@@ -25,13 +26,11 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
         site.follow("tls.md#replace-the-ca")?;
         writers.wait_until_all_write()?;
     }
-    wait_for("a writer that is listed without TLS", || {
-        let hosts = site.hosts("ABC");
-        let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
-        let said = site.container('A').exec(&status)?;
-        let mut lines = said.lines().map(str::trim_start);
-        Ok(lines.any(|line| line.starts_with("tcp:")).then_some(()))
-    })?;
+    // The writers' connections are too short for the status to list one reliably.
+    let mut plain = Client::tcp(format!("{}:6645", site.hosts("A")).parse()?)?;
+    plain.call("list_dbs", json!([]))?;
+    wait_for_status_line(&site, 'A', |line| line.starts_with("tcp:"))?;
+    drop(plain);
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");
     site.follow("tls.md#reject-plain-connections")?;
@@ -39,10 +38,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     // A node that comes back empty gets settings and keys of another one.
     site.lose('C')?;
     site.follow("nodes.md#replace-a-node-at-the-same-address")?;
-    let hosts = site.hosts("ABC");
-    let status = ["ovn-ic-db", "status", "--all", "--host", &hosts];
-    let said = site.container('C').exec(&status)?;
-    ensure!(said.contains("leader ssl:"), "{said}");
+    wait_for_status_line(&site, 'C', |line| line.contains("leader ssl:"))?;
     let refuses = site.container('C').inspect(".Config.Env")?;
     ensure!(refuses.contains("OVN_IC_DB_PLAINTEXT=refuse"), "{refuses}");
 
@@ -63,6 +59,7 @@ fn new_cluster_uses_tls_between_its_members() -> Result<()> {
     site.follow("tls.md#create-the-keys")?;
     site.follow("tls.md#start-a-new-cluster-with-tls")?;
     site.follow("tls.md#check")?;
+    site.place('C').wait_for_members(3)?;
     let status = site.place('C').status(Side::Southbound)?;
     let members = status.servers.iter();
     let with_tls = members.filter(|(_, address)| address.starts_with("ssl:"));

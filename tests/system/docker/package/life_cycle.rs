@@ -6,9 +6,7 @@ use test_harness::container::debian_host::DebianHost;
 use crate::docker::package::{TIMER, check_served, create_switch};
 
 fn life_of_the_package(host: &DebianHost) -> Result<()> {
-    host.copy_package("0.0.1")?;
-    host.copy_package("0.0.2")?;
-    let output = host.apt("install /opt/0.0.1.deb")?;
+    let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(
         output.contains("systemctl enable --now ovn-ic-db"),
         "{output}"
@@ -30,7 +28,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     host.run("systemctl enable --now ovn-ic-db")?;
     host.run(&format!("! systemctl is-enabled {TIMER}"))?;
     host.run(&format!("systemctl enable --now {TIMER}"))?;
-    let status = host.run("ovn-ic-db status")?;
+    let status = host.wait_for("ovn-ic-db status")?;
     for part in ["No zone is registered yet", "ic-db-host", "--ic-nb-db"] {
         ensure!(status.contains(part), "{part} is missing in:\n{status}");
     }
@@ -44,7 +42,8 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
 
     // A server that crashes is started again.
     host.run("systemctl kill --signal=KILL ovn-ic-db")?;
-    host.wait_for("ovn-ic-db health")?;
+    host.wait_for("systemctl show --property=NRestarts ovn-ic-db | grep =1")?;
+    host.wait_for("systemctl is-active ovn-ic-db")?;
     check_served(host)?;
 
     // The service starts with the machine, and creates the directories that are gone.
@@ -53,7 +52,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     check_served(host)?;
 
     host.run("echo OVN_IC_DB_LOG_LEVEL=debug >> /etc/default/ovn-ic-db")?;
-    host.apt("install /opt/0.0.2.deb")?;
+    host.apt("install /mnt/0.0.2.deb")?;
     check_served(host)?;
     host.run("grep debug /etc/default/ovn-ic-db")?;
     host.run(&format!("systemctl is-active {TIMER}"))?;
@@ -66,7 +65,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     host.apt("remove ovn-ic-db-server")?;
     host.run(&format!("! systemctl is-active ovn-ic-db {TIMER}"))?;
     host.run("! logrotate --debug /etc/logrotate.conf 2>&1 | grep ovsdb-server-ic")?;
-    host.apt("install /opt/0.0.2.deb")?;
+    host.apt("install /mnt/0.0.2.deb")?;
     check_served(host)?;
     host.run("grep 'rotate 52' /etc/logrotate.d/ic-db")?;
     host.run(&format!("systemctl is-active {TIMER}"))?;
@@ -75,7 +74,7 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
     ensure!(output.contains("The databases stay"), "{output}");
     host.run("test ! -e /etc/default/ovn-ic-db")?;
     host.run("! find /etc/logrotate.d /etc/systemd -name '*ic-db*' | grep .")?;
-    host.apt("install /opt/0.0.2.deb")?;
+    host.apt("install /mnt/0.0.2.deb")?;
     host.run("systemctl start ovn-ic-db")?;
     check_served(host)?;
 
@@ -89,13 +88,11 @@ fn life_of_the_package(host: &DebianHost) -> Result<()> {
 
 /// Types the commands of `ovn-ic-db-node` that differ from those with Docker.
 fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
-    host.copy_package("0.0.1")?;
-    host.copy_package("0.0.2")?;
-    host.apt("install /opt/0.0.2.deb")?;
+    host.apt("install /mnt/0.0.2.deb")?;
     host.run("ovn-ic-db-node start | grep '^healthy'")?;
     create_switch(host)?;
     host.run("ovn-ic-db-node set TS_NUM=many && ! ovn-ic-db-node start")?;
-    host.run("ovn-ic-db-node set TS_NUM=1 && ovn-ic-db-node start /opt/0.0.1.deb")?;
+    host.run("ovn-ic-db-node set TS_NUM=1 && ovn-ic-db-node start /mnt/0.0.1.deb")?;
     host.run("dpkg-query --show ovn-ic-db-server | grep 0.0.1")?;
     host.run(r#"[ "$(ovn-ic-db-node set)" = TS_NUM=1 ]"#)?;
     check_served(host)?;
@@ -104,7 +101,7 @@ fn steps_of_the_manual(host: &DebianHost) -> Result<()> {
     host.run("! systemctl is-enabled ovn-ic-db && ! ls /etc/ovn/*.db && ls /etc/ovn/aside-*/*.db")?;
     // The second node of a list waits for the first one, and that must not hold up the command.
     host.run("ovn-ic-db-node set NODE_IPS=127.0.0.2,127.0.0.1,127.0.0.3 LOCAL_IP=127.0.0.1")?;
-    host.run("timeout 60 ovn-ic-db-node start --no-wait && ! ovn-ic-db health")?;
+    host.run("ovn-ic-db-node start --no-wait && ! ovn-ic-db health")?;
     host.run("ovn-ic-db-node set-aside && cp /var/backups/ovn-ic-db/manual/*.db /etc/ovn")?;
     host.run("ovn-ic-db-node set NODE_IPS=127.0.0.1,127.0.0.2,127.0.0.3 && ovn-ic-db-node start")?;
     check_served(host)

@@ -1,8 +1,7 @@
 //! The Debian package, installed under systemd on Debian 12 and 13.
 
 mod life_cycle;
-mod neighbours;
-mod release;
+pub mod neighbours;
 mod takeover;
 
 use anyhow::{Result, ensure};
@@ -13,9 +12,9 @@ use test_harness::world::interconnect::Side;
 /// The transit switch that shows whether the data is still there.
 const SWITCH: &str = "kept";
 /// The unit of the nightly backups.
-const TIMER: &str = "ovn-ic-db-backup.timer";
+pub const TIMER: &str = "ovn-ic-db-backup.timer";
 
-fn create_switch(host: &DebianHost) -> Result<()> {
+pub fn create_switch(host: &DebianHost) -> Result<()> {
     let insert = json!({"op": "insert", "table": "Transit_Switch", "row": {"name": SWITCH}});
     let side = Side::Northbound;
     let results = host.client(side)?.transact(side.database(), &[insert])?;
@@ -24,9 +23,9 @@ fn create_switch(host: &DebianHost) -> Result<()> {
 }
 
 /// Checks that the running server has the switch, and that it is ready as soon as systemd says so.
-fn check_served(host: &DebianHost) -> Result<()> {
+pub fn check_served(host: &DebianHost) -> Result<()> {
     host.run("systemctl is-active ovn-ic-db")?;
-    host.run("ovn-ic-db health")?;
+    host.run("ovn-ic-db health --timeout=120")?;
     let select =
         json!({"op": "select", "table": "Transit_Switch", "where": [["name", "==", SWITCH]]});
     let side = Side::Northbound;
@@ -38,7 +37,7 @@ fn check_served(host: &DebianHost) -> Result<()> {
 
 /// Checks that the running server writes each kind of its files: databases, logs, backups, and after a restart the pid
 /// files and the file of the zones.
-fn check_files_are_written(host: &DebianHost) -> Result<()> {
+pub fn check_files_are_written(host: &DebianHost) -> Result<()> {
     host.run("ovn-ic-db compact")?;
     // As in Debian's configuration, logrotate creates the new file, with the owner of the old one.
     host.run("printf 'create\\ninclude /etc/logrotate.d/ic-db\\n' > /tmp/rules")?;

@@ -24,10 +24,10 @@ fn check_directories_are_kept(host: &DebianHost) -> Result<()> {
 
 fn beside_ovn_central(host: &DebianHost) -> Result<()> {
     host.run(&format!("systemctl restart {OVN_CENTRAL}"))?;
-    host.wait_for("ovn-nbctl --timeout=5 show && ovn-sbctl --timeout=5 show")?;
+    host.wait_for("ovn-nbctl show && ovn-sbctl show")?;
     host.run("test $(stat --format=%U /etc/ovn/ovn_ic_nb_db.db) = root")?;
     check_directories_are_kept(host)?;
-    host.run("ovn-nbctl --timeout=30 show")?;
+    host.run("ovn-nbctl show")?;
     host.run(&format!("systemctl stop {OVN_CENTRAL}"))?;
     Ok(())
 }
@@ -136,9 +136,8 @@ fn add_drop_in(host: &DebianHost, name: &str, setting: &str) -> Result<()> {
 }
 
 /// One host has all stories, as an installation takes longer than they do.
-fn shared_machine(host: &DebianHost) -> Result<()> {
-    host.copy_package("0.0.1")?;
-    host.apt("install /opt/0.0.1.deb ovn-central")?;
+pub fn shared_machine(host: &DebianHost) -> Result<()> {
+    host.apt("install /mnt/0.0.1.deb ovn-central")?;
     add_drop_in(host, "quick", "RestartSec=500ms")?;
     host.run("systemctl enable --now ovn-ic-db")?;
     create_switch(host)?;
@@ -152,11 +151,5 @@ fn shared_machine(host: &DebianHost) -> Result<()> {
 
 #[test]
 fn debian_12_shares_the_machine() -> Result<()> {
-    DebianHost::test("bookworm", shared_machine)
-}
-
-#[test]
-#[ignore = "too slow for make test: make package-test"]
-fn debian_13_shares_the_machine() -> Result<()> {
-    DebianHost::test("trixie", shared_machine)
+    DebianHost::test("bookworm-ovn", shared_machine)
 }

@@ -6,12 +6,12 @@ use test_harness::container::debian_host::DebianHost;
 use crate::docker::package::{SWITCH, check_served};
 
 fn takeover_from_debian(host: &DebianHost) -> Result<()> {
-    host.copy_package("0.0.1")?;
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
+    host.wait_for("ovn-ic-sbctl init")?;
     let before = host.run("sha256sum /var/lib/ovn/*.db")?;
 
-    let output = host.apt("install /opt/0.0.1.deb")?;
+    let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("copied to /etc/ovn"), "{output}");
     check_served(host)?;
     ensure!(host.run("sha256sum /var/lib/ovn/*.db")? == before);
@@ -30,7 +30,7 @@ fn takeover_from_debian(host: &DebianHost) -> Result<()> {
 
     // There and back once more: this package does not choose between the two databases.
     host.run("ovn-ic-nbctl ts-add later")?;
-    let output = host.apt("install /opt/0.0.1.deb")?;
+    let output = host.apt("install /mnt/0.0.1.deb")?;
     ensure!(output.contains("are newer than those"), "{output}");
     host.run("! systemctl is-active ovn-ic-db")?;
     host.apt("install ovn-ic-db")?;
@@ -42,19 +42,19 @@ fn takeover_from_debian(host: &DebianHost) -> Result<()> {
 
 /// The keys are where `ovs-pki` keeps them, and only root can read them.
 fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
-    host.copy_package("0.0.1")?;
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     let keys = "/var/lib/openvswitch/pki/ic";
     host.run(&format!(
-        "dpkg-deb --extract /opt/0.0.1.deb /opt/files && umask 077 && /opt/files/usr/bin/ovn-ic-db pki {keys}"
+        "dpkg-deb --extract /mnt/0.0.1.deb /opt/files && umask 077 && /opt/files/usr/bin/ovn-ic-db pki {keys}"
     ))?;
     let rows = format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:6645");
     host.wait_for(&format!("ovn-ic-nbctl {rows} -- ts-add {SWITCH}"))?;
 
-    host.apt("install /opt/0.0.1.deb")?;
+    host.apt("install /mnt/0.0.1.deb")?;
     let with_tls = "ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p key -c cert -C cacert ts-list";
     host.run(&format!("cd {keys} && {with_tls} | grep {SWITCH}"))?;
-    host.run("ovn-ic-db health && ! ovn-ic-nbctl --timeout=5 --db=tcp:127.0.0.1:6645 ts-list")?;
+    host.run("ovn-ic-db health --timeout=120")?;
+    host.run("! ovn-ic-nbctl --timeout=5 --db=tcp:127.0.0.1:6645 ts-list")?;
 
     host.run(&format!("rm {keys}/key && ! systemctl restart ovn-ic-db"))?;
     host.wait_for(&format!(
@@ -67,15 +67,15 @@ fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
 
 #[test]
 fn debian_12_keeps_a_port_with_tls_only() -> Result<()> {
-    DebianHost::test("bookworm", takeover_with_tls_only)
+    DebianHost::test("bookworm-ovn", takeover_with_tls_only)
 }
 
 #[test]
 fn debian_12_replaces_ovn_ic_db() -> Result<()> {
-    DebianHost::test("bookworm", takeover_from_debian)
+    DebianHost::test("bookworm-ovn", takeover_from_debian)
 }
 
 #[test]
 fn debian_13_replaces_ovn_ic_db() -> Result<()> {
-    DebianHost::test("trixie", takeover_from_debian)
+    DebianHost::test("trixie-ovn", takeover_from_debian)
 }

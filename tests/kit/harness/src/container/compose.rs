@@ -4,47 +4,58 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
 
-use super::docker::Container;
-use super::sandbox::{LABEL, Sandbox};
+use super::docker::{Container, docker};
+use super::host_network::HostNetwork;
+use super::sandbox::Sandbox;
+use crate::process::output_of;
 use crate::programs::require;
+use crate::wait::DEADLINE;
 
-/// The profiles of the file and their services.
-const SERVICES: [(&str, &[&str]); 2] = [("one", &["one"]), ("three", &["node1", "node2", "node3"])];
-
-/// One profile of the file. When it is dropped, its containers, networks and volumes are removed.
+/// One profile of the file. The sandbox removes its containers, networks and volumes.
 #[derive(Debug)]
 pub struct Composed {
     project: String,
     profile: String,
-    /// An additional Compose file that labels everything. The next test finds the remains of a killed test by the
-    /// label.
-    labels: PathBuf,
+    /// An additional Compose file, with the sandbox's label and the stand-in for the host's network.
+    overrides: PathBuf,
     environment: Vec<(String, String)>,
 }
 
 impl Composed {
-    /// Prepares a profile without starting it. `dirs` is the parent of the mounted directories on the host.
+    /// Prepares the profile `one`. `dirs` is the parent of the mounted directories on the host.
     ///
     /// # Errors
-    /// If the profile is unknown, or a file cannot be written.
-    pub fn new(sandbox: &Sandbox, profile: &str, dirs: &Path) -> Result<Self> {
-        let known = SERVICES.iter().find(|(name, _)| *name == profile);
-        let (_, services) = known.with_context(|| format!("unknown profile {profile}"))?;
-        let label = format!("labels: {{{LABEL}: \"{}\"}}", std::process::id());
-        let services = services.iter();
-        let mut text = String::from("services:\n");
-        text.extend(services.map(|name| format!("  {name}: {{restart: \"no\", {label}}}\n")));
-        if profile == "three" {
-            // Compose replaces the whole definition of a network by this one.
-            let subnet = "ipam: {config: [{subnet: \"${SUBNET}.0/24\"}]}";
-            text += &format!("networks:\n  nodes: {{{label}, {subnet}}}\nvolumes:\n");
-            text.extend((1..=3).map(|number| format!("  node{number}: {{{label}}}\n")));
+    /// If a file cannot be written.
+    pub fn one(sandbox: &Sandbox, network: &HostNetwork, dirs: &Path) -> Result<Self> {
+        let one =
+            json!({"restart": "no", "labels": [sandbox.label()], "network_mode": network.mode()});
+        Self::new(sandbox, "one", dirs, &json!({"services": {"one": one}}))
+    }
+
+    /// Prepares the profile `three`.
+    ///
+    /// # Errors
+    /// If a file cannot be written.
+    pub fn three(sandbox: &Sandbox) -> Result<Self> {
+        let labels = [sandbox.label()];
+        // Compose replaces the whole definition of a network by this one.
+        let network = json!({"labels": labels, "ipam": {"config": [{"subnet": "${SUBNET}.0/24"}]}});
+        let mut overrides = json!({"networks": {"nodes": network}});
+        for node in ["node1", "node2", "node3"] {
+            overrides["services"][node] = json!({"restart": "no", "labels": labels});
+            overrides["volumes"][node] = json!({"labels": labels});
         }
-        let labels = sandbox.folder().join("labels.yaml");
-        fs::write(&labels, text)?;
+        Self::new(sandbox, "three", sandbox.folder(), &overrides)
+    }
+
+    fn new(sandbox: &Sandbox, profile: &str, dirs: &Path, contents: &Value) -> Result<Self> {
+        let overrides = sandbox.folder().join("overrides.yaml");
+        fs::write(&overrides, format!("{contents:#}"))?;
         let environment = [
+            ("COMPOSE_HTTP_TIMEOUT", DEADLINE.as_secs().to_string()),
             ("IMAGE", sandbox.images.ours.clone()),
             ("FOLDERS", dirs.display().to_string()),
             ("SUBNET", format!("10.214.{}", fastrand::u8(1..255))),
@@ -52,7 +63,7 @@ impl Composed {
         Ok(Self {
             project: sandbox.name(profile),
             profile: profile.to_owned(),
-            labels,
+            overrides,
             environment: environment
                 .map(|(name, value)| (name.to_owned(), value))
                 .to_vec(),
@@ -65,20 +76,14 @@ impl Composed {
     /// If the program is missing or fails. The error contains its output.
     pub fn run(&self, arguments: &[&str]) -> Result<String> {
         let file = crate::repository().join("docker/compose.yaml");
-        let output = Command::new(require("docker-compose", "docker-compose")?)
+        let mut command = Command::new(require("docker-compose", "docker-compose")?);
+        command
             .args(["--project-name", &self.project, "--profile", &self.profile])
             .args(["--file".as_ref(), file.as_os_str()])
-            .args(["--file".as_ref(), self.labels.as_os_str()])
+            .args(["--file".as_ref(), self.overrides.as_os_str()])
             .args(arguments)
-            .envs(self.environment.iter().cloned())
-            .output()?;
-        ensure!(
-            output.status.success(),
-            "docker-compose {}: {}",
-            arguments.join(" "),
-            String::from_utf8_lossy(&output.stderr)
-        );
-        Ok(String::from_utf8(output.stdout)?)
+            .envs(self.environment.iter().cloned());
+        output_of(&mut command)
     }
 
     /// Starts all services of the profile.
@@ -94,7 +99,9 @@ impl Composed {
     /// # Errors
     /// If there is none.
     pub fn container(&self, service: &str) -> Result<Container> {
-        let id = self.run(&["ps", "--quiet", service])?;
+        let filter = |key, value| format!("--filter=label=com.docker.compose.{key}={value}");
+        let project = filter("project", self.project.as_str());
+        let id = docker(&["ps", "-aq", &project, &filter("service", service)])?;
         ensure!(!id.trim().is_empty(), "{service} has no container");
         Ok(Container {
             name: id.trim().to_owned(),
@@ -106,12 +113,5 @@ impl Composed {
     pub fn subnet(&self) -> &str {
         let found = self.environment.iter().find(|(name, _)| name == "SUBNET");
         found.map_or("", |(_, value)| value)
-    }
-}
-
-impl Drop for Composed {
-    fn drop(&mut self) {
-        // A drop cannot return an error.
-        let _ = self.run(&["down", "--volumes", "--timeout", "5"]);
     }
 }

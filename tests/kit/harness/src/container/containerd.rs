@@ -5,7 +5,14 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 
 use super::docker::{docker, run};
-use super::sandbox::{Sandbox, containerd_socket};
+use super::owner::is_abandoned;
+use super::sandbox::Sandbox;
+
+/// The sockets of a containerd that runs as a service, and of one that Docker has started.
+const SOCKETS: [&str; 2] = [
+    "/run/containerd/containerd.sock",
+    "/var/run/docker/containerd/containerd.sock",
+];
 
 /// A containerd namespace of one test, with its image and containers. When it is dropped, all of them are removed.
 #[derive(Debug)]
@@ -16,7 +23,7 @@ pub struct Containerd {
 }
 
 impl Containerd {
-    /// Creates the namespace with the image under test.
+    /// Creates the namespace with the image under test, and removes the namespaces of killed tests.
     ///
     /// # Errors
     /// If containerd does not run, or does not import the image.
@@ -24,11 +31,20 @@ impl Containerd {
         let archive = sandbox.folder().join("image.tar");
         let archive = archive.to_str().context("UTF-8")?;
         docker(&["save", "--output", archive, &sandbox.images.ours])?;
+        let socket = SOCKETS.iter().map(PathBuf::from).find(|path| path.exists());
         let containerd = Containerd {
-            socket: containerd_socket()?,
+            socket: socket.with_context(|| format!("none of {SOCKETS:?} exists"))?,
             namespace: sandbox.name("ns"),
             image: format!("docker.io/library/{}", sandbox.images.ours),
         };
+        let namespaces = containerd.ctr(&["namespaces", "list", "--quiet"])?;
+        for namespace in namespaces.lines().filter(|name| is_abandoned(name)) {
+            drop(Containerd {
+                socket: containerd.socket.clone(),
+                namespace: namespace.to_owned(),
+                image: String::new(),
+            });
+        }
         containerd.ctr(&["images", "import", archive])?;
         Ok(containerd)
     }
@@ -49,7 +65,11 @@ impl Containerd {
         run("ctr", "containerd", &[&fixed[..], arguments].concat())
     }
 
-    fn remove_all(&self) -> Result<()> {
+    /// Removes the namespace with all that it contains.
+    ///
+    /// # Errors
+    /// If something stays.
+    pub fn remove_all(&self) -> Result<()> {
         for task in self.ctr(&["tasks", "list", "--quiet"])?.lines() {
             let _ = self.ctr(&["tasks", "delete", "--force", task]);
         }

@@ -1,17 +1,17 @@
 //! A small Debian with systemd in a container, to install packages on.
 
+use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 
+use super::artifacts::{base_image, packages};
 use super::docker::{Container, docker, privileged};
-use super::sandbox::LABEL;
+use super::owner::Owner;
+use super::shell::Shell;
 use crate::client::Client;
-use crate::programs::{Program, executable};
-use crate::wait::wait_for;
+use crate::wait::Wait;
 use crate::world::interconnect::Side;
 
 /// Mounts the hierarchy of control groups that systemd needs, wherever the host has it, and starts systemd.
@@ -19,26 +19,21 @@ const INIT: &str = "umount --recursive /sys/fs/cgroup
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 exec /sbin/init";
 
-/// Apt does not ask, and uses the packages of the image. Its files need no sync, as the kernel outlives the host.
-const INSTALL: &str = "DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet=2 \
-    --option=Dpkg::Options::=--force-unsafe-io";
-
-/// Pause between two attempts of a wait. Each attempt starts several processes.
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
-
-/// One host. Its container is removed when it is dropped.
+/// One host, with the package under test as `/mnt/0.0.1.deb` and `/mnt/0.0.2.deb`.
 #[derive(Debug)]
 pub struct DebianHost {
     container: Container,
+    shell: RefCell<Shell>,
+    _owner: Owner,
 }
 
 impl DebianHost {
-    /// Runs a test on a new host with a release of Debian, such as `bookworm`.
+    /// Runs a test on a new host with a [`base_image`], such as `bookworm`.
     ///
     /// # Errors
     /// If the host does not start, or the test fails. The error of a test contains the journal of the service.
-    pub fn test(release: &str, test: impl FnOnce(&Self) -> Result<()>) -> Result<()> {
-        let host = Self::start(release)?;
+    pub fn test(base: &str, test: impl FnOnce(&Self) -> Result<()>) -> Result<()> {
+        let host = Self::start(base)?;
         test(&host).with_context(|| {
             let journal = host.run("journalctl --unit=ovn-ic-db --lines=40 --no-pager");
             let journal = journal.unwrap_or_else(|error| format!("{error:#}"));
@@ -46,12 +41,12 @@ impl DebianHost {
         })
     }
 
-    fn start(release: &str) -> Result<Self> {
-        let script = crate::repository().join("tests/kit/setup/make-systemd-base.sh");
-        let image = output_of(Command::new(script).arg(release))?;
-        let name = format!("dist-test-{release}-{:08x}", fastrand::u32(..));
-        let label = format!("{LABEL}={}", std::process::id());
-        let mut options = vec!["run", "--detach", "--name", &name];
+    fn start(base: &str) -> Result<Self> {
+        let image = base_image(base)?;
+        let packages = format!("--volume={}:/mnt:ro", packages()?.display());
+        let owner = Owner::new();
+        let (name, label) = (owner.name(base), owner.label());
+        let mut options = vec!["run", "--detach", "--name", &name, &packages];
         options.extend([
             "--label",
             &label,
@@ -62,8 +57,11 @@ impl DebianHost {
         options.extend(privileged()?);
         options.extend([&image, "sh", "-c", INIT]);
         docker(&options)?;
+        let container = Container { name };
         let host = Self {
-            container: Container { name },
+            shell: RefCell::new(Shell::open(&container)?),
+            container,
+            _owner: owner,
         };
         host.wait_for_boot()?;
         Ok(host)
@@ -75,12 +73,13 @@ impl DebianHost {
     /// If systemd does not start, or a unit fails.
     pub fn reboot(&self) -> Result<()> {
         docker(&["restart", "-t", "0", &self.container.name])?;
+        self.shell.replace(Shell::open(&self.container)?);
         self.wait_for_boot()
     }
 
     fn wait_for_boot(&self) -> Result<()> {
-        let line = ["systemctl", "is-system-running", "--wait"];
-        self.container.wait_for(&line).map(drop)
+        self.wait_for("systemctl is-system-running --wait")
+            .map(drop)
     }
 
     /// Runs a line of the shell, and returns its output with the errors.
@@ -88,8 +87,7 @@ impl DebianHost {
     /// # Errors
     /// If the line fails. The error contains its output.
     pub fn run(&self, line: &str) -> Result<String> {
-        let line = format!("exec 2>&1; {line}");
-        self.container.exec(&["bash", "-c", &line])
+        self.shell.borrow_mut().run(line)
     }
 
     /// Runs `apt-get` with these arguments, and returns its output.
@@ -97,18 +95,9 @@ impl DebianHost {
     /// # Errors
     /// If it fails.
     pub fn apt(&self, arguments: &str) -> Result<String> {
-        self.run(&format!("{INSTALL} {arguments}"))
-    }
-
-    /// Builds the package of ovn-ic-db with this version, and copies it to `/opt/VERSION.deb`.
-    ///
-    /// # Errors
-    /// If the program or a tool is missing.
-    pub fn copy_package(&self, version: &str) -> Result<()> {
-        let dir = tempfile::tempdir()?;
-        // Packages for tests need not be small.
-        let package = make_package(version, "none", dir.path())?;
-        self.copy_file(Path::new(&package), &format!("/opt/{version}.deb"))
+        self.run(&format!(
+            "DEBIAN_FRONTEND=noninteractive apt-get --yes --quiet=2 {arguments}"
+        ))
     }
 
     /// Copies a file of this machine to the host.
@@ -129,10 +118,9 @@ impl DebianHost {
             Side::Northbound => 6645,
             Side::Southbound => 6646,
         };
-        let address: IpAddr = self
-            .container
-            .inspect(".NetworkSettings.IPAddress")?
-            .parse()?;
+        let addresses = self.run("hostname --all-ip-addresses")?;
+        let address = addresses.split_whitespace().next().context("no address")?;
+        let address: IpAddr = address.parse()?;
         Ok(Client::tcp(SocketAddr::new(address, port))?)
     }
 
@@ -141,40 +129,6 @@ impl DebianHost {
     /// # Errors
     /// If it does not succeed in time.
     pub fn wait_for(&self, line: &str) -> Result<String> {
-        wait_for(line, || {
-            let output = self.run(line);
-            Ok(output.inspect_err(|_| std::thread::sleep(RETRY_PAUSE)).ok())
-        })
+        Wait::new(line).until_ok(|| self.run(line))
     }
-}
-
-impl Drop for DebianHost {
-    fn drop(&mut self) {
-        // A drop cannot return an error.
-        let _ = self.container.remove();
-    }
-}
-
-/// Builds the package of ovn-ic-db in a directory, with one of the compressors of `dpkg-deb`. Returns its path.
-///
-/// # Errors
-/// If the program or a tool is missing.
-pub fn make_package(version: &str, compressor: &str, directory: &Path) -> Result<String> {
-    let script = crate::repository().join("packaging/make-deb.sh");
-    let mut command = Command::new(script);
-    command.arg(executable(Program::OvnIcDb)?).arg(directory);
-    command.env("DPKG_DEB_COMPRESSOR_TYPE", compressor);
-    output_of(command.env("VERSION", version))
-}
-
-fn output_of(command: &mut Command) -> Result<String> {
-    let output = command
-        .output()
-        .with_context(|| format!("{command:?} does not start"))?;
-    ensure!(
-        output.status.success(),
-        "{command:?}: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }

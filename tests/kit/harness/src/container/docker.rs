@@ -1,38 +1,20 @@
 //! Docker's command line.
 
 use std::fs;
-use std::process::{Command, Output};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::process::output_of;
 use crate::programs::require;
-use crate::wait::wait_for;
-
-/// Timeout for every wait. It leaves time for a busy machine.
-pub const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::wait::{DEADLINE, wait_for};
 
 /// Runs a program to its end, and returns its output.
 ///
 /// # Errors
 /// If the program is missing or fails. The error contains its output.
 pub fn run(program: &str, debian_package: &str, arguments: &[&str]) -> Result<String> {
-    let output = Command::new(require(program, debian_package)?)
-        .args(arguments)
-        .output()?;
-    output_of(program, arguments, &output)
-}
-
-fn output_of(program: &str, arguments: &[&str], output: &Output) -> Result<String> {
-    ensure!(
-        output.status.success(),
-        "{program} {}: {}: {}{}",
-        arguments.join(" "),
-        output.status,
-        String::from_utf8_lossy(&output.stderr),
-        String::from_utf8_lossy(&output.stdout)
-    );
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    output_of(Command::new(require(program, debian_package)?).args(arguments))
 }
 
 /// Runs `docker`, and returns its output.
@@ -81,6 +63,18 @@ impl Container {
         docker(&[&["exec", &self.name][..], line].concat())
     }
 
+    /// Runs `ovn-ic-nbctl` or `ovn-ic-sbctl` with the container's own server, leader or not. `line` is split at spaces.
+    /// An election can end the command, so it is repeated until it succeeds, and must be idempotent.
+    ///
+    /// # Errors
+    /// See [`Container::wait_for`].
+    pub fn ctl(&self, program: &str, line: &str) -> Result<String> {
+        let timeout = format!("--timeout={}", DEADLINE.as_secs());
+        let mut words = vec![program, "--no-leader-only", &timeout];
+        words.extend(line.split(' '));
+        self.wait_for(&words)
+    }
+
     /// Returns everything that the container has printed.
     ///
     /// # Errors
@@ -99,7 +93,7 @@ impl Container {
     /// Returns a field of `docker inspect`.
     ///
     /// # Errors
-    /// If available is no such field.
+    /// If there is no such field.
     pub fn inspect(&self, field: &str) -> Result<String> {
         let format = format!("{{{{{field}}}}}");
         Ok(docker(&["inspect", "--format", &format, &self.name])?
@@ -113,33 +107,31 @@ impl Container {
     /// If the command does not succeed in time, or the container ends. The error contains the last failure.
     pub fn wait_for(&self, line: &[&str]) -> Result<String> {
         let mut last = String::new();
-        let waited = wait_for(&format!("{} in {}", line.join(" "), self.name), || {
-            ensure!(
-                self.inspect(".State.Running")? == "true",
-                "{} has ended",
-                self.name
-            );
-            match self.exec(line) {
+        let waited = wait_for(
+            &format!("{} in {}", line.join(" "), self.name),
+            || match self.exec(line) {
                 Ok(said) => Ok(Some(said)),
                 Err(error) => {
                     last = format!("{error:#}");
-                    std::thread::sleep(Duration::from_millis(50));
+                    let has_exited = last.contains("is not running")
+                        && self.inspect(".State.Running")? != "true";
+                    ensure!(!has_exited, "{} has exited", self.name);
                     Ok(None)
                 }
-            }
-        });
+            },
+        );
         waited.with_context(|| format!("{last}\n{}", self.logs().unwrap_or_default()))
     }
 
-    /// Runs `docker stop`. Returns its duration and the exit status of the container.
+    /// Runs `docker stop`, and checks that the signal makes the program exit with status 0.
     ///
     /// # Errors
-    /// If available is no such container.
-    pub fn stop(&self) -> Result<(Duration, i32)> {
-        let begun = Instant::now();
-        docker(&["stop", &self.name])?;
-        let took = begun.elapsed();
-        Ok((took, self.inspect(".State.ExitCode")?.parse()?))
+    /// If the program fails, or hangs until Docker kills it. The error contains its output.
+    pub fn stop(&self) -> Result<()> {
+        docker(&["stop", "-t", &DEADLINE.as_secs().to_string(), &self.name])?;
+        let status = self.inspect(".State.ExitCode")?;
+        ensure!(status == "0", "exit status {status}: {}", self.logs()?);
+        Ok(())
     }
 
     /// Kills the container, as a crash would.
@@ -147,7 +139,9 @@ impl Container {
     /// # Errors
     /// If the container does not run.
     pub fn kill(&self) -> Result<()> {
-        docker(&["kill", &self.name]).map(drop)
+        docker(&["kill", &self.name])?;
+        // `docker start` does nothing while Docker still counts the container as running.
+        docker(&["wait", &self.name]).map(drop)
     }
 
     /// Starts the container again after [`Container::kill`] or [`Container::stop`].

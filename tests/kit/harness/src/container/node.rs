@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
-use crate::cluster::status::Status;
+use crate::cluster::status::{Status, announced};
+use crate::wait::Wait;
 use crate::world::interconnect::Side;
 
 /// The directories of one node.
@@ -84,6 +85,36 @@ impl Place {
     pub fn status(&self, side: Side) -> Result<Status> {
         let socket = self.dir.join(format!("run/{}.ctl", side.file_stem()));
         Status::ask(&socket, side)
+    }
+
+    /// Waits until both databases are connected to a quorum, or standalone. Unlike polling by `docker exec`, this
+    /// starts no process.
+    ///
+    /// # Errors
+    /// If they never are.
+    pub fn wait_until_connected(&self) -> Result<()> {
+        Side::BOTH.into_iter().try_for_each(|side| {
+            let socket = self.socket(side);
+            Wait::new(&socket.to_string_lossy()).until_ok(|| {
+                ensure!(announced(&socket, side)?.connected, "not connected");
+                Ok(())
+            })
+        })
+    }
+
+    /// Waits until both databases have this number of members in their configuration.
+    ///
+    /// # Errors
+    /// If they never have.
+    pub fn wait_for_members(&self, count: usize) -> Result<()> {
+        let what = format!("{count} members at {}", self.dir.display());
+        Side::BOTH.into_iter().try_for_each(|side| {
+            Wait::new(&what).until_ok(|| {
+                let status = self.status(side)?;
+                ensure!(status.servers.len() == count, "{status:?}");
+                Ok(())
+            })
+        })
     }
 
     /// Returns the text of a log file, for `nb` or `sb`.

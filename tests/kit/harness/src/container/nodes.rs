@@ -1,12 +1,11 @@
 //! Three nodes with their own addresses, configured with the variables of Kube-OVN's guide. The variables differ
 //! between its versions.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::docker::{Container, privileged};
 use super::node::Place;
 use super::sandbox::Sandbox;
-use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
 /// Returns a node's variables from its number and the addresses of all nodes.
@@ -77,18 +76,13 @@ impl Nodes {
     /// # Errors
     /// If that takes too long.
     pub fn wait_until_whole(&self) -> Result<()> {
-        for container in &self.containers {
-            container.wait_for(&["ovn-ic-db", "health"])?;
-            container.wait_for(&["bash", "/kube-ovn/ovn-ic-healthcheck.sh"])?;
-        }
-        for side in Side::BOTH {
-            wait_for("three servers in the configuration of each node", || {
-                let complete = self.places.iter().all(|place| {
-                    let status = place.status(side);
-                    status.is_ok_and(|status| status.servers.len() == 3)
-                });
-                Ok(complete.then_some(()))
-            })?;
+        for (place, container) in self.places.iter().zip(&self.containers) {
+            let joined = place
+                .wait_for_members(3)
+                .and_then(|()| place.wait_until_connected());
+            joined.with_context(|| container.logs().unwrap_or_default())?;
+            let probes = "ovn-ic-db health && bash /kube-ovn/ovn-ic-healthcheck.sh";
+            container.wait_for(&["sh", "-c", probes])?;
         }
         Ok(())
     }

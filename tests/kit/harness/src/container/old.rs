@@ -1,23 +1,24 @@
-//! The container that ovn-ic-db replaces: Debian's `ovn-ctl` and `ovsdb-server`, with the same directories.
+//! The container that ovn-ic-db replaces: Debian 12's `ovn-ctl` and `ovsdb-server`, with the same directories.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
+use super::artifacts::base_image;
 use super::docker::Container;
 use super::node::Place;
 use super::sandbox::Sandbox;
-use crate::world::interconnect::{Side, debian_schema};
 
 /// Starts both servers, and stops them when the container is stopped. `$@` are the options of `ovn-ctl`.
 const SCRIPT: &str = "
 ctl=/usr/share/ovn/scripts/ovn-ctl
 trap '$ctl stop_ic_ovsdb; exit 0' TERM
 $ctl --db-ic-nb-create-insecure-remote=yes --db-ic-sb-create-insecure-remote=yes \"$@\" start_ic_ovsdb
+touch /dev/shm/started
 sleep infinity &
 wait
 ";
 
 /// Starts a node with `ovsdb-server`. `cluster` has its number and the addresses of all nodes, or is `None` for a
-/// standalone node.
+/// standalone node. `settings` are further variables of the container.
 ///
 /// # Errors
 /// If the container does not start.
@@ -26,19 +27,13 @@ pub fn start(
     name: &str,
     place: &Place,
     cluster: Option<(usize, &[String])>,
+    settings: &[&str],
 ) -> Result<Container> {
     let volumes = place.volumes();
-    // The schemas are mounted, as the image does not contain them.
-    let schemas = Side::BOTH.map(|side| debian_schema(side.schema()));
-    let schemas = schemas.into_iter().map(|schema| {
-        let schema = schema?;
-        Ok(format!("{0}:{0}:ro", schema.display()))
-    });
-    let schemas: Vec<String> = schemas.collect::<Result<_>>()?;
     let mut options: Vec<&str> = volumes.iter().map(String::as_str).collect();
     // The default directory for databases of Debian's package differs from that of Kube-OVN's image.
     options.extend(["--env", "OVN_DBDIR=/etc/ovn"]);
-    options.extend(schemas.iter().flat_map(|mount| ["-v", mount]));
+    options.extend(settings.iter().flat_map(|one| ["--env", one]));
     let mut arguments = Vec::new();
     let variables = cluster.map_or_else(Vec::new, |(number, all)| variables(number, all));
     options.extend(variables.iter().flat_map(|one| ["--env", one]));
@@ -65,7 +60,7 @@ pub fn start(
             }
         }
     }
-    let image = &sandbox.images.debian;
+    let image = base_image("bookworm-ovn")?;
     let mut command = vec![image.as_str(), "bash", "-c", SCRIPT, "old"];
     command.extend(arguments.iter().map(String::as_str));
     sandbox.run(name, &options, &command)
@@ -85,14 +80,13 @@ pub fn variables(number: usize, addresses: &[String]) -> Vec<String> {
     variables
 }
 
-/// Waits until a node serves both databases.
+/// Waits until a node serves both databases, and `ovn-ctl` has finished converting and initializing them.
 ///
 /// # Errors
 /// If that takes too long.
-pub fn wait_until_served(container: &Container) -> Result<()> {
-    for side in ["nb", "sb"] {
-        let program = format!("ovn-ic-{side}ctl");
-        container.wait_for(&[&program, "--no-leader-only", "--timeout=2", "show"])?;
-    }
-    Ok(())
+pub fn wait_until_served(container: &Container, place: &Place) -> Result<()> {
+    let connected = place.wait_until_connected();
+    connected.with_context(|| container.logs().unwrap_or_default())?;
+    let line = "test -e /dev/shm/started && ovn-ic-nbctl --no-leader-only show && ovn-ic-sbctl --no-leader-only show";
+    container.wait_for(&["sh", "-c", line]).map(drop)
 }

@@ -1,28 +1,26 @@
 //! Names, directories and a network for the containers of a test. All are removed when the test ends, and those of a
 //! killed test by the next one.
 
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result};
 use tempfile::TempDir;
 
+use super::artifacts::{Images, images};
 use super::docker::{Container, docker};
-use super::image::{Images, images};
 use super::node::Place;
-
-/// The label of all containers, networks and volumes of tests. Its value is the process ID of the test.
-pub(super) const LABEL: &str = "ovn-ic-db-test";
+use super::owner::Owner;
+use crate::wait::wait_for;
 
 /// The containers of one test.
 #[derive(Debug)]
 pub struct Sandbox {
     /// The images.
     pub images: Images,
-    prefix: String,
+    /// Declared before the directory, so that the containers stop writing before it is removed.
+    owner: Owner,
     dir: TempDir,
     network: Option<Network>,
-    _guard: MutexGuard<'static, ()>,
 }
 
 #[derive(Debug)]
@@ -33,24 +31,18 @@ struct Network {
 }
 
 impl Sandbox {
-    /// Creates a sandbox. Builds the image if needed, and removes the remains of killed tests.
-    ///
-    /// Only one sandbox exists at a time in a process, as some tests use fixed ports of the machine.
+    /// Creates a sandbox. Builds the image if needed.
     ///
     /// # Errors
     /// If Docker does not run, or the image cannot be built.
     pub fn new() -> Result<Sandbox> {
-        static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-        let guard = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
         let images = images()?;
-        remove_of_processes(|process| !Path::new("/proc").join(process).exists());
         let dir = tempfile::Builder::new().prefix("container-").tempdir()?;
         Ok(Sandbox {
             images,
-            prefix: format!("ovn-ic-db-test-{:08x}", fastrand::u32(..)),
+            owner: Owner::new(),
             dir,
             network: None,
-            _guard: guard,
         })
     }
 
@@ -63,7 +55,7 @@ impl Sandbox {
     /// Returns a unique name.
     #[must_use]
     pub fn name(&self, name: &str) -> String {
-        format!("{}-{name}", self.prefix)
+        self.owner.name(name)
     }
 
     /// Creates the directories of node `number`, from 0, on the host.
@@ -85,7 +77,7 @@ impl Sandbox {
     /// Returns the label by which the containers are found and removed.
     #[must_use]
     pub fn label(&self) -> String {
-        format!("{LABEL}={}", std::process::id())
+        self.owner.label()
     }
 
     /// Returns the address of a node in the test's network. The first call creates the network.
@@ -95,7 +87,7 @@ impl Sandbox {
     pub fn address(&mut self, number: usize) -> Result<String> {
         let network = match &self.network {
             Some(network) => network,
-            None => self.network.insert(make_network(&self.prefix)?),
+            None => self.network.insert(make_network(&self.owner)?),
         };
         Ok(format!("{}.{}", network.subnet, number + 11))
     }
@@ -126,7 +118,8 @@ impl Sandbox {
         let name = self.name(name);
         let label = self.label();
         let fixed = ["run", "--detach", "--name", &name, "--label", &label];
-        docker(&[&fixed[..], options, command].concat())?;
+        // Each health check starts a process. A test that needs them overrides the interval.
+        docker(&[&fixed[..], &["--health-interval=1h"], options, command].concat())?;
         Ok(Container { name })
     }
 
@@ -156,79 +149,16 @@ impl Sandbox {
     }
 }
 
-impl Drop for Sandbox {
-    fn drop(&mut self) {
-        let own = std::process::id().to_string();
-        remove_of_processes(|process| process == own);
-    }
-}
-
-/// Removes the containers, networks and volumes of the processes for which `of` returns true.
-fn remove_of_processes(of: impl Fn(&str) -> bool) {
-    let filter = format!("label={LABEL}");
-    let format = format!("{{{{.ID}}}} {{{{.Label \"{LABEL}\"}}}}");
-    let by_name = format.replace("ID", "Name");
-    for (list, remove) in [
-        (
-            &["ps", "--all", "--filter", &filter, "--format", &format][..],
-            &["rm", "--force", "--volumes"][..],
-        ),
-        (
-            &["network", "ls", "--filter", &filter, "--format", &format],
-            &["network", "rm"],
-        ),
-        (
-            &["volume", "ls", "--filter", &filter, "--format", &by_name],
-            &["volume", "rm"],
-        ),
-    ] {
-        let listed = docker(list).unwrap_or_default();
-        for line in listed.lines() {
-            if let Some((id, process)) = line.split_once(' ')
-                && of(process)
-            {
-                // Another process may have removed it already.
-                let _ = docker(&[remove, &[id]].concat());
-            }
-        }
-    }
-}
-
 /// Creates a network with a free range of addresses.
-fn make_network(prefix: &str) -> Result<Network> {
-    let mut last = None;
-    for _ in 0..20 {
+fn make_network(owner: &Owner) -> Result<Network> {
+    wait_for("a free range of addresses", || {
         let subnet = format!("10.213.{}", fastrand::u8(1..255));
-        let name = format!("{prefix}-net");
-        let label = format!("{LABEL}={}", std::process::id());
-        let range = format!("{subnet}.0/24");
-        let made = docker(&[
-            "network", "create", "--label", &label, "--subnet", &range, &name,
-        ]);
-        match made {
-            Ok(_) => return Ok(Network { name, subnet }),
-            Err(error) => last = Some(error),
+        let (name, label) = (owner.name("net"), owner.label());
+        let range = format!("--subnet={subnet}.0/24");
+        match docker(&["network", "create", "--label", &label, &range, &name]) {
+            Ok(_) => Ok(Some(Network { name, subnet })),
+            Err(error) if error.to_string().contains("overlap") => Ok(None),
+            Err(error) => Err(error),
         }
-    }
-    match last {
-        Some(error) => Err(error.context("no free addresses")),
-        None => bail!("no free addresses"),
-    }
-}
-
-/// Returns the socket of the containerd that Docker installs.
-///
-/// # Errors
-/// If neither of the two possible sockets exists.
-pub fn containerd_socket() -> Result<PathBuf> {
-    let paths = [
-        "/run/containerd/containerd.sock",
-        "/var/run/docker/containerd/containerd.sock",
-    ];
-    let found = paths.iter().map(PathBuf::from).find(|path| path.exists());
-    ensure!(
-        found.is_some(),
-        "no containerd socket: none of {paths:?} exists"
-    );
-    found.context("containerd")
+    })
 }

@@ -6,9 +6,8 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::docker::TIMEOUT;
 use super::node::Place;
 use crate::client::Client;
 use crate::cluster::check;
@@ -18,13 +17,18 @@ use crate::cluster::history::{Contents, Operation, Outcome, Rows};
 use crate::cluster::rows::Tables;
 use crate::cluster::session::{Aim, Search};
 use crate::cluster::writer::{self, Writer};
-use crate::wait::wait_for;
+use crate::wait::{DEADLINE, Wait, wait_for};
 use crate::world::interconnect::Side;
 
 /// The counter that the raw writer changes by steps.
 const STEP_COUNTER: &str = "stepped";
 /// The counter that the raw writer adds to.
 const ADD_COUNTER: &str = "added";
+
+/// Pause after each transaction of the raw writer.
+const RAW_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after each `ovn-ic-nbctl`, which costs far more: it is a process, and reads the whole database.
+const CTL_PAUSE: Duration = Duration::from_millis(500);
 
 /// Returns the data that the checker needs from all rows.
 type Digest = fn(&Rows) -> Contents;
@@ -46,25 +50,26 @@ impl Writers {
         let sockets: Vec<PathBuf> = places.iter().map(|place| place.socket(side)).collect();
         let search = || Search::new(sockets.clone(), side, Aim::Any, Duration::from_secs(2));
         let counters = [
+            // An attempt whose reply was lost in an election may have created them.
+            json!({"op": "wait", "table": "Datapath_Binding", "timeout": 0,
+                "where": [], "columns": ["transit_switch"], "until": "==", "rows": []}),
             writer::make_counter(STEP_COUNTER, 0),
             writer::make_counter(ADD_COUNTER, 1),
         ];
-        wait_for("a member that accepts the counters", || {
-            let Ok(mut client) = search().connect() else {
-                return Ok(None);
-            };
-            client.deadline = TIMEOUT;
+        let mut members = search();
+        Wait::new("a member that accepts the counters").until_ok(|| {
+            let mut client = members.connect()?;
+            client.deadline = DEADLINE;
             let results = client.transact(side.database(), &counters)?;
-            let made = results.iter().all(|result| result.get("uuid").is_some());
-            ensure!(made, "{results:?}");
-            Ok(Some(()))
+            let are_new = results[1..].iter().all(|it| it.get("uuid").is_some());
+            ensure!(are_new || results[0]["error"] == "timed out", "{results:?}");
+            Ok(())
         })?;
         let diary = Arc::new(Diary::default());
-        let rest = Duration::from_millis(10);
         let raw = Writer {
             name: "raw".to_owned(),
             search: search(),
-            rest,
+            rest: RAW_PAUSE,
             own: ADD_COUNTER.to_owned(),
             shared: STEP_COUNTER.to_owned(),
         };
@@ -72,7 +77,7 @@ impl Writers {
             name: "ctl".to_owned(),
             at: vec!["env".into()],
             remotes: remotes.to_owned(),
-            rest,
+            rest: CTL_PAUSE,
         };
         let (first, second) = (Arc::clone(&diary), Arc::clone(&diary));
         let threads = vec![
@@ -152,7 +157,6 @@ impl Drop for Writers {
 pub fn rows(place: &Place, side: Side) -> Result<Rows> {
     let socket = place.socket(side);
     let mut client = Client::unix(&socket).with_context(|| socket.display().to_string())?;
-    client.deadline = TIMEOUT;
     let tables = Tables::ask(&mut client, side.database())?;
     tables.select(&mut client, side.database())
 }

@@ -1,23 +1,40 @@
-//! A machine of the document on this one: folders of its own where the document says `/etc/ovn` and
-//! others, and commands that mean its own containers.
+//! A machine of the manual: a mount namespace with its own `/etc/ovn` and other directories, in which the scripts of
+//! `stand-ins` replace `docker` and `ssh`.
 
-use std::fs::{self, Permissions};
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::{Command, Output};
+use std::ffi::OsStr;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Output;
 
 use anyhow::Result;
 
 use crate::container::{Container, Place, Sandbox};
+use crate::namespace::{Isolation, Namespace};
 use crate::programs::require;
+use crate::wait::DEADLINE;
+use crate::{process, repository};
 
 /// What the document calls the container.
 const CONTAINER: &str = "ovn-ic-db";
-/// How long one command may take, in seconds.
-const LIMIT: &str = "120";
 
-/// The machine. What its containers have goes with the sandbox.
-#[derive(Clone, Debug)]
+/// Mounts the subdirectories of `$directory`. `$outside` is the root directory outside the namespace.
+const MOUNTS: &str = r#"
+for pair in etc:/etc/ovn run:/run/ovn log:/var/log/ovn backups:/var/backups sbin:/usr/local/sbin; do
+    target=${pair#*:}
+    # A missing mount point must not be created on the real host, so links in a tmpfs replace its parent.
+    if [ ! -d $target ]; then
+        mount -n -t tmpfs tmpfs ${target%/*}
+        find $outside${target%/*} -mindepth 1 -maxdepth 1 -exec ln -st ${target%/*} {} +
+        mkdir $target
+    fi
+    mount -n --bind "$directory/${pair%:*}" $target
+done
+# If the real host has the package, ovn-ic-db-node would control that service.
+[ ! -e /usr/bin/ovn-ic-db ] || mount -n --bind /dev/null /usr/bin/ovn-ic-db
+"#;
+
+/// One machine. The sandbox removes its containers.
+#[derive(Debug)]
 pub struct Machine {
     /// Its letter.
     pub name: char,
@@ -26,119 +43,63 @@ pub struct Machine {
     /// The folders that containers are given.
     pub place: Place,
     prefix: String,
+    /// The script that runs its argument on this machine.
+    login: PathBuf,
+    _mounts: Namespace,
 }
 
-/// `ENTER COMMAND` runs a command there. Machines whose logs were cleared lack a folder to mount on.
-const ENTER: &str = r#"#!/bin/sh
-mkdir -p /etc/ovn /var/run/ovn /var/log/ovn
-exec unshare --mount sh -euc '
-mount --bind "$0/etc" /etc/ovn
-mount --bind "$0/run" /var/run/ovn
-mount --bind "$0/log" /var/log/ovn
-mount --bind "$0/backups" /var/backups
-mount --bind "$0/sbin" /usr/local/sbin
-cd /
-PATH="$0/bin:/usr/local/sbin:$PATH:/usr/sbin:/sbin"
-exec bash -c "$1"
-' FOLDER "$*"
-"#;
-
-/// `docker`: the host's network is the sandbox's with this machine's address, containers have names of
-/// their own, and folders and images are the test's. With the file `old-libc`, a copied program does not run.
-const DOCKER: &str = r#"#!/bin/bash
-set -eu
-if [ "$1" = cp ] && [ -e FOLDER/old-libc ]; then
-    exec install -m 755 /bin/false "$3"
-fi
-words=()
-named=
-for word in "$@"; do
-    case "$word" in
-    --network=host)
-        words+=(--network NETWORK --label LABEL)
-        # The address is the server's.
-        [ "$2" = --rm ] || words+=(--ip ADDRESS)
-        continue ;;
-    --name=*) word=--name=PREFIX-${word#--name=} ;;
-    /etc/ovn:*) word=FOLDER/etc:${word#*:} ;;
-    /usr/local/sbin:*) word=FOLDER/sbin:${word#*:} ;;
-    /var/backups:*) word=FOLDER/backups:${word#*:} ;;
-    /var/run/ovn:*) word=FOLDER/run:${word#*:} ;;
-    /var/log/ovn:*) word=FOLDER/log:${word#*:} ;;
-    /var/run/tls:*) word=FOLDER/tls:${word#*:} ;;
-    ovn-ic-db:latest) word=OURS ;;
-    ovn-ic-db:0.2.0) word=SECOND ;;
-    ovn-ic-db:/*) word=PREFIX-$word ;;
-    ovn-ic-db | ovn-ic-db-old)
-        # Behind the container's name it is the program's.
-        case "$1$named" in run* | exec1) ;; *) word=PREFIX-$word named=1 ;; esac ;;
-    esac
-    words+=("$word")
-done
-exec DOCKER "${words[@]}"
-"#;
-
-/// `ssh root@ADDRESS COMMAND`.
-const SSH: &str = r#"#!/bin/sh
-for name in A B C D; do
-    if [ "$1" = "root@$(cat SITE/$name/address)" ]; then
-        shift
-        exec SITE/$name/enter "$*"
-    fi
-done
-echo "ssh: $1: no such machine" >&2
-exit 255
-"#;
-
 impl Machine {
-    /// Makes it. `number` is its place among them.
+    /// Creates the machine with the address of node `number`.
     pub(super) fn make(sandbox: &mut Sandbox, name: char, number: usize) -> Result<Machine> {
         let address = sandbox.address(number)?;
         let place = sandbox.place_named(&name.to_string())?;
-        let machine = Machine {
+        let prefix = sandbox.name(&name.to_string());
+        for part in ["backups", "sbin"] {
+            fs::create_dir(place.path().join(part))?;
+        }
+        let text = |path: &Path| path.display().to_string();
+        let (directory, pid) = (text(place.path()), std::process::id());
+        let setup = format!("directory='{directory}' outside=/proc/{pid}/root {MOUNTS}");
+        let mounts = Namespace::create(&[Isolation::Mounts], &setup)?;
+
+        let stand_ins = text(&repository().join("tests/kit/harness/src/manual/stand-ins"));
+        let path = format!("{stand_ins}:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin");
+        let variables = [
+            ("PATH", path),
+            ("REAL_DOCKER", text(&require("docker", "docker.io")?)),
+            ("FIRST_IMAGE", sandbox.images.ours.clone()),
+            ("SECOND_IMAGE", sandbox.images.second.clone()),
+            ("SITE_DIR", text(sandbox.folder())),
+            ("SITE_LABEL", sandbox.label()),
+            ("SITE_NETWORK", sandbox.network()?.to_owned()),
+            ("MACHINE_DIR", directory),
+            ("MACHINE_ADDRESS", address.clone()),
+            ("MACHINE_PREFIX", prefix.clone()),
+        ];
+        let exports = variables.map(|(name, value)| format!("export {name}='{value}'\n"));
+        let enter = mounts.enter().join(OsStr::new(" "));
+        let script = format!(
+            "{}exec {} bash -c \"$1\"\n",
+            exports.concat(),
+            enter.display()
+        );
+        let login = sandbox.folder().join(format!("root@{address}"));
+        fs::write(&login, script)?;
+        Ok(Machine {
             name,
             address,
             place,
-            prefix: sandbox.name(&name.to_string()),
-        };
-        let folder = machine.place.path();
-        for part in ["backups", "sbin", "bin"] {
-            fs::create_dir_all(folder.join(part))?;
-        }
-        fs::write(folder.join("address"), &machine.address)?;
-        let text = |path: &Path| path.display().to_string();
-        let real = text(&require("docker", "docker.io")?);
-        let here = text(folder);
-        let site = text(sandbox.folder());
-        let label = sandbox.label();
-        let fill = |script: &str| {
-            script
-                .replace("FOLDER", &here)
-                .replace("SITE", &site)
-                .replace("NETWORK", sandbox.network().unwrap_or_default())
-                .replace("ADDRESS", &machine.address)
-                .replace("LABEL", &label)
-                .replace("PREFIX", &machine.prefix)
-                .replace("OURS", &sandbox.images.ours)
-                .replace("SECOND", &sandbox.images.second)
-                .replace("DOCKER", &real)
-        };
-        for (path, script) in [("enter", ENTER), ("bin/docker", DOCKER), ("bin/ssh", SSH)] {
-            let path = folder.join(path);
-            fs::write(&path, fill(script))?;
-            fs::set_permissions(&path, Permissions::from_mode(0o755))?;
-        }
-        Ok(machine)
+            prefix,
+            login,
+            _mounts: mounts,
+        })
     }
 
-    /// Runs a command there.
-    pub(super) fn run(&self, command: &str) -> Result<Output> {
-        let output = Command::new(require("timeout", "coreutils")?)
-            .args(["--kill-after=5", LIMIT])
-            .arg(self.place.path().join("enter"))
-            .arg(command)
-            .output()?;
-        Ok(output)
+    /// Runs a line of the shell on the machine.
+    pub(super) fn run(&self, line: &str) -> Result<Output> {
+        let mut command = process::command(&[], "timeout");
+        command.args(["--kill-after=5", &DEADLINE.as_secs().to_string(), "sh"]);
+        Ok(command.arg(&self.login).arg(line).output()?)
     }
 
     /// The container that the document calls `ovn-ic-db`.

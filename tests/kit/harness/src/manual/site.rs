@@ -2,20 +2,17 @@
 
 use std::fs;
 use std::process::Output;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 
 use super::document::{Step, example, steps};
 use super::machine::Machine;
 use super::output::missing;
-use crate::container::docker::{TIMEOUT, docker};
 use crate::container::{Container, Place, Sandbox, old};
 use crate::keys::Authority;
+use crate::wait::eventually;
 use crate::world::interconnect::Side;
-
-/// Pause before a check that has failed is repeated.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The machines, with the addresses that the manual gives them.
 const MACHINES: [(char, &str); 4] = [
@@ -70,22 +67,28 @@ impl Site {
     /// # Errors
     /// As [`Site::follow`].
     pub fn follow_on(&self, machines: &str, link: &str) -> Result<()> {
-        let begun = Instant::now();
         for step in steps(link)? {
             let name: char =
                 (step.host.parse()).with_context(|| format!("{link}: no zones here"))?;
             if !machines.contains(name) {
                 continue;
             }
-            let start = Instant::now();
-            while let Err(error) = self.type_in(self.machine(name), &step) {
-                if !step.is_check() || start.elapsed() > TIMEOUT {
-                    return Err(error.context(link.to_owned()));
-                }
-                std::thread::sleep(RETRY_PAUSE);
-            }
+            let (start, machine) = (Instant::now(), self.machine(name));
+            let attempt = || self.type_in(machine, &step);
+            let result = if step.is_check() {
+                eventually(attempt)
+            } else {
+                attempt()
+            };
+            result.with_context(|| {
+                let log = machine.container().logs().unwrap_or_default();
+                let log: Vec<&str> = log.lines().collect();
+                let end = log[log.len().saturating_sub(30)..].join("\n");
+                format!("{link}: the log of {name} ends:\n{end}")
+            })?;
+            let seconds = start.elapsed().as_secs_f32();
+            println!("{seconds:5.1} s {link}: {name}# {}", step.command);
         }
-        println!("{link}: {:.1} s", begun.elapsed().as_secs_f32());
         Ok(())
     }
 
@@ -116,12 +119,7 @@ impl Site {
         let command = self.here(&step.command);
         let output = machine.run(&command)?;
         let said = said(&output);
-        let told = || {
-            let log = machine.container().logs().unwrap_or_default();
-            let log: Vec<&str> = log.lines().collect();
-            let end = log[log.len().saturating_sub(15)..].join("\n");
-            format!("{}# {command}\n{said}--- its log ends:\n{end}", step.host)
-        };
+        let told = || format!("{}# {command}\n{said}", step.host);
         let status = output.status.code();
         ensure!(status == Some(step.status), "{}: {}", output.status, told());
         let printed: Vec<String> = step.printed.iter().map(|line| self.here(line)).collect();
@@ -198,28 +196,28 @@ impl Site {
     ///
     /// # Errors
     /// If it does not.
-    pub fn start_old(&mut self, what: Old) -> Result<()> {
+    pub fn start_old(&self, what: Old) -> Result<()> {
         let nodes = match what {
             Old::Alone => &self.machines[..1],
             Old::Cluster | Old::ClusterWithTls => &self.machines[..3],
         };
+        let mut settings = Vec::new();
         if what == Old::ClusterWithTls {
             let authority = Authority::new(&self.sandbox.folder().join("authority"))?;
             let keys = authority.issue("node")?;
             for node in nodes {
                 keys.put(&node.place.path().join("tls"))?;
             }
-            let variables = ["ENABLE_SSL=true", "OVN_LEADER_PROBE_INTERVAL=7"];
-            self.sandbox.images.debian = with_variables(&self.sandbox, &variables)?;
+            settings.extend(["ENABLE_SSL=true", "OVN_LEADER_PROBE_INTERVAL=7"]);
         }
         let addresses: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
-        let mut started = Vec::new();
         for (number, node) in nodes.iter().enumerate() {
             let cluster = (what != Old::Alone).then_some((number, addresses.as_slice()));
             let name = node.container_name();
-            started.push(old::start(&self.sandbox, &name, &node.place, cluster)?);
+            let container = old::start(&self.sandbox, &name, &node.place, cluster, &settings)?;
+            old::wait_until_served(&container, &node.place)?;
         }
-        started.iter().try_for_each(old::wait_until_served)
+        Ok(())
     }
 
     /// A machine that is gone: its container and what was on its disk.
@@ -228,31 +226,17 @@ impl Site {
     /// If something cannot be removed.
     pub fn lose(&self, machine: char) -> Result<()> {
         self.container(machine).remove()?;
-        let folder = self.place(machine).path().join("etc");
-        fs::remove_dir_all(&folder)?;
-        Ok(fs::create_dir(&folder)?)
+        // The directory itself stays, as the machine has it mounted.
+        for entry in fs::read_dir(self.place(machine).path().join("etc"))? {
+            let path = entry?.path();
+            if path.is_dir() {
+                fs::remove_dir_all(path)?;
+            } else {
+                fs::remove_file(path)?;
+            }
+        }
+        Ok(())
     }
-}
-
-/// The old deployment's image with more variables, which a container has as if it were started with them.
-fn with_variables(sandbox: &Sandbox, variables: &[&str]) -> Result<String> {
-    // Images of this name go when there is a new one under test.
-    const IMAGE: &str = "ovn-ic-db-test:old-with-tls";
-    let folder = sandbox.folder().join("image");
-    fs::create_dir(&folder)?;
-    let (base, variables) = (&sandbox.images.debian, variables.join(" "));
-    fs::write(
-        folder.join("Dockerfile"),
-        format!("FROM {base}\nENV {variables}\n"),
-    )?;
-    docker(&[
-        "build",
-        "--quiet",
-        "--tag",
-        IMAGE,
-        &folder.to_string_lossy(),
-    ])?;
-    Ok(IMAGE.to_owned())
 }
 
 fn said(output: &Output) -> String {

@@ -4,9 +4,11 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use test_harness::container::debian_host::{DebianHost, make_package};
-use test_harness::programs::require;
+use test_harness::container::artifacts::make_package;
+use test_harness::container::debian_host::DebianHost;
+use test_harness::programs::{Program, executable, require};
 
+use crate::docker::package::neighbours::shared_machine;
 use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
@@ -14,11 +16,17 @@ use crate::docker::package::{TIMER, check_files_are_written, check_served, creat
 fn lintian_finds_no_error() -> Result<()> {
     let lintian = require("lintian", "lintian")?;
     let directory = tempfile::tempdir()?;
-    let package = make_package("0.0.1", "gzip", directory.path())?;
+    let package = make_package(&executable(Program::OvnIcDb)?, "gzip", directory.path())?;
     let mut command = Command::new(lintian);
-    let output = command.args(["--fail-on=error", &package]).output()?;
+    let output = command.arg("--fail-on=error").arg(package).output()?;
     ensure!(output.status.success(), "{output:?}");
     Ok(())
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn debian_13_shares_the_machine() -> Result<()> {
+    DebianHost::test("trixie-ovn", shared_machine)
 }
 
 /// Returns all rows of both databases.
@@ -30,7 +38,7 @@ fn rows(host: &DebianHost) -> Result<String> {
 
 /// Installs a package, and checks that the server has the same rows and settings afterwards.
 fn change_to(host: &DebianHost, package: &str, before: &str) -> Result<()> {
-    host.apt(&format!("install --allow-downgrades /opt/{package}.deb"))?;
+    host.apt(&format!("install --allow-downgrades {package}"))?;
     check_served(host)?;
     let after = rows(host)?;
     ensure!(before == after, "{before}\nbecame\n{after}");
@@ -44,8 +52,7 @@ fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
     let earlier = std::env::var_os("EARLIER_PACKAGE");
     let earlier = earlier.context("EARLIER_PACKAGE must name a package of version 0.0.1")?;
     host.copy_file(Path::new(&earlier), "/opt/earlier.deb")?;
-    host.copy_package("0.0.2")?;
-    host.apt("install /opt/earlier.deb ovn-common openvswitch-common")?;
+    host.apt("install /opt/earlier.deb")?;
     host.run(&format!(
         "printf '%s\\n' OVN_IC_DB_QUIET=false {settings} >> /etc/default/ovn-ic-db"
     ))?;
@@ -57,29 +64,29 @@ fn upgrade_and_way_back(host: &DebianHost, settings: &str) -> Result<()> {
     host.wait_for("test -s /etc/ovn/ovn_ic_zones.json")?;
     let before = rows(host)?;
 
-    // As ovn-ctl leaves the directories. The earlier version fails to start with them.
+    // ovn-ctl leaves the directories like this.
     host.run("chown -R root:root /etc/ovn /run/ovn /var/log/ovn")?;
-    change_to(host, "0.0.2", &before)?;
+    change_to(host, "/mnt/0.0.2.deb", &before)?;
     check_files_are_written(host)?;
     host.run(&format!("systemctl enable --now {TIMER}"))?;
     host.run("ovn-ic-nbctl ts-add later && ovn-ic-sbctl create Availability_Zone name=west")?;
     let before = rows(host)?;
 
-    change_to(host, "earlier", &before)?;
+    change_to(host, "/opt/earlier.deb", &before)?;
     host.run("logrotate --force /etc/logrotate.conf && systemctl is-system-running")?;
-    change_to(host, "0.0.2", &before)
+    change_to(host, "/mnt/0.0.2.deb", &before)
 }
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
 fn debian_12_upgrades_a_standalone_server_and_goes_back() -> Result<()> {
-    DebianHost::test("bookworm", |host| upgrade_and_way_back(host, ""))
+    DebianHost::test("bookworm-ovn", |host| upgrade_and_way_back(host, ""))
 }
 
 #[test]
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_upgrades_a_member_and_goes_back() -> Result<()> {
-    DebianHost::test("trixie", |host| {
+    DebianHost::test("trixie-ovn", |host| {
         upgrade_and_way_back(host, "NODE_IPS=$(hostname -i) LOCAL_IP=$(hostname -i)")
     })
 }
