@@ -94,7 +94,7 @@ fn play_quick(is_chosen: impl Fn(Class) -> bool) -> Result<()> {
         Round::all(&[entry], &options).swap_remove(0)
     };
     let releases = [Ovn::Installed, Ovn::Newer].into_iter().cycle();
-    play(&quick.zip(releases).map(round).collect::<Vec<_>>(), 1)
+    play(&quick.zip(releases).map(round).collect::<Vec<_>>(), 2)
 }
 
 #[test]

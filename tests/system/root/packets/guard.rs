@@ -5,12 +5,13 @@ use serde_json::Value;
 use test_harness::packets::{Options, Ovn, World};
 use test_harness::wait::eventually;
 
-/// Defines `clean_up ZONE`: what Kube-OVN's controller runs when its interconnection is turned off.
+/// Defines `clean_up ZONE`: what Kube-OVN's controller runs when its interconnection is turned off. It deletes
+/// up to 50 rows with one command, as a command for each leaked route would double the work of the test.
 const CLEAN_UP: &str = r#"clean_up() {
-    local zone table row sbctl='ovn-ic-sbctl --bare'
+    local zone table sbctl='ovn-ic-sbctl --bare'
     zone=$($sbctl --columns=_uuid find Availability_Zone "name=$1")
     for table in ${zone:+Port_Binding Gateway Route}; do
-        for row in $($sbctl --columns=_uuid find $table "availability_zone=$zone"); do $sbctl destroy $table $row; done
+        $sbctl --columns=_uuid find $table "availability_zone=$zone" | xargs -rn50 $sbctl destroy $table
     done
     [ -z "$zone" ] || $sbctl destroy Availability_Zone $zone
 }"#;

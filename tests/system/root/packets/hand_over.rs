@@ -1,10 +1,12 @@
 //! Each zone knows one member only, and a different one. Followers hand its sessions over to the leader.
 
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Result, ensure};
-use test_harness::keys::{Authority, Keys};
 use test_harness::packets::{Options, World, ZONES, host_address};
+use test_harness::process::output_of;
+use test_harness::programs::{Program, executable};
 
 use crate::root::packets::traffic::{Guard, Traffic, connect_zone, make_leader, nodes};
 
@@ -34,15 +36,15 @@ fn check_lock_has_one_owner(world: &World) -> Result<()> {
     Ok(())
 }
 
-/// Returns the options of three nodes. With keys they use TLS, also between each other.
-fn three_nodes(keys: Option<&Keys>) -> Options {
+/// Returns the options of three nodes. With a directory of keys they use TLS, also between each other.
+fn three_nodes(keys: Option<&Path>) -> Options {
     let variables = keys.into_iter().flat_map(|keys| {
-        let path = |path: &Path| path.display().to_string();
+        let path = |file: &str| keys.join(file).display().to_string();
         [
             ("ENABLE_SSL", "true".to_owned()),
-            ("OVN_IC_DB_PRIVATE_KEY", path(&keys.key)),
-            ("OVN_IC_DB_CERTIFICATE", path(&keys.certificate)),
-            ("OVN_IC_DB_CA_CERT", path(&keys.authority)),
+            ("OVN_IC_DB_PRIVATE_KEY", path("key")),
+            ("OVN_IC_DB_CERTIFICATE", path("cert")),
+            ("OVN_IC_DB_CA_CERT", path("cacert")),
         ]
     });
     Options {
@@ -52,13 +54,13 @@ fn three_nodes(keys: Option<&Keys>) -> Options {
     }
 }
 
-/// Changes the leader, and kills it. With a CA, all connections use TLS.
-pub fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
-    let of_nodes = authority.map(|it| it.issue("node")).transpose()?;
-    World::start(&three_nodes(of_nodes.as_ref()))?.with_logs(|world| {
+/// Changes the leader, and kills it. With a directory of keys, all connections use TLS.
+pub fn play(guard: Guard, keys: Option<&Path>) -> Result<()> {
+    World::start(&three_nodes(keys))?.with_logs(|world| {
         for zone in ZONES {
-            if let Some(authority) = authority {
-                let keys = authority.issue(&format!("az{zone}"))?.options().join(" ");
+            if let Some(keys) = keys.map(Path::display) {
+                let keys =
+                    format!("-p {keys}/az{zone}.key -c {keys}/az{zone}.cert -C {keys}/cacert");
                 world.run(&format!("az{zone}"), &format!("remember IC_KEYS='{keys}'"))?;
             }
             connect_zone(world, zone, &nodes(&[zone]))?;
@@ -68,7 +70,7 @@ pub fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
             make_leader(world, node)?;
             traffic.check(&format!("db{node} has become the leader"))?;
         }
-        let method = if authority.is_some() { "ssl" } else { "tcp" };
+        let method = if keys.is_some() { "ssl" } else { "tcp" };
         let (zone, member) = (host_address(1), host_address(101));
         world.run_until_ok(
             "db3",
@@ -85,7 +87,11 @@ pub fn play(guard: Guard, authority: Option<&Authority>) -> Result<()> {
 #[test]
 fn each_zone_knows_another_member_with_tls_and_the_guard() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    play(Guard::Enforcing, Some(&Authority::new(directory.path())?))
+    let keys = directory.path().join("keys");
+    let mut pki = Command::new(executable(Program::OvnIcDb)?);
+    let names = ZONES.map(|zone| format!("--name=az{zone}"));
+    output_of(pki.arg("pki").arg(&keys).args(names))?;
+    play(Guard::Enforcing, Some(&keys))
 }
 
 /// Replaces the program of a node by two `ovsdb-server`s, on the same files and ports.

@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use test_harness::manual::{Step, example, steps};
-use test_harness::packets::{Options, World};
+use test_harness::packets::{Options, World, in_parallel};
 
 /// Gives a zone the policies with which Kube-OVN sends all that leaves a subnet to a node.
 const ADD_POLICIES: &str = r#"net=10.$((15 + NUMBER)).0
@@ -64,12 +64,12 @@ fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
     };
     World::start(&options)?.with_logs(|world| {
         let config_map = example("kube-ovn.md", "yaml")?;
-        for zone in ["az1", "az2", "az3"] {
+        in_parallel(&["az1", "az2", "az3"], |zone| {
             world.run(zone, "start_kube_ovn master")?;
             reset(world, zone)?;
             let text = config_map.replace("az1", zone);
-            world.save(zone, &format!("{zone}.yaml"), &text)?;
-        }
+            world.save(zone, &format!("{zone}.yaml"), &text)
+        })?;
         world.follow("kube-ovn.md#connect-the-clusters")?;
         world.follow("kube-ovn.md#ping-between-pods")?;
         routes_are_set_by_hand(world)?;

@@ -77,7 +77,10 @@ kubectl() {
 
 # setting KEY CONFIGMAP
 setting() {
-    sed -n "s/^$1=//p" <<<"$2"
+    local line
+    while read -r line; do
+        [[ $line != "$1"=* ]] || echo "${line#*=}"
+    done <<<"$2"
 }
 
 # at_database nb|sb CONFIGMAP ARGUMENTS...
@@ -139,7 +142,7 @@ write_options() {
         done
     fi
     ovn-nbctl set NB_Global . options:ic-route-{adv,learn}=true \
-        "options:ic-route-blacklist=\"$(xargs -n1 <<<"$denied" | sort -u | paste -sd,)\""
+        "options:ic-route-blacklist=\"$(sort -u <<<"${denied// /$'\n'}" | paste -sd,)\""
 }
 
 # mark_gateway true|false
