@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -11,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::programs::{Program, require};
+use test_harness::programs::{Program, tool};
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
 use test_harness::witness::SCHEMA;
@@ -104,31 +103,24 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
 }
 
 fn selects() -> [Value; 2] {
-    ["t", "c"].map(|table| json!({"op": "select", "table": table, "where": []}))
+    [
+        // Without `_uuid`, a select would merge duplicate rows.
+        json!({"op": "select", "table": "t", "where": [], "columns": ["_uuid", "i"]}),
+        json!({"op": "select", "table": "c", "where": []}),
+    ]
 }
 
 /// Returns the rows as `ovsdb-tool query` reads them from the file.
 fn query(file: &Path) -> Result<Vec<Value>> {
     let [t, c] = selects();
-    let output = Command::new(require("ovsdb-tool", "openvswitch-common")?)
-        .arg("query")
-        .arg(file)
-        .arg(json!(["d", t, c]).to_string())
-        .output()?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ovsdb-tool query: {error}");
-    serde_json::from_slice(&output.stdout).with_context(|| error.into_owned())
+    let selects = json!(["d", t, c]).to_string();
+    let rows = tool("ovsdb-tool", ["query".as_ref(), file, selects.as_ref()])?;
+    Ok(serde_json::from_str(&rows)?)
 }
 
 /// Returns the number of records that `ovsdb-tool show-log` lists.
 fn records(file: &Path) -> Result<usize> {
-    let output = Command::new(require("ovsdb-tool", "openvswitch-common")?)
-        .arg("show-log")
-        .arg(file)
-        .output()?;
-    let error = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "ovsdb-tool show-log: {error}");
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text = tool("ovsdb-tool", ["show-log".as_ref(), file])?;
     Ok(text
         .lines()
         .filter(|line| line.starts_with("record "))

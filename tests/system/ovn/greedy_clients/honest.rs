@@ -3,19 +3,19 @@
 use std::io::{Read, Write};
 use std::net::Shutdown;
 use std::os::unix::net::UnixStream;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::cluster::stranger::memory;
 use test_harness::server::{Options, Server};
+use test_harness::wait::DEADLINE;
 
-use crate::ovn::greedy_clients::{MIB, allow_files, start};
+use super::{MIB, allow_files, start};
 
 /// Sends requests in pieces, and nothing after them.
 fn send(server: &Server, pieces: &[&[u8]]) -> Result<UnixStream> {
     let mut stream = UnixStream::connect(server.socket())?;
-    stream.set_read_timeout(Some(Duration::from_secs(120)))?;
+    stream.set_read_timeout(Some(DEADLINE))?;
     pieces
         .iter()
         .try_for_each(|piece| stream.write_all(piece))?;
@@ -86,7 +86,7 @@ fn monitor_request(condition: Value) -> String {
 #[test]
 fn thousand_zones_that_connect_at_once_get_their_data() -> Result<()> {
     allow_files(8192)?;
-    let server = crate::ovn::greedy_clients::memory::start("64MiB")?;
+    let server = super::memory::start("64MiB")?;
     let (mut writer, mut zones) = (server.client()?, Vec::new());
     let request = monitor_request(json!([]));
     for number in 0..1000 {
@@ -103,7 +103,7 @@ fn thousand_zones_that_connect_at_once_get_their_data() -> Result<()> {
 
 #[test]
 fn zones_with_different_monitors_take_turns() -> Result<()> {
-    let server = crate::ovn::greedy_clients::memory::start("16MiB")?;
+    let server = super::memory::start("16MiB")?;
     std::thread::scope(|scope| {
         let connect = |number: usize| {
             let request = monitor_request(json!([["i", "!=", number]]));

@@ -10,10 +10,10 @@ use test_harness::client::Client;
 use test_harness::cluster::stranger::memory;
 use test_harness::programs::Program;
 use test_harness::server::{Options, Server, Source};
-use test_harness::wait::wait_for;
+use test_harness::wait::{DEADLINE, wait_for};
 use test_harness::witness::Witness;
 
-use crate::ovn::greedy_clients::MIB;
+use super::MIB;
 
 /// The witness uses `t`. `u` has [`ROWS`] rows, which are about 0.4 MB as JSON.
 const SCHEMA: &str = r#"{"name":"d","version":"1.0.0","tables":{
@@ -269,7 +269,7 @@ fn sent_bytes_are_freed_while_a_client_keeps_a_backlog() -> Result<()> {
     const REPLIES: usize = 4000;
     beside_witness(|server| {
         let mut reader = UnixStream::connect(server.socket())?;
-        reader.set_read_timeout(Some(Duration::from_secs(30)))?;
+        reader.set_read_timeout(Some(DEADLINE))?;
         let mut writer = reader.try_clone()?;
         let select = json!({"op": "select", "table": "u", "where": [["i", "<", 15]]});
         let requests = request(0, "transact", json!(["d", select])).repeat(REPLIES);

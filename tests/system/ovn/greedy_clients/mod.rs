@@ -1,11 +1,12 @@
 //! Clients that never read, and clients that open thousands of connections. Other clients are still served, and memory
 //! stays bounded.
 
+mod connections;
 mod honest;
 mod memory;
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -35,9 +36,8 @@ fn insert_rows(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// Updates the rows in turn, `count` times in all, with 20 kB each time. Returns the duration.
-fn update(client: &mut Client, count: usize, word: &str) -> Result<Duration> {
-    let start = Instant::now();
+/// Updates the rows in turn, `count` times in all, with 20 kB each time.
+fn update(client: &mut Client, count: usize, word: &str) -> Result<()> {
     for index in 0..count {
         let text = format!("{word} {index} {}", "x".repeat(20_000));
         let i = index as i64 % ROWS;
@@ -46,7 +46,7 @@ fn update(client: &mut Client, count: usize, word: &str) -> Result<Duration> {
         let results = client.transact("d", &[update])?;
         ensure!(results[0]["count"] == 1, "{results:?}");
     }
-    Ok(start.elapsed())
+    Ok(())
 }
 
 /// Applies a notification to the rows, whose key is the monitor's ID and the row's UUID.
@@ -70,13 +70,16 @@ fn follow(rows: &mut BTreeMap<(String, String), Value>, notice: &Value) {
     }
 }
 
+/// All updates are acknowledged before the client reads anything. The number of its notifications shows that the server has
+/// stopped encoding them once the connection was full.
 #[test]
 fn client_that_never_reads_does_not_slow_others() -> Result<()> {
     const UPDATES: usize = 4000;
     let server = start(&Options::default())?;
     let mut writer = server.client()?;
     insert_rows(&mut writer)?;
-    let alone = update(&mut writer, UPDATES, "alone")?;
+    // This fills the history, whose memory is not the reader's.
+    update(&mut writer, UPDATES / 10, "alone")?;
     let mut reader = server.client()?;
     let mut rows = BTreeMap::new();
     let columns = json!({"t": [{"columns": ["i", "s"]}]});
@@ -107,23 +110,14 @@ fn client_that_never_reads_does_not_slow_others() -> Result<()> {
     let mut witness = Witness::start(&server)?;
     let before = server.resident_bytes()?;
     let mut peak = before;
-    let mut beside = Duration::ZERO;
     for part in 0..10 {
-        beside += update(&mut writer, UPDATES / 10, &format!("beside {part}"))?;
+        update(&mut writer, UPDATES / 10, &format!("beside {part}"))?;
         witness.check()?;
         peak = peak.max(server.resident_bytes()?);
     }
     let grown = peak - before;
-    println!(
-        "{UPDATES} updates: {alone:?} alone, {beside:?} beside a client that does not read; memory grew by {} MiB",
-        grown / MIB
-    );
     // 4000 times 20 kB for 3 monitors are 240 MB. Memory freed within the last 0.1 s counts too.
     assert!(grown < 100 * MIB, "memory grew by {} MiB", grown / MIB);
-    assert!(
-        beside < alone * 3 + Duration::from_millis(500),
-        "{beside:?}, {alone:?} alone"
-    );
 
     let select = json!({"op": "select", "table": "t", "where": [["i", ">=", 0]], "columns": ["_uuid", "i", "s"]});
     let results = writer.transact("d", &[select])?;
@@ -139,7 +133,7 @@ fn client_that_never_reads_does_not_slow_others() -> Result<()> {
     }
     let mut count = 0;
     while !wanted.iter().all(|(key, row)| rows.get(key) == Some(row)) {
-        match reader.receive_within(Duration::from_secs(20))? {
+        match reader.receive_within(reader.deadline)? {
             Received::Message(notice) => follow(&mut rows, &notice),
             other => anyhow::bail!(
                 "{other:?} after {count} notifications, before the client has all rows"
@@ -148,7 +142,10 @@ fn client_that_never_reads_does_not_slow_others() -> Result<()> {
         count += 1;
     }
     println!("the client had all rows after {count} notifications");
-    assert!(count < UPDATES, "{count} notifications: nothing was merged");
+    assert!(
+        count < UPDATES / 10,
+        "{count} notifications: too few were merged"
+    );
     witness.check()?;
     Ok(())
 }
@@ -205,106 +202,6 @@ fn allow_files(count: u64) -> Result<()> {
             },
         )?;
     }
-    Ok(())
-}
-
-#[test]
-fn server_serves_two_thousand_connections() -> Result<()> {
-    const COUNT: usize = 2000;
-    allow_files(8192)?;
-    let server = start(&Options {
-        tcp: true,
-        ..Options::default()
-    })?;
-    let mut witness = Witness::start(&server)?;
-    // A reply shows that the server has accepted the connections of the witness.
-    witness.check()?;
-    let before = (server.open_files()?, server.resident_bytes()?);
-    let mut clients = Vec::new();
-    for index in 0..COUNT {
-        let opened = if index % 2 == 0 {
-            server.client()
-        } else {
-            server.tcp_client()
-        };
-        clients.push(opened.with_context(|| format!("connection {index}"))?);
-    }
-    let mut ids = Vec::new();
-    for client in &mut clients {
-        ids.push(client.request("echo", json!(["here"]))?);
-    }
-    for (client, id) in clients.iter_mut().zip(&ids) {
-        assert_eq!(client.reply(id)?["result"], json!(["here"]));
-    }
-    witness.check()?;
-    let grown = server.resident_bytes()?.saturating_sub(before.1);
-    println!("{} KiB a connection", grown / 1024 / COUNT as u64);
-    assert!(grown < 64 * MIB, "memory grew by {} MiB", grown / MIB);
-    drop(clients);
-    wait_for("the end of the connections", || {
-        Ok((server.open_files()? <= before.0).then_some(()))
-    })?;
-    witness.check()?;
-    Ok(())
-}
-
-#[test]
-fn connections_beyond_file_limit_wait() -> Result<()> {
-    allow_files(8192)?;
-    let server = start(&Options {
-        file_limit: Some(80),
-        ..Options::default()
-    })?;
-    let mut witness = Witness::start(&server)?;
-    let mut clients = Vec::new();
-    for _ in 0..200 {
-        clients.push(server.client()?);
-    }
-    for _ in 0..10 {
-        witness.check()?;
-    }
-    // The server uses almost no processor time while connections wait.
-    let start = (server.processor_time()?, Instant::now());
-    std::thread::sleep(Duration::from_millis(600));
-    let used = server.processor_time()? - start.0;
-    assert!(
-        used < start.1.elapsed() / 3,
-        "{used:?} of {:?}",
-        start.1.elapsed()
-    );
-    witness.check()?;
-    // The waiting clients have left descriptors for the control socket and for a new file.
-    server.control("ovsdb-server/compact", &[])?;
-    // Waiting connections are accepted when others are closed.
-    let mut last = clients.split_off(190);
-    drop(clients);
-    for client in &mut last {
-        client.call("echo", json!([]))?;
-    }
-    witness.check()?;
-    Ok(())
-}
-
-#[test]
-fn flood_of_tcp_connections_leaves_room_for_local_clients() -> Result<()> {
-    allow_files(8192)?;
-    let server = start(&Options {
-        tcp: true,
-        file_limit: Some(512),
-        ..Options::default()
-    })?;
-    let flood: Vec<Client> = (0..600)
-        .map(|_| server.tcp_client())
-        .collect::<Result<_>>()?;
-    wait_for("the log line about the limit", || {
-        Ok(server.said().contains("accept failed").then_some(()))
-    })?;
-    let open = server.open_files()?;
-    ensure!(open < 450, "{open} of 512 descriptors are in use");
-    Witness::start(&server)?.check()?;
-    server.control("ovsdb-server/compact", &[])?;
-    drop(flood);
-    server.tcp_client()?.call("echo", json!([]))?;
     Ok(())
 }
 

@@ -1,0 +1,63 @@
+//! Databases that change between active and backup.
+
+use ovsdb_testkit::wait::wait_until;
+use serde_json::json;
+
+use crate::fixture::client::{Client, dump, has_row, wait_for_same, write};
+use crate::fixture::local_server::LocalServer;
+use crate::fixture::{SCHEMA, create};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn promoted_backup_stops_replicating() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = dir.path();
+    let main = LocalServer::standalone(dir, "main", &create(dir, "main", SCHEMA));
+    let file = create(dir, "local", SCHEMA);
+    let local = LocalServer::backup(dir, "local", &file, &main.socket, "");
+    write(&main.socket, 1);
+    wait_for_same(&main.socket, &local.socket);
+    local.standby().disconnect();
+    write(&main.socket, 2);
+    write(&local.socket, 3);
+    let rows = dump(&local.socket).expect("rows");
+    assert!(has_row(&rows, 3) && !has_row(&rows, 2), "{rows}");
+    // A change of the excluded tables restarts the replication.
+    local
+        .standby()
+        .set_active_server(&format!("unix:{}", main.socket.display()));
+    local.standby().connect();
+    wait_for_same(&main.socket, &local.socket);
+    local.standby().set_excluded_tables("D:T");
+    assert_eq!(local.standby().excluded_tables().as_deref(), Some("D:T"));
+    wait_until("the replication restarts", || {
+        let status = local.standby().sync_status();
+        status.ends_with("exclude: D:T\n")
+    });
+    write(&main.socket, 4);
+    let results = Client::connect(&main.socket)
+        .transact(&json!([{"op": "insert", "table": "U", "row": {"name": "x"}}]));
+    assert!(results[0]["uuid"].is_array(), "{results}");
+    let select = json!([{"op": "select", "table": "U", "where": [], "columns": ["name"]},
+        {"op": "select", "table": "T", "where": [["n", "==", 4]], "columns": ["n"]}]);
+    wait_until("the table that is not excluded", || {
+        let rows = Client::connect(&local.socket).transact(&select);
+        rows == json!([{"rows": [{"name": "x"}]}, {"rows": []}])
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn server_does_not_replicate_itself() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let dir = dir.path();
+    let local = LocalServer::standalone(dir, "local", &create(dir, "local", SCHEMA));
+    write(&local.socket, 1);
+    let before = dump(&local.socket).expect("rows");
+    let standby = local.standby();
+    standby.set_active_server(&format!("unix:{}", local.socket.display()));
+    standby.connect();
+    wait_until("the database is active again", || {
+        standby.sync_status() == "database: D\nstate: active\n\n"
+    });
+    assert_eq!(dump(&local.socket).expect("rows"), before);
+    write(&local.socket, 2);
+}

@@ -1,0 +1,4 @@
+//! The engine, with scripted and with random transactions.
+
+mod properties;
+mod scripts;

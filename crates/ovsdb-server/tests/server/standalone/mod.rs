@@ -1,0 +1,12 @@
+//! Standalone databases and their files, on working and on failing disks.
+
+mod compaction;
+mod completion_order;
+mod disk_failures;
+mod failing_disk;
+mod files;
+mod power_cut;
+mod resume;
+mod resume_steps;
+mod resuming_client;
+mod writer;
