@@ -1,6 +1,7 @@
 //! Tests that need installed programs, above all those of Open vSwitch and OVN. They run on loopback, as any user.
 
 pub mod bad_input;
+pub mod certificates;
 pub mod cluster;
 pub mod control_socket;
 pub mod crash;
@@ -9,10 +10,10 @@ pub mod files;
 pub mod greedy_clients;
 pub mod helm_chart;
 pub mod interconnection;
-pub mod legacy_model;
 pub mod metrics;
 pub mod node_files;
 pub mod python_idl;
+pub mod raft;
 pub mod replication;
 pub mod roles;
 pub mod schemas;

@@ -290,8 +290,10 @@ fn main() -> Result<()> {
     messages::updates(&mut seeds)?;
     messages::upstream(&mut seeds)?;
     messages::passed_on(&mut seeds)?;
-    for line in
-        fs::read_to_string(repository("crates/ovsdb-raft/tests/wire/captured.jsonl"))?.lines()
+    for line in fs::read_to_string(repository(
+        "crates/ovsdb-raft/tests/raft/wire/captured.jsonl",
+    ))?
+    .lines()
     {
         seeds.add("raft_messages", None, line);
     }

@@ -1,0 +1,7 @@
+//! Tests of TLS on loopback. The comparisons with OpenSSL are in `tests/system/ovn/certificates`.
+
+mod bootstrap;
+mod chain;
+mod fixtures;
+mod socket;
+mod watch;

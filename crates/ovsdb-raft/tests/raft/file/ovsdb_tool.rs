@@ -1,0 +1,11 @@
+//! Stands in for the checks by `ovsdb-tool`, which `cargo test` must not need.
+//!
+//! `tests/system/ovn/raft/file` runs the tests that call these functions a second time, with the real program.
+
+use std::path::Path;
+
+pub fn check_cluster(_file: &Path) {}
+
+pub fn check_cluster_except(_file: &Path, _harmless: &[&str]) {}
+
+pub fn check_output(_command: &str, _file: &Path, _expected: &str) {}
