@@ -8,7 +8,7 @@ use test_harness::wait::DEADLINE;
 
 use super::fixtures::chains::now;
 use super::fixtures::connected_sockets;
-use super::pki::{CA, Issued, PEER, VERSION_1, bundle, generate_key, request};
+use super::pki::{CA, Issued, PEER, VERSION_1, bundle, private_key, request};
 
 /// Loads a chain, which begins with the own certificate.
 fn load(trusted: &[&Issued], chain: &[&Issued]) -> Arc<Tls> {
@@ -45,7 +45,7 @@ fn faults_of_the_own_files_are_warnings() {
     let expired = request("between", &[CA]).key(&between.key);
     let expired = expired.expired().by(&root);
     let strange = request("strange", &[CA, "1.2.3.4=critical,DER:0500"]).self_signed();
-    let weak = generate_key("-algorithm RSA -pkeyopt rsa_keygen_bits:1024");
+    let weak = private_key("-algorithm RSA -pkeyopt rsa_keygen_bits:1024");
     let weak = request("weak", &[CA]).key(&weak).self_signed();
     let chain = [&own, &between];
     for (said, words) in [
@@ -69,7 +69,7 @@ async fn listed_keys_work_for_both_ends() {
         "ED25519",
         "RSA -pkeyopt rsa_keygen_bits:4352",
     ] {
-        let key = generate_key(&format!("-algorithm {options}"));
+        let key = private_key(&format!("-algorithm {options}"));
         let own = request("a", &[VERSION_1]).key(&key).by(&root);
         let tls = load(&[&root], &[&own]);
         let (client, server) = connected_sockets().await;

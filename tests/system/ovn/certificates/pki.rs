@@ -49,10 +49,18 @@ pub fn bundle(all: &[&Issued]) -> String {
     all.iter().map(|one| one.pem.as_str()).collect()
 }
 
-/// Generates a key with options of `openssl genpkey`.
-pub fn generate_key(options: &str) -> String {
-    let mut command = Command::new("openssl");
-    output_of(command.arg("genpkey").args(options.split(' '))).unwrap()
+/// Returns a key with options of `openssl genpkey`. Long RSA keys are stored, as it takes seconds to generate one.
+pub fn private_key(options: &str) -> String {
+    match options.split_once("rsa_keygen_bits:") {
+        Some((_, "2048")) => include_str!("rsa-2048.pem").to_owned(),
+        Some((_, "4352")) => include_str!("rsa-4352.pem").to_owned(),
+        _ => output_of(
+            Command::new("openssl")
+                .arg("genpkey")
+                .args(options.split(' ')),
+        )
+        .unwrap(),
+    }
 }
 
 impl Request {

@@ -2,7 +2,7 @@
 
 use ovsdb_net::tls::chain::Purpose;
 
-use super::pki::{CA, Issued, PEER, VERSION_1, bundle, generate_key, request};
+use super::pki::{CA, Issued, PEER, VERSION_1, bundle, private_key, request};
 use super::{ask_openssl, assert_rejected, check, check_with_openssl};
 
 const NO_CA_BELOW: &str = "basicConstraints=critical,CA:TRUE,pathlen:0";
@@ -92,7 +92,7 @@ fn name_constraints_apply_to_each_form_of_name() {
 
 #[test]
 fn rules_of_a_root_apply_above_a_trusted_intermediate() {
-    let key = generate_key("-algorithm RSA -pkeyopt rsa_keygen_bits:2048");
+    let key = private_key("-algorithm RSA -pkeyopt rsa_keygen_bits:2048");
     let root = |extensions: &[&str]| request("root", extensions).key(&key);
     let valid = root(&[CA]).self_signed();
     let between = request("between", &[CA]).by(&valid);
@@ -212,7 +212,7 @@ fn listed_algorithms_are_accepted() {
         ("RSA -pkeyopt rsa_keygen_bits:2048", ""),
         ("RSA -pkeyopt rsa_keygen_bits:2048", pss),
     ] {
-        let key = generate_key(&format!("-algorithm {key}"));
+        let key = private_key(&format!("-algorithm {key}"));
         let root = request("root", &[CA]).key(&key).self_signed();
         for digest in ["-sha256", "-sha384", "-sha512"] {
             let own = request("a", &[PEER]).options(&format!("{digest} {padding}"));
@@ -223,7 +223,7 @@ fn listed_algorithms_are_accepted() {
 
 #[test]
 fn documented_differences_hold() {
-    let key = generate_key("-algorithm RSA -pkeyopt rsa_keygen_bits:2048");
+    let key = private_key("-algorithm RSA -pkeyopt rsa_keygen_bits:2048");
     let root = request("root", &[CA]).key(&key).self_signed();
     let own = request("a", &[PEER]).options(PSS_LONG_SALT).by(&root);
     assert_rejected(differing_result(&[&root], &[&own]), "unsupported signature");
