@@ -2,3 +2,4 @@
 
 pub mod cluster;
 pub mod daemons;
+pub mod program;

@@ -12,6 +12,7 @@ pub mod helm_chart;
 pub mod interconnection;
 pub mod metrics;
 pub mod node_files;
+pub mod program;
 pub mod python_idl;
 pub mod raft;
 pub mod replication;

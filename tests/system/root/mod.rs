@@ -3,3 +3,4 @@
 mod cluster;
 pub mod ovn_ctl;
 pub mod packets;
+pub mod program;

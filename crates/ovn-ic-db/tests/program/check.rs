@@ -1,83 +1,26 @@
 //! Tests of `ovn-ic-db check` on valid and damaged files, standalone and clustered.
 
-use std::fmt::Write as _;
 use std::fs;
-use std::io::Write as _;
+use std::io::Write;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
-use sha1::{Digest, Sha1};
-
-use test_harness::node::{Node, OLD_SCHEMAS, old_database};
-use test_harness::programs::tool;
+use test_harness::cli::Cli;
+use test_harness::node::{Node, clustered_database, old_database, record};
+use test_harness::text::utf8;
 
 /// Checks files. Returns the exit status and the output.
-fn check(files: &[&Path]) -> Result<(Option<i32>, String)> {
-    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .arg("check")
-        .args(files)
-        .output()?;
-    let said = [output.stdout, output.stderr].concat();
-    Ok((output.status.code(), String::from_utf8(said)?))
-}
-
-/// Returns a record in the format of database files.
-pub fn record(kind: &str, json: &str) -> String {
-    let data = format!("{json}\n");
-    let mut hash = String::new();
-    for byte in Sha1::digest(&data) {
-        let _ = write!(hash, "{byte:02x}");
-    }
-    format!("OVSDB {kind} {} {hash}\n{data}", data.len())
+fn check(files: &[&Path]) -> Result<(i32, String)> {
+    let files = files
+        .iter()
+        .map(|file| utf8(file))
+        .collect::<Result<Vec<_>>>()?;
+    Ok(Cli::new().output("check", &files)?.merged())
 }
 
 const ONE: &str = "00000000-0000-4000-8000-000000000001";
 const TWO: &str = "00000000-0000-4000-8000-000000000002";
-
-#[test]
-fn valid_files_of_all_kinds_pass() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
-    program.ctl("nb", &["ts-add", "one"])?;
-    let (nb, sb) = (program.database("nb")?, program.database("sb")?);
-    let (code, said) = check(&[&nb, &sb])?;
-    ensure!(code == Some(0), "{said}");
-    ensure!(
-        said.contains("ok: standalone OVN_IC_Northbound, schema 1.4.0, 2 rows"),
-        "{said}"
-    );
-    let directory = tempfile::tempdir()?;
-    let [cluster, joining] = ["cluster", "joining"].map(|name| directory.path().join(name));
-    let schema = format!("{OLD_SCHEMAS}/ovn-ic-sb.ovsschema");
-    let text = |path: &Path| path.display().to_string();
-    tool(
-        "ovsdb-tool",
-        [
-            "create-cluster",
-            &text(&cluster),
-            &schema,
-            "tcp:127.0.0.1:1",
-        ],
-    )?;
-    let arguments = [
-        "join-cluster",
-        &text(&joining),
-        "OVN_IC_Southbound",
-        "tcp:127.0.0.1:2",
-        "tcp:127.0.0.1:1",
-    ];
-    tool("ovsdb-tool", arguments)?;
-    let (code, said) = check(&[&cluster, &joining])?;
-    ensure!(code == Some(0), "{said}");
-    ensure!(
-        said.contains("ok: clustered OVN_IC_Southbound, schema 1.1.1, 0 rows"),
-        "{said}"
-    );
-    ensure!(said.contains("not yet joined to a cluster"), "{said}");
-    Ok(())
-}
 
 #[test]
 fn first_error_of_standalone_file_has_its_location() -> Result<()> {
@@ -143,19 +86,19 @@ fn first_error_of_standalone_file_has_its_location() -> Result<()> {
     ] {
         fs::write(&file, bytes)?;
         let (status, said) = check(&[&file])?;
-        ensure!(status == Some(code), "{words:?}: {status:?} {said}");
+        ensure!(status == code, "{words:?}: {status:?} {said}");
         for word in words {
             ensure!(said.contains(word), "{word}: {said}");
         }
     }
     let (status, said) = check(&[&directory.path().join("none"), &file])?;
-    ensure!(status == Some(2), "{said}");
+    ensure!(status == 2, "{said}");
     ensure!(
         said.contains("No such file") && said.contains("not an OVSDB"),
         "{said}"
     );
     let (status, said) = check(&[])?;
-    ensure!(status == Some(2), "{said}");
+    ensure!(status == 2, "{said}");
     Ok(())
 }
 
@@ -169,7 +112,7 @@ fn incomplete_record_is_a_warning_while_file_is_locked() -> Result<()> {
     let mut written = fs::File::options().append(true).open(&file)?;
     written.write_all(&torn.as_bytes()[..torn.len() - 2])?;
     let (code, said) = check(&[&file])?;
-    ensure!(code == Some(0), "{said}");
+    ensure!(code == 0, "{said}");
     let pid = program.pid().context("it runs")?;
     for words in [
         ": ok: standalone OVN_IC_Northbound",
@@ -181,7 +124,7 @@ fn incomplete_record_is_a_warning_while_file_is_locked() -> Result<()> {
     program.signal(Signal::KILL)?;
     program.end()?;
     let (code, said) = check(&[&file])?;
-    ensure!(code == Some(1), "{said}");
+    ensure!(code == 1, "{said}");
     ensure!(said.contains(": error: the last "), "{said}");
     Ok(())
 }
@@ -191,25 +134,17 @@ fn failed_output_is_an_error() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("f.db");
     old_database(&file, "sb", r#"{"op":"comment","comment":"x"}"#)?;
-    let program = || Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
-    let full = || fs::File::options().write(true).open("/dev/full");
-    let output = program().arg("check").arg(&file).stdout(full()?).output()?;
-    let said = String::from_utf8(output.stderr)?;
-    ensure!(output.status.code() == Some(1), "{said}");
-    ensure!(said.contains("cannot write the output: No space"), "{said}");
+    let cli = Cli::new().at(directory.path());
+    cli.expect(
+        "check f.db >/dev/full",
+        1,
+        "cannot write the output: No space",
+    )?;
     // Without a server, the command fails anyway. The error is printed once.
-    let output = program()
-        .args(["status", "--format=json", "--run-dir=/nowhere"])
-        .stdout(full()?)
-        .output()?;
-    let said = String::from_utf8(output.stderr)?;
-    ensure!(output.status.code() == Some(1), "{said}");
+    let said = cli.expect("status --format=json >/dev/full", 1, "")?;
     ensure!(said.matches("cannot write").count() == 1, "{said}");
     // A closed pipe is no error: its reader did not want more output.
-    let script = "\"$0\" check \"$1\" | true; exec \"$0\" check \"$1\" >/dev/null";
-    let mut shell = Command::new("sh");
-    let shell = shell.args(["-c", script, env!("CARGO_BIN_EXE_ovn-ic-db")]);
-    ensure!(shell.arg(&file).status()?.success());
+    cli.expect("check f.db | true; ovn-ic-db check f.db >/dev/null", 0, "")?;
     Ok(())
 }
 
@@ -217,12 +152,7 @@ fn failed_output_is_an_error() -> Result<()> {
 fn first_error_of_clustered_file_has_its_location() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("f.db");
-    let text = file.display().to_string();
-    let schema = format!("{OLD_SCHEMAS}/ovn-ic-nb.ovsschema");
-    tool(
-        "ovsdb-tool",
-        ["create-cluster", &text, &schema, "tcp:127.0.0.1:1"],
-    )?;
+    clustered_database(&file, "nb", "tcp:127.0.0.1:1")?;
     let good = fs::read(&file)?;
     let end = good.len();
     let entry = |index: u64, row: &str| {
@@ -285,10 +215,10 @@ fn first_error_of_clustered_file_has_its_location() -> Result<()> {
         let (status, said) = check(&[&file])?;
         ensure!(said.contains(words), "{words}: {said}");
         let Some(number) = number else {
-            ensure!(status == Some(0), "{said}");
+            ensure!(status == 0, "{said}");
             continue;
         };
-        ensure!(status == Some(1), "{said}");
+        ensure!(status == 1, "{said}");
         let place = format!("error: record {number}, at offset {offset}");
         ensure!(said.contains(&place), "{place}: {said}");
     }

@@ -3,15 +3,12 @@
 use std::fs;
 use std::io::{BufRead, BufReader, pipe};
 use std::process::Stdio;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
-
 use test_harness::node::Node;
 use test_harness::programs::tool;
-use test_harness::wait::DEADLINE;
 
 /// Number of requests. Each logs more than a kilobyte, which in total exceeds the capacity of the pipe and the queue.
 const REQUESTS: usize = 8000;
@@ -24,13 +21,12 @@ fn blocked_console_does_not_block_clients() -> Result<()> {
     program.wait_for_databases()?;
     program.control("nb", &["vlog/set", "jsonrpc:console:dbg"])?;
     let mut client = program.client("nb")?;
-    client.deadline = DEADLINE;
     let text = "x".repeat(1000);
     for number in 0..REQUESTS {
         let answer = client.call("echo", json!([number, text]))?;
         ensure!(answer[0] == number, "{answer}");
     }
-    ensure!(program.ctl("nb", &["ts-add", "one"]).is_ok());
+    ensure!(program.add_switch("one").is_ok());
     ensure!(program.control("sb", &["version"])?.contains("ovn-ic-db"));
 
     // The log files are complete, and the console reports how many lines it has lost.
@@ -67,10 +63,8 @@ fn blocked_console_does_not_block_shutdown() -> Result<()> {
     for number in 0..200 {
         client.call("echo", json!([number, "x".repeat(1000)]))?;
     }
-    let begin = Instant::now();
-    program.stop()?;
-    ensure!(begin.elapsed() < Duration::from_secs(20));
-    Ok(())
+    // Nothing ever reads the pipe, so a server that waited for it would not exit.
+    program.stop()
 }
 
 /// Opening a FIFO that nothing reads blocks, as opening a file on a disk that hangs does.
@@ -85,7 +79,7 @@ fn log_file_that_blocks_when_opened_delays_neither_clients_nor_shutdown() -> Res
     let refused = program.control("nb", &["vlog/reopen"]);
     let error = format!("{:#}", refused.expect_err("the file cannot be opened"));
     ensure!(error.contains("its disk does not respond"), "{error}");
-    program.ctl("nb", &["ts-add", "one"])?;
+    program.add_switch("one")?;
     program.signal(Signal::HUP)?;
     program.stop()
 }

@@ -1,59 +1,10 @@
-//! Tests of the control sockets, compared with those of `ovsdb-server`.
-
-use std::path::Path;
+//! Tests of the control sockets.
 
 use anyhow::Result;
 use rustix::process::Signal;
-use serde_json::{Value, json};
-use test_harness::client::Client;
-use test_harness::programs::Program;
-use test_harness::server::{Options, Server, Source};
-
-use test_harness::node::{Node, OLD_SCHEMAS};
-
-/// Runs a command. Returns the members `result` and `error` of the reply, one of which is null.
-pub fn ask(socket: &Path, command: &str, arguments: &[&str]) -> Result<[Value; 2]> {
-    let mut client = Client::unix(socket)?;
-    client.send(&json!({"id": 0, "method": command, "params": arguments}))?;
-    let answer = client.receive()?;
-    // `ovsdb-server` omits a result that is null.
-    Ok(["result", "error"].map(|member| answer[member].clone()))
-}
-
-#[test]
-fn commands_match_ovsdb_server() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
-    let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-nb.ovsschema").into());
-    let debian_server = Server::start(Program::OvsdbServer, &schema, &Options::default())?;
-    for (command, arguments) in [
-        ("ovsdb-server/list-dbs", &[][..]),
-        ("ovsdb-server/compact", &[]),
-        ("ovsdb-server/compact", &["OVN_IC_Northbound"]),
-        ("ovsdb-server/compact", &["none"]),
-        ("ovsdb-server/compact", &["_Server"]),
-        ("ovsdb-server/compact", &["a", "b"]),
-        ("ovsdb-server/get-db-storage-status", &["OVN_IC_Northbound"]),
-        ("ovsdb-server/get-db-storage-status", &["_Server"]),
-        ("ovsdb-server/get-db-storage-status", &["none"]),
-        ("ovsdb-server/get-db-storage-status", &[]),
-        ("ovsdb-server/reconnect", &[]),
-        ("vlog/set", &["console:off"]),
-        ("vlog/set", &["nothing"]),
-        ("vlog/set", &["file:console"]),
-        ("vlog/reopen", &[]),
-        ("vlog/close", &[]),
-        ("cluster/status", &["OVN_IC_Northbound"]),
-        ("cluster/failure-test", &["clear"]),
-        ("exit", &["now"]),
-        ("bogus", &[]),
-    ] {
-        let found = ask(&program.control_socket("nb"), command, arguments)?;
-        let expected = ask(&debian_server.control_socket(), command, arguments)?;
-        assert_eq!(found, expected, "{command} {arguments:?}");
-    }
-    Ok(())
-}
+use serde_json::json;
+use test_harness::node::Node;
+use test_harness::wait::wait_for;
 
 #[test]
 fn each_control_socket_serves_one_database() -> Result<()> {
@@ -82,11 +33,15 @@ fn each_control_socket_serves_one_database() -> Result<()> {
         }
         let mut client = program.client(db)?;
         client.call("list_dbs", json!([]))?;
-        let memory = control(&["memory/show"])?;
-        assert!(memory.contains("sessions:1"), "{memory}");
+        // The connection that checked whether the server is running may not be closed yet.
+        wait_for("one session", || {
+            Ok(control(&["memory/show"])?
+                .contains("sessions:1")
+                .then_some(()))
+        })?;
         // The client is disconnected.
         control(&["ovsdb-server/reconnect"])?;
-        assert!(client.call("list_dbs", json!([])).is_err());
+        assert_eq!(client.receive_or_end()?, None);
         // Each database has its own log levels for files.
         control(&["vlog/set", "ovsdb_server:file:dbg"])?;
         let levels = control(&["vlog/list"])?;
@@ -103,7 +58,7 @@ fn each_control_socket_serves_one_database() -> Result<()> {
 fn compaction_keeps_the_rows() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "kept"])?;
+    program.add_switch("kept")?;
     for number in 0..50 {
         program.client("nb")?.call(
             "transact",
@@ -116,11 +71,11 @@ fn compaction_keeps_the_rows() -> Result<()> {
     program.control("nb", &["ovsdb-server/compact"])?;
     let after = std::fs::metadata(&file)?.len();
     assert!(after < before, "{before} {after}");
-    program.ctl("nb", &["ts-add", "later"])?;
+    program.add_switch("later")?;
     program.signal(Signal::KILL)?;
     program.end()?;
     program.start()?;
-    let shown = program.ctl("nb", &["show"])?;
+    let shown = program.switches()?;
     assert!(shown.contains("kept") && shown.contains("later"), "{shown}");
     Ok(())
 }

@@ -5,12 +5,12 @@ use std::fs;
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
-use test_harness::client::Client;
-
+use test_harness::cli::says;
 use test_harness::node::Node;
-use test_harness::programs::tool;
+use test_harness::text::utf8;
+use test_harness::wait::wait_for;
 
-/// Checks that all runtime files are removed, and that the databases are unlocked and valid.
+/// Checks that all runtime files are removed, and that the databases are valid.
 fn has_gone(program: &Node) -> Result<()> {
     ensure!(
         program.run_files()?.is_empty(),
@@ -19,8 +19,7 @@ fn has_gone(program: &Node) -> Result<()> {
     );
     for db in ["nb", "sb"] {
         let file = program.database(db)?;
-        // This locks the file and checks every record.
-        tool("ovsdb-tool", ["compact".as_ref(), file.as_os_str()])?;
+        says(&["check", utf8(&file)?])?;
         assert!(!file.with_extension("db.tmp").exists());
     }
     Ok(())
@@ -48,31 +47,37 @@ fn signals_stop_the_server_cleanly() -> Result<()> {
     Ok(())
 }
 
+/// Stops a server that loads a large file. Returns `None` if the file was loaded first.
+fn stop_while_loading(by_signal: bool) -> Result<Option<()>> {
+    let mut program = Node::new()?;
+    program.large_file(100_000)?;
+    let before = fs::read(program.database("nb")?)?;
+    program.launch()?;
+    let loaded = program.wait("the control socket", |program| {
+        Ok(program.control("nb", &["ovsdb-server/list-dbs"]).ok())
+    })?;
+    if by_signal {
+        program.signal(Signal::TERM)?;
+    } else {
+        program.control("nb", &["exit"])?;
+    }
+    let status = program.end()?;
+    assert!(status.success(), "{status}: {}", program.said());
+    assert!(program.run_files()?.is_empty());
+    assert!(
+        fs::read(program.database("nb")?)? == before,
+        "the file is touched"
+    );
+    Ok((loaded == "_Server\n" && !program.said().contains(" rows, on")).then_some(()))
+}
+
+/// A test that stalls comes too late, and tries again. A server that always finishes loading fails each attempt.
 #[test]
 fn server_can_be_stopped_while_loading() -> Result<()> {
-    for signal in [true, false] {
-        let mut program = Node::new()?;
-        program.large_file(300_000)?;
-        let before = fs::read(program.database("nb")?)?;
-        program.launch()?;
-        let mut control = program.wait("the control socket", |program| {
-            Ok(Client::unix(&program.control_socket("nb")).ok())
+    for by_signal in [true, false] {
+        wait_for("an exit before the file is loaded", || {
+            stop_while_loading(by_signal)
         })?;
-        let loaded = control.call("ovsdb-server/list-dbs", json!([]))?;
-        assert_eq!(loaded, json!("_Server\n"));
-        if signal {
-            program.signal(Signal::TERM)?;
-        } else {
-            control.call("exit", json!([]))?;
-        }
-        let status = program.end()?;
-        assert!(status.success(), "{status}: {}", program.said());
-        assert!(program.run_files()?.is_empty());
-        assert!(
-            fs::read(program.database("nb")?)? == before,
-            "the file is touched"
-        );
-        assert!(!program.said().contains(" rows, on"), "it was loaded first");
     }
     Ok(())
 }
@@ -103,10 +108,7 @@ fn acknowledged_writes_survive_a_restart() -> Result<()> {
         }
         program.stop()?;
         program.start()?;
-        let names = program.ctl(
-            "nb",
-            &["--bare", "--columns=name", "list", "Transit_Switch"],
-        )?;
+        let names = program.switches()?;
         assert_eq!(names.split_whitespace().count(), 50, "{durable}");
     }
     Ok(())

@@ -2,18 +2,17 @@
 //! Kubernetes.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
-
-use test_harness::node::Node;
-use test_harness::programs::tool;
+use test_harness::cli::Cli;
+use test_harness::node::{Node, old_schema};
+use test_harness::server::create_database;
 
 #[test]
 fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "kept"])?;
+    program.add_switch("kept")?;
     program.stop()?;
     let directory = |name: &str| program.path(name).display().to_string();
     let [db, run, log] = ["db", "run", "log"].map(directory);
@@ -34,12 +33,14 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
             .set("OVN_IC_DB_NB_RAFT_PORT", "tcp://10.96.3.4:6645")
             .set("OVN_IC_DB_NB_SERVICE_HOST", "10.96.3.4");
         program.start()?;
-        let shown = program.ctl("nb", &["show"])?;
+        let shown = program.switches()?;
         ensure!(shown.contains("kept"), "{shown}");
-        let subnet = ["get", "Transit_Switch", "mine", "external_ids:subnet"];
-        let subnet = program.ctl("nb", &subnet)?;
-        ensure!(subnet.trim() == "\"10.1.0.0/16,fd00:1::/64\"", "{subnet}");
-        let said = program.said();
+        let ids = program.list("nb", "Transit_Switch", "name,external_ids")?;
+        ensure!(
+            ids.contains(r#"mine,["map",[["subnet","10.1.0.0/16,fd00:1::/64"]"#),
+            "{ids}"
+        );
+        let said = program.startup_output()?;
         for name in [
             "OVN_DBDIR: ",
             "OVN_RUNDIR: ",
@@ -56,11 +57,11 @@ fn quotes_and_spaces_in_variables_are_removed() -> Result<()> {
         ensure!(!said.contains("OVN_IC_DB_NB_SERVICE_HOST"), "{said}");
         // Other subcommands clean the variables in the same way.
         for command in ["health", "status", "compact"] {
-            let mut visit = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
-            let visit = visit.arg(command).env("OVN_RUNDIR", dress(&run)).output()?;
-            let errors = String::from_utf8_lossy(&visit.stderr).into_owned();
+            let visit = Cli::new()
+                .set("OVN_RUNDIR", dress(&run))
+                .output(command, &[])?;
             ensure!(
-                visit.status.success() && errors.contains("warning: OVN_RUNDIR: "),
+                visit.status == 0 && visit.stderr.contains("warning: OVN_RUNDIR: "),
                 "{visit:?}"
             );
         }
@@ -118,22 +119,16 @@ fn invalid_variables_are_rejected_with_escapes() -> Result<()> {
 #[test]
 fn variables_of_ovsdb_server_are_cleaned() -> Result<()> {
     let directory = tempfile::tempdir()?;
-    let at = |name: &str| directory.path().join(name).display().to_string();
-    let schema = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../schemas/ovn-ic-nb.ovsschema"
-    );
-    tool("ovsdb-tool", ["create", &at("conf.db"), schema])?;
-    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .args(["ovsdb-server", "--run=true", "--remote=punix:x.sock"])
-        .env("OVS_DBDIR", format!("\"{}\"", directory.path().display()))
-        .env("OVS_RUNDIR", format!("{}\r", directory.path().display()))
-        .current_dir(directory.path())
-        .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(
-        output.status.success() && said.contains("OVS_DBDIR: quotation marks"),
-        "{said}"
-    );
+    let at = directory.path();
+    create_database(&at.join("conf.db"), &old_schema("nb"))?;
+    Cli::new()
+        .at(at)
+        .set("OVS_DBDIR", format!("\"{}\"", at.display()))
+        .set("OVS_RUNDIR", format!("{}\r", at.display()))
+        .expect(
+            "ovsdb-server --run=true --remote=punix:x.sock",
+            0,
+            "OVS_DBDIR: quotation marks",
+        )?;
     Ok(())
 }

@@ -3,11 +3,10 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
-
-use crate::guard::{expect, shell, stored, visible_routes, with_withheld_route};
+use test_harness::fixtures::guard::{stored, visible_routes, with_withheld_route};
+use test_harness::fixtures::zones::SOUTHBOUND;
+use test_harness::keys::with_tls;
 use test_harness::node::Node;
-
-const SOUTHBOUND: &str = "OVN_IC_Southbound";
 
 fn tcp(program: &Node) -> Result<Client> {
     Ok(Client::tcp(([127, 0, 0, 1], program.port("sb")?).into())?)
@@ -46,32 +45,32 @@ fn edit_keeps_the_rest_of_a_rule_and_dry_run_changes_nothing() -> Result<()> {
         ),
         ("zone az7 --add-from ::2", 1, "az7 has no rule"),
     ] {
-        expect(&program, &format!("guard {line}"), status, text)?;
+        program
+            .cli()
+            .expect(&format!("guard {line}"), status, text)?;
     }
     ensure!(stored(&program, "sb")? == before);
     let both = "-> from=127.0.0.1,::1 prefixes=10.1.0.0/16,10.9.0.0/16";
-    expect(
-        &program,
-        "guard zone az1 --add-from ::1 --add-prefixes 10.9.0.0/16",
-        0,
-        both,
-    )
-    .map(drop)
+    program
+        .cli()
+        .expect(
+            "guard zone az1 --add-from ::1 --add-prefixes 10.9.0.0/16",
+            0,
+            both,
+        )
+        .map(drop)
 }
 
 #[test]
 fn restore_is_previewed() -> Result<()> {
     let program = with_withheld_route()?;
-    expect(&program, "guard off", 0, "")?;
-    expect(&program, "backup open", 0, "")?;
-    expect(&program, "guard enforce --force", 0, "")?;
+    program.cli().expect("guard off", 0, "")?;
+    program.cli().expect("backup open", 0, "")?;
+    program.cli().expect("guard enforce --force", 0, "")?;
     let published = "publishes 1 route of az2: 10.1.0.0/24";
-    expect(
-        &program,
-        "restore open --with-rules --dry-run",
-        0,
-        published,
-    )?;
+    program
+        .cli()
+        .expect("restore open --with-rules --dry-run", 0, published)?;
     ensure!(visible_routes(&program)? == 2);
     Ok(())
 }
@@ -81,10 +80,9 @@ fn harm_is_confirmed_in_a_terminal() -> Result<()> {
     test_harness::programs::require("script", "bsdutils")?;
     let program = with_withheld_route()?;
     let answer = |word| {
-        shell(
-            &program,
-            &format!("echo {word} | script -qec 'ovn-ic-db guard off' /dev/null"),
-        )
+        program.cli().shell(&format!(
+            "echo {word} | script -qec 'ovn-ic-db guard off --timeout=120' /dev/null"
+        ))
     };
     let (status, said) = answer("n")?;
     ensure!(
@@ -98,31 +96,33 @@ fn harm_is_confirmed_in_a_terminal() -> Result<()> {
 #[test]
 fn applied_file_replaces_all_rules_or_none() -> Result<()> {
     let program = with_withheld_route()?;
-    expect(
-        &program,
+    program.cli().expect(
         "guard export | ovn-ic-db guard apply -",
         0,
         "The rules are unchanged",
     )?;
     let file = "\u{feff}# swapped\r\nzone az1 from=127.0.0.1 prefixes=10.2.0.0/16\r\n\r\nreader from=::1\r\n";
     std::fs::write(program.path("rules"), format!("{file}zone az2 from=x\r\n"))?;
-    expect(&program, "guard apply rules", 1, "rules: line 5:")?;
+    program
+        .cli()
+        .expect("guard apply rules", 1, "rules: line 5:")?;
     std::fs::write(program.path("rules"), file)?;
-    expect(&program, "guard apply rules", 0, "- guard.zone.az2")?;
+    program
+        .cli()
+        .expect("guard apply rules", 0, "- guard.zone.az2")?;
     ensure!(stored(&program, "nb")? == stored(&program, "sb")?);
-    expect(
-        &program,
-        "guard export",
-        0,
-        "mode enforce\nreader from=::1\nzone az1",
-    )
-    .map(drop)
+    program
+        .cli()
+        .expect("guard export", 0, "mode enforce\nreader from=::1\nzone az1")
+        .map(drop)
 }
 
 #[test]
 fn renamed_rule_covers_both_names_until_the_old_one_is_gone() -> Result<()> {
     let mut program = with_withheld_route()?;
-    expect(&program, "guard rename az1 paris", 0, "formerly=az1")?;
+    program
+        .cli()
+        .expect("guard rename az1 paris", 0, "formerly=az1")?;
     ensure!(visible_routes(&program)? == 2);
     let rename = json!({"op": "update", "table": "Availability_Zone", "where": [["name", "==", "az1"]], "row": {"name": "paris"}});
     let results = tcp(&program)?.transact(SOUTHBOUND, &[rename])?;
@@ -135,11 +135,13 @@ fn renamed_rule_covers_both_names_until_the_old_one_is_gone() -> Result<()> {
 
 #[test]
 fn rename_repeats_what_the_guard_has_refused_the_zone() -> Result<()> {
-    let mut program = with_withheld_route()?;
+    let program = with_withheld_route()?;
     let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "paris"}});
     tcp(&program)?.transact(SOUTHBOUND, &[insert])?;
-    crate::guard::wait_shown(&mut program, "doctor", "$ ovn-ic-db guard rename az1 paris")?;
-    expect(&program, "guard rename az1 paris", 0, "")?;
+    program
+        .cli()
+        .wait_shown("doctor", "$ ovn-ic-db guard rename az1 paris")?;
+    program.cli().expect("guard rename az1 paris", 0, "")?;
     let select =
         json!({"op": "select", "table": "Availability_Zone", "where": [], "columns": ["name"]});
     let names = json!(program.client("sb")?.transact(SOUTHBOUND, &[select])?).to_string();
@@ -149,19 +151,27 @@ fn rename_repeats_what_the_guard_has_refused_the_zone() -> Result<()> {
 
 #[test]
 fn reader_takes_backups_and_changes_nothing() -> Result<()> {
-    let mut program = with_withheld_route()?;
-    expect(
-        &program,
-        "guard zone az1 --from ::1 --prefixes 10.1.0.0/16",
-        0,
-        "",
-    )?;
-    crate::guard::wait_shown(&mut program, "status $TCP", "--from")?;
-    expect(&program, "guard reader --from 127.0.0.1", 0, "")?;
-    expect(&program, "backup saved $TCP", 0, "")?;
-    expect(&program, "guard $TCP", 0, "reader")?;
+    let program = with_withheld_route()?;
+    program
+        .cli()
+        .expect("guard zone az1 --from ::1 --prefixes 10.1.0.0/16", 0, "")?;
+    program
+        .cli_with_ports()?
+        .wait_shown("status $TCP", "--from")?;
+    program
+        .cli()
+        .expect("guard reader --from 127.0.0.1", 0, "")?;
+    program
+        .cli_with_ports()?
+        .expect("backup saved $TCP", 0, "")?;
+    program
+        .cli_with_ports()?
+        .expect("guard $TCP", 0, "reader")?;
     ensure!(visible_routes(&program)? == 3);
-    expect(&program, "guard off $TCP", 1, "(a reader) may not").map(drop)
+    program
+        .cli_with_ports()?
+        .expect("guard off $TCP", 1, "(a reader) may not")
+        .map(drop)
 }
 
 #[test]
@@ -179,4 +189,35 @@ fn refused_host_passes_the_lock_on() -> Result<()> {
         ensure!(client.receive_or_end()?.context("no notification")?["method"] == method);
     }
     Ok(())
+}
+
+#[test]
+fn operator_is_known_by_its_certificate() -> Result<()> {
+    let program = Node::new()?;
+    let keys = program.path("keys");
+    program
+        .cli()
+        .expect("pki keys --name=admin --name=other", 0, "")?;
+    let mut program = with_tls(program, &keys);
+    program.start()?;
+    let flags = |name| format!("$SSL -p keys/{name}.key -c keys/{name}.cert -C keys/cacert");
+    let (admin, other) = (flags("admin"), flags("other"));
+    program.cli_with_ports()?.expect(
+        &format!("guard operator --certificate admin {admin}"),
+        0,
+        "",
+    )?;
+    program.cli_with_ports()?.expect(
+        &format!("guard enforce {other}"),
+        1,
+        "127.0.0.1 (certificate other)",
+    )?;
+    program
+        .cli_with_ports()?
+        .expect(&format!("guard enforce {admin}"), 0, "")?;
+    let refused = format!("guard {other} && exit; ovn-ic-db guard {admin}");
+    program
+        .cli_with_ports()?
+        .wait_shown(&refused, "certificate other: in no rule")
+        .map(drop)
 }

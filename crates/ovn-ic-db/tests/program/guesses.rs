@@ -1,31 +1,28 @@
 //! Tests of command lines that operators try without reading the manual.
 
 use anyhow::{Result, ensure};
-
-use crate::status::unwrapped;
-use crate::view_commands::{command, run, said, with_two_zones};
 use test_harness::node::Node;
 
-fn expect(program: &Node, line: &str, status: i32, words: &str) -> Result<String> {
-    let mut command = command(&program.path("run").display().to_string(), line);
-    let (found, shown) = said(command.current_dir(program.path("")).output()?)?;
-    ensure!(
-        found == status && unwrapped(&shown).contains(words),
-        "{line}: {found}: {shown}"
-    );
-    Ok(shown)
-}
+use crate::two_zones::with_two_zones;
 
 #[test]
 fn guessed_commands_work_or_name_the_right_one() -> Result<()> {
     let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "localhost:0");
     program.start()?;
-    ensure!(run(&program, "version")? == run(&program, "--version")?);
-    expect(&program, "cluster status", 0, "Standalone")?;
-    expect(&program, "cluster status --json", 0, "\"members\": [")?;
-    expect(&program, "guard on", 2, "ovn-ic-db guard enforce")?;
-    expect(&program, "guard --json", 0, "\"mode\": \"off\"")?;
-    expect(&program, "health --json", 2, "ovn-ic-db status --json")?;
+    ensure!(program.cli().run("version")? == program.cli().run("--version")?);
+    program.cli().expect("cluster status", 0, "Standalone")?;
+    program
+        .cli()
+        .expect("cluster status --json", 0, "\"members\": [")?;
+    program
+        .cli()
+        .expect("guard on", 2, "ovn-ic-db guard enforce")?;
+    program
+        .cli()
+        .expect("guard --json", 0, "\"mode\": \"off\"")?;
+    program
+        .cli()
+        .expect("health --json", 2, "ovn-ic-db status --json")?;
     program.stop()
 }
 
@@ -33,42 +30,61 @@ fn guessed_commands_work_or_name_the_right_one() -> Result<()> {
 fn check_takes_a_directory_and_restore_a_file() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "kept"])?;
-    expect(&program, "backup copy", 0, "")?;
-    let shown = expect(&program, "check db copy", 0, "copy/ovn_ic_sb_db.db: ok")?;
+    program.add_switch("kept")?;
+    program.cli().expect("backup copy", 0, "")?;
+    let shown = program
+        .cli()
+        .expect("check db copy", 0, "copy/ovn_ic_sb_db.db: ok")?;
     ensure!(shown.matches(": ok: ").count() == 4, "{shown}");
-    expect(&program, "check log", 2, "log: contains no file *.db")?;
-    expect(&program, "repair copy", 1, "ovn-ic-db check copy")?;
-    expect(&program, "cluster recover --yes copy", 1, "--db-dir")?;
+    program
+        .cli()
+        .expect("check log", 2, "log: contains no file *.db")?;
+    program
+        .cli()
+        .expect("repair copy", 1, "ovn-ic-db check copy")?;
+    program
+        .cli()
+        .expect("cluster recover --yes copy", 1, "--db-dir")?;
 
-    program.ctl("nb", &["ts-del", "kept"])?;
+    program.delete_switch("kept")?;
     std::fs::rename(program.path("copy/ovn_ic_nb_db.db"), program.path("any"))?;
-    expect(
-        &program,
-        "restore any --only sb",
-        1,
-        "not OVN_IC_Southbound",
-    )?;
-    expect(&program, "restore any copy", 2, "ovn-ic-db restore DIR")?;
-    let shown = expect(&program, "restore any --yes", 0, "OVN_IC_Northbound")?;
+    program
+        .cli()
+        .expect("restore any --only sb", 1, "not OVN_IC_Southbound")?;
+    program
+        .cli()
+        .expect("restore any copy", 2, "ovn-ic-db restore DIR")?;
+    let shown = program
+        .cli()
+        .expect("restore any --yes", 0, "OVN_IC_Northbound")?;
     ensure!(!shown.contains("OVN_IC_Southbound"), "{shown}");
-    ensure!(program.ctl("nb", &["ts-list"])?.contains("kept"));
+    ensure!(program.switches()?.contains("kept"));
 
     std::fs::write(program.path("copy/broken.db"), "OVSDB JSON x\n")?;
-    expect(&program, "check copy", 1, "broken.db: error").map(drop)
+    program
+        .cli()
+        .expect("check copy", 1, "broken.db: error")
+        .map(drop)
 }
 
 #[test]
 fn events_are_selected_by_zone_and_date() -> Result<()> {
     let program = with_two_zones()?;
     let event = "removed zone az2";
-    expect(&program, "zone remove az2 --force", 0, "")?;
-    expect(&program, "events az2 --since 2020-12-25", 0, event)?;
-    let others = expect(&program, "events az1", 0, "")?;
+    program.cli().expect("zone remove az2 --force", 0, "")?;
+    program
+        .cli()
+        .wait("events az2 --since 2020-12-25", 0, event)?;
+    let others = program.cli().expect("events az1", 0, "")?;
     ensure!(
         !others.contains("az2") && !others.contains("warning"),
         "{others}"
     );
-    expect(&program, "events --since 2999-12-25T13:30", 0, "No events.")?;
-    expect(&program, "events AZ1", 0, "did you mean az1?").map(drop)
+    program
+        .cli()
+        .expect("events --since 2999-12-25T13:30", 0, "No events.")?;
+    program
+        .cli()
+        .expect("events AZ1", 0, "did you mean az1?")
+        .map(drop)
 }

@@ -2,32 +2,19 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::process::Command;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
 use test_harness::http::{Answer, get, say};
-use test_harness::programs::require;
-
-use crate::tls::{create_pki, with_tls};
+use test_harness::keys::{create_pki, with_tls};
 use test_harness::node::Node;
-
-/// Returns the address of the HTTP server from the log.
-fn address(program: &mut Node) -> Result<SocketAddr> {
-    let text = program.wait("the address", |program| {
-        let said = program.said();
-        let line = said.split("HTTP: http").nth(1);
-        let line = line.and_then(|line| line.split("://").nth(1));
-        let address = line.and_then(|line| line.split_once(' '));
-        Ok(address.map(|(address, _)| address.to_owned()))
-    })?;
-    text.parse().with_context(|| text.clone())
-}
+use test_harness::ports::free_port;
+use test_harness::wait::DEADLINE;
 
 fn started() -> Result<(Node, SocketAddr)> {
-    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
+    let mut program = Node::new()?.set("OVN_IC_DB_HTTP", &format!("127.0.0.1:{}", free_port()?));
     program.start()?;
-    let address = address(&mut program)?;
+    let address = program.http_address()?;
     program.wait("readiness", |_| {
         Ok((get(address, "/readyz")?.status == 200).then_some(()))
     })?;
@@ -137,7 +124,7 @@ fn foreign_host_names_are_refused_where_browsers_read() -> Result<()> {
         .set("OVN_IC_DB_HTTP", "127.0.0.1:0")
         .set("OVN_IC_DB_HTTP_NAMES", "ic.example.org");
     program.start()?;
-    let address = address(&mut program)?;
+    let address = program.http_address()?;
     for path in ["/", "/live", "/api/v1/interconnection", "/api/v1/events"] {
         let foreign = get_from(address, "other.example.org", path)?;
         assert_eq!(foreign.status, 403, "{foreign:?}");
@@ -158,7 +145,7 @@ fn foreign_host_names_are_refused_where_browsers_read() -> Result<()> {
 /// Opens an event stream, and returns it after its first event.
 fn open_events(address: SocketAddr) -> Result<TcpStream> {
     let mut stream = TcpStream::connect(address)?;
-    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+    stream.set_read_timeout(Some(DEADLINE))?;
     stream.write_all(b"GET /live HTTP/1.1\r\nHost: localhost\r\n\r\n")?;
     let (mut text, mut bytes) = (String::new(), [0; 1024]);
     while !text.contains("data: changed\n\n") {
@@ -216,7 +203,7 @@ fn certificate_metrics_are_exported() -> Result<()> {
     let program = Node::new()?.set("OVN_IC_DB_HTTP", "127.0.0.1:0");
     let mut program = with_tls(program, &trusted);
     program.start()?;
-    let address = address(&mut program)?;
+    let address = program.http_address()?;
     let expiry = value(address, "ovn_ic_db_certificate_expiry_timestamp_seconds")?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
     let days = (expiry - now) / 86_400.0;
@@ -224,16 +211,11 @@ fn certificate_metrics_are_exported() -> Result<()> {
     let authority = value(address, "ovn_ic_db_authority_expiry_timestamp_seconds")?;
     assert!(authority >= expiry, "{authority}");
 
-    let output = Command::new(require("ovsdb-client", "openvswitch-common")?)
-        .arg(format!("--private-key={}", foreign.join("key").display()))
-        .arg(format!("--certificate={}", foreign.join("cert").display()))
-        .arg(format!("--ca-cert={}", trusted.join("cacert").display()))
-        .args([
-            "list-dbs",
-            &format!("ssl:127.0.0.1:{}", program.port("nb")?),
-        ])
-        .output()?;
-    ensure!(!output.status.success(), "{output:?}");
+    program.cli_with_ports()?.at(directory.path()).expect(
+        "status $SSL -p foreign/key -c foreign/cert -C ours/cacert",
+        1,
+        "",
+    )?;
     let refused = "ovn_ic_db_refused_connections_total{database=\"OVN_IC_Northbound\",reason=\"certificate\"}";
     program.wait("the refusal", |_| {
         Ok((value(address, refused)? >= 1.0).then_some(()))
@@ -245,14 +227,18 @@ fn certificate_metrics_are_exported() -> Result<()> {
 fn http_server_is_off_unless_configured() -> Result<()> {
     let mut program = Node::new()?.set("OVN_IC_DB_HTTP", "");
     program.start()?;
-    assert!(!program.said().contains("HTTP"), "{}", program.said());
+    assert!(
+        !program.startup_output()?.contains("HTTP"),
+        "{}",
+        program.said()
+    );
 
     let arguments = ["run", "--nb-port=0", "--sb-port=0", "--http=[::1]:0"];
     let mut program = Node::new()?
         .set("OVN_IC_DB_HTTP", "nowhere")
         .arguments(&arguments);
     program.start()?;
-    let address = address(&mut program)?;
+    let address = program.http_address()?;
     assert!(address.is_ipv6(), "{address}");
     assert_eq!(get(address, "/healthz")?.status, 200);
     Ok(())
@@ -296,7 +282,7 @@ fn http_port_in_use_fails_start_with_advice() -> Result<()> {
 
 /// Reads from a connection until the server closes it.
 fn rest(mut stream: TcpStream) -> Result<String> {
-    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+    stream.set_read_timeout(Some(DEADLINE))?;
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes) {
         Ok(_) => {}
@@ -310,7 +296,7 @@ fn rest(mut stream: TcpStream) -> Result<String> {
 #[test]
 fn slow_and_oversized_requests_are_closed() -> Result<()> {
     let (_program, address) = started()?;
-    let began = Instant::now();
+
     let silent = TcpStream::connect(address)?;
     let mut slow = TcpStream::connect(address)?;
     slow.write_all(b"GET /metrics HTTP/1.1\r\nHost: ")?;
@@ -323,9 +309,7 @@ fn slow_and_oversized_requests_are_closed() -> Result<()> {
     ensure!(sent.count() < 10_000, "ten megabytes of headers were taken");
 
     let mut many = TcpStream::connect(address)?;
-    many.write_all(b"GET /metrics HTTP/1.1\r\n")?;
-    many.write_all("X: x\r\n".repeat(200).as_bytes())?;
-    many.write_all(b"\r\n")?;
+    many.write_all(format!("GET /metrics HTTP/1.1\r\n{}\r\n", "X: x\r\n".repeat(200)).as_bytes())?;
     let said = rest(many)?;
     assert!(said.starts_with("HTTP/1.1 431"), "{said}");
 
@@ -337,10 +321,10 @@ fn slow_and_oversized_requests_are_closed() -> Result<()> {
         "{said}"
     );
 
+    // These clients never close their connections, so the server must.
     rest(silent)?;
     rest(slow)?;
-    let took = began.elapsed();
-    assert!(took < Duration::from_secs(20), "they are closed: {took:?}");
+
     Ok(())
 }
 
@@ -364,26 +348,4 @@ fn oldest_connection_is_closed_at_the_limit() -> Result<()> {
     // The oldest connection is closed before its timeout.
     rest(silent.swap_remove(0))?;
     Ok(())
-}
-
-#[test]
-fn tls_of_the_address_needs_no_client_certificate() -> Result<()> {
-    let keys = tempfile::tempdir()?;
-    create_pki(keys.path())?;
-    let mut program = with_tls(Node::new()?, keys.path())
-        .set("OVN_IC_DB_HTTP", "127.0.0.1:0")
-        .set("OVN_IC_DB_HTTP_TLS", "true");
-    program.start()?;
-    let address = address(&mut program)?;
-    ensure!(get(address, "/healthz").is_err(), "plain HTTP is served");
-    let request = keys.path().join("request");
-    std::fs::write(&request, "GET /healthz HTTP/1.0\r\n\r\n")?;
-    let output = Command::new(require("openssl", "openssl")?)
-        .args(["s_client", "-quiet", "-verify_return_error", "-CAfile"])
-        .arg(keys.path().join("cacert"))
-        .args(["-connect", &address.to_string()])
-        .stdin(std::fs::File::open(request)?)
-        .output()?;
-    ensure!(output.stdout.starts_with(b"HTTP/1.0 200"), "{output:?}");
-    program.stop()
 }

@@ -6,7 +6,6 @@ use std::net::{Ipv4Addr, SocketAddr};
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-
 use test_harness::node::Node;
 
 /// Returns the contents of a database's log file.
@@ -54,7 +53,7 @@ fn connections_are_logged_in_their_databases_log() -> Result<()> {
     // Connections without any data, such as port checks, are not logged.
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, program.port("sb")?));
     drop(std::net::TcpStream::connect(address)?);
-    program.ctl("sb", &["show"])?;
+    program.zones()?;
     program.control("sb", &["ovsdb-server/compact"])?;
     wait_for_line(&mut program, "sb", &["OVN_IC_Southbound: compacted from "])?;
     let (nb, sb) = (log(&program, "nb")?, log(&program, "sb")?);
@@ -81,6 +80,7 @@ fn repeated_connections_are_rate_limited_in_the_log() -> Result<()> {
     }
     let _last = connect(&program, "sb")?;
     wait_for_line(&mut program, "sb", &[": connected"])?;
+    program.stop()?;
     let nb = log(&program, "nb")?;
     let connections = count(&nb, &[": connected"]);
     // The limit allows one more line per minute, in case the test is slow.

@@ -3,33 +3,22 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-
-use crate::view_commands::{SOUTHBOUND, command, run, said, with_two_zones};
+use test_harness::fixtures::zones::SOUTHBOUND;
 use test_harness::node::Node;
+use test_harness::text::unwrapped;
 
-/// Runs a command with further arguments, which may contain spaces. Returns its exit status and what it prints.
-fn run_with(program: &Node, line: &str, arguments: &[&str]) -> Result<(i32, String)> {
-    let mut command = command(&program.path("run").display().to_string(), line);
-    said(command.args(arguments).env("USER", "ann").output()?)
-}
+use crate::two_zones::with_two_zones;
 
 fn json_of(program: &Node, line: &str) -> Result<Value> {
-    let (_, shown) = run(program, &format!("{line} --format=json"))?;
+    let (_, shown) = program.cli().run(&format!("{line} --format=json"))?;
     serde_json::from_str(&shown).context(shown)
-}
-
-fn transact(program: &Node, operations: &[Value]) -> Result<()> {
-    let results = program.client("sb")?.transact(SOUTHBOUND, operations)?;
-    let has_failed = results.iter().any(|result| !result["error"].is_null());
-    ensure!(!has_failed, "{results:?}");
-    Ok(())
 }
 
 /// Lets both zones advertise one subnet.
 fn advertise(program: &Node, prefix: &str) -> Result<()> {
     let row = json!({"ip_prefix": prefix});
     let update = json!({"op": "update", "table": "Route", "where": [], "row": row});
-    transact(program, &[update])
+    program.transact("sb", &[update]).map(drop)
 }
 
 /// Returns the overlap among the findings that count. Zones without an `ovn-ic` get other ones after a while.
@@ -59,7 +48,7 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
     advertise(&program, "10.9.0.1/16")?;
     let finding = program.wait("the finding", overlap)?;
     let key = finding["key"].as_str().context("a key")?;
-    let (_, shown) = run(&program, "doctor")?;
+    let (_, shown) = program.cli().run("doctor")?;
     ensure!(shown.contains(&format!("key: {key}\n")), "{shown}");
 
     let long = "x".repeat(301);
@@ -69,13 +58,17 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
         ("doctor accept", &[key, "--reason", &long], 2, "300"),
         ("doctor revoke", &[key], 1, "there are no acceptances"),
     ] {
-        let (found, shown) = run_with(&program, line, arguments)?;
+        let (found, shown) = program.cli().output(line, arguments)?.merged();
         ensure!(found == status && shown.contains(words), "{line}: {shown}");
     }
 
     let typed = format!(" '{}'\r", key.to_uppercase());
     let reason = ["--reason", "a \"lab\"\r\n\u{1b}[2J<b> 可"];
-    let (status, shown) = run_with(&program, "doctor accept", &[&typed, reason[0], reason[1]])?;
+    let (status, shown) = program
+        .cli()
+        .set("USER", "ann")
+        .output("doctor accept", &[&typed, reason[0], reason[1]])?
+        .merged();
     ensure!(status == 0, "{shown}");
     let is_accepted = |program: &Node| {
         let doctor = json_of(program, "doctor")?;
@@ -83,19 +76,19 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
     };
     program.wait("the acceptance", is_accepted)?;
     ensure!(overlap(&program)?.is_none());
-    let (_, shown) = run(&program, "status")?;
-    let flat = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    let (_, shown) = program.cli().run("status")?;
+    let flat = unwrapped(&shown);
     let note = r#"by ann: a "lab" \u{1b}[2J<b> 可"#;
     ensure!(shown.contains("\n-    ") && flat.contains(note), "{shown}");
     wait_for_event(&mut program, "accepted by ann")?;
 
     let backup = program.path("backup").display().to_string();
-    let (status, shown) = run_with(&program, "backup", &[&backup])?;
+    let (status, shown) = program.cli().output("backup", &[&backup])?.merged();
     ensure!(status == 0, "{shown}");
-    let (status, shown) = run_with(&program, "doctor revoke", &[key])?;
+    let (status, shown) = program.cli().output("doctor revoke", &[key])?.merged();
     ensure!(status == 0, "{shown}");
     program.wait("the finding again", overlap)?;
-    let (status, shown) = run_with(&program, "restore", &[&backup])?;
+    let (status, shown) = program.cli().output("restore", &[&backup])?.merged();
     ensure!(status == 0, "{shown}");
     program.wait("the restored acceptance", is_accepted)?;
 
@@ -108,7 +101,7 @@ fn acceptance_and_events_outlive_a_restart() -> Result<()> {
     // The same zones share another subnet: that is not what was accepted.
     advertise(&program, "10.8.0.1/16")?;
     program.wait("the new finding", overlap)?;
-    let (status, shown) = run(&program, "doctor")?;
+    let (status, shown) = program.cli().run("doctor")?;
     ensure!(status == 1 && shown.contains("unused"), "{shown}");
     program.stop()
 }
@@ -124,8 +117,8 @@ fn removal_lists_all_rows_and_leaves_no_check_online() -> Result<()> {
         }})
     };
     let set = json!({"name": "set2", "availability_zone": ["uuid", zone]});
-    transact(
-        &program,
+    program.transact(
+        "sb",
         &[
             check("az1", "az2", "10.2.0.9"),
             check("az2", "az1", "10.1.0.9"),
@@ -140,8 +133,8 @@ fn removal_lists_all_rows_and_leaves_no_check_online() -> Result<()> {
     });
     ensure!(rows == expected, "{rows}");
     for (flag, end) in [("--dry-run", "would go"), ("--force", "goes")] {
-        let (status, shown) = run(&program, &format!("zone remove az2 {flag}"))?;
-        let flat = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+        let (status, shown) = program.cli().run(&format!("zone remove az2 {flag}"))?;
+        let flat = unwrapped(&shown);
         for words in [
             "1 tunnel geneve 10.0.0.2",
             "1 address set set2",
@@ -166,9 +159,9 @@ fn removal_lists_all_rows_and_leaves_no_check_online() -> Result<()> {
 #[test]
 fn screens_fit_a_narrow_terminal() -> Result<()> {
     let program = with_two_zones()?;
-    let directory = program.path("run").display().to_string();
+
     for line in ["status", "zone list", "zone show az1", "cluster members"] {
-        let (_, shown) = said(command(&directory, line).env("COLUMNS", "45").output()?)?;
+        let (_, shown) = program.cli().set("COLUMNS", "45").run(line)?;
         // Commands are not wrapped, so that they can be copied.
         let mut lines = shown.lines().filter(|line| !line.contains("$ "));
         ensure!(lines.all(|line| line.chars().count() <= 45), "{shown}");

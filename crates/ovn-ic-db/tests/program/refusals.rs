@@ -1,16 +1,11 @@
 //! Tests of errors that prevent the program's start. The files are not changed then.
 
-use std::ffi::OsStr;
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use std::process::Command;
-use test_harness::programs::{Program, require};
-use test_harness::server::{Options, Server, Source};
-
-use test_harness::node::{Node, OLD_SCHEMAS, old_database};
-use test_harness::programs::tool;
+use test_harness::node::{Node, old_database, old_schema};
+use test_harness::server::create_database;
 
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old"}}"#;
 
@@ -59,17 +54,13 @@ fn unusable_database_file_fails_start_with_advice() -> Result<()> {
     fs::write(&file, "no database\n")?;
     refuses(&mut program, &file, &["not an OVSDB file", &check])?;
 
-    let path = file.to_str().context("UTF-8")?;
     fs::remove_file(&file)?;
-    tool(
-        "ovsdb-tool",
-        ["create", path, &format!("{OLD_SCHEMAS}/ovn-nb.ovsschema")],
-    )?;
+    create_database(&file, &old_schema("sb"))?;
     refuses(
         &mut program,
         &file,
         &[
-            "OVN_Northbound, not OVN_IC_Northbound; replace it by the right file",
+            "OVN_IC_Southbound, not OVN_IC_Northbound; replace it by the right file",
             "OVN_DBDIR",
         ],
     )?;
@@ -77,7 +68,7 @@ fn unusable_database_file_fails_start_with_advice() -> Result<()> {
     // The original file still works.
     fs::write(&file, good)?;
     program.start()?;
-    assert!(program.ctl("nb", &["show"])?.contains("old"));
+    assert!(program.switches()?.contains("old"));
     Ok(())
 }
 
@@ -85,7 +76,7 @@ fn unusable_database_file_fails_start_with_advice() -> Result<()> {
 fn second_server_with_the_same_resources_fails_start() -> Result<()> {
     let mut first = Node::new()?;
     first.start()?;
-    first.ctl("nb", &["ts-add", "kept"])?;
+    first.add_switch("kept")?;
     let in_directories = |db: &Node, run: &Node| -> Result<Node> {
         Ok(Node::new()?
             .set("OVN_DBDIR", &db.path("db").display().to_string())
@@ -144,41 +135,9 @@ fn second_server_with_the_same_resources_fails_start() -> Result<()> {
     assert_eq!(second.run_files()?, Vec::<String>::new());
 
     // The first server is not affected.
-    assert!(first.ctl("nb", &["show"])?.contains("kept"));
+    assert!(first.switches()?.contains("kept"));
     assert_eq!(first.run_files()?.len(), 6);
     first.stop()
-}
-
-#[test]
-fn ovsdb_server_and_ovn_ic_db_lock_each_other_out() -> Result<()> {
-    let mut program = Node::new()?;
-    program.start()?;
-    let file = program.database("nb")?;
-    let mut command = Command::new(require("ovsdb-server", "openvswitch-common")?);
-    let output = command
-        .args(["--no-chdir", "--unixctl=none", "--log-file=/dev/null"])
-        .arg(&file)
-        .output()?;
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && said.contains("lock"), "{said}");
-    assert!(tool("ovsdb-tool", [OsStr::new("compact"), file.as_os_str()]).is_err());
-    program.stop()?;
-
-    let server = Server::start(
-        Program::OvsdbServer,
-        &Source::File(file),
-        &Options::default(),
-    )?;
-    let (status, said) = program.run_to_end()?;
-    assert_eq!(status, 1);
-    let pid = server.pid().context("a process")?;
-    assert!(
-        said.contains(&format!("is locked by process {pid}")),
-        "{said}"
-    );
-    assert_eq!(program.run_files()?, Vec::<String>::new());
-    drop(server);
-    program.start()
 }
 
 #[test]
@@ -237,6 +196,7 @@ fn invalid_settings_exit_with_status_2() -> Result<()> {
         let mut program = Node::new()?.set(name, value);
         if name == "POD_IP" {
             program = program
+                .unset("OVN_IC_DB_LISTEN")
                 .set("LOCAL_IP", "127.0.0.1")
                 .set("NODE_IPS", "127.0.0.1");
         }

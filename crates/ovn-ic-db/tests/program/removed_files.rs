@@ -7,7 +7,6 @@ use std::os::unix::net::UnixListener;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
-
 use test_harness::node::Node;
 
 /// Removes all files of the run directory at once, so that the server cannot create one in between.
@@ -37,7 +36,7 @@ fn wait_for_own_files(program: &mut Node) -> Result<()> {
 fn removed_files_are_created_again_and_removed_at_exit() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["set-connection", "punix:configured.sock"])?;
+    program.init_with_connection("nb", "punix:configured.sock")?;
     let configured = program.path("run/configured.sock");
     let wait_for_configured = |program: &mut Node| {
         program.wait("the configured socket", |_| {
@@ -119,39 +118,33 @@ fn socket_of_a_server_without_a_pid_file_is_kept() -> Result<()> {
     Ok(())
 }
 
-/// Runs a command against the server until its output contains `words`. Returns its exit status.
-fn wait_for_command(server: &mut Node, command: &str, words: &str) -> Result<i32> {
-    let run = server.path("run").display().to_string();
-    server.wait(words, |_| {
-        let mut program = Node::new()?.set("OVN_RUNDIR", &run).arguments(&[command]);
-        let (status, said) = program.run_to_end()?;
-        Ok(said.contains(words).then_some(status))
-    })
-}
-
 #[test]
 fn deleted_database_is_written_again_and_another_file_is_left_alone() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "first"])?;
+    program.add_switch("first")?;
     let file = program.database("nb")?;
-    assert_eq!(wait_for_command(&mut program, "status", "standalone")?, 0);
+    program.cli().wait("status", 0, "standalone")?;
     fs::rename(program.path("db"), program.path("gone"))?;
     program.wait_for_output("nb_db.db: deleted by another program; written again")?;
-    wait_for_command(&mut program, "events", "were deleted; written again")?;
+    program
+        .cli()
+        .wait_shown("events", "were deleted; written again")?;
 
     // This writes into the file in use, so only the server's memory has the data.
     fs::write(&file, "a backup")?;
-    assert_eq!(wait_for_command(&mut program, "health", "displaced-1")?, 1);
-    wait_for_command(&mut program, "doctor", "was replaced while in use")?;
-    program.ctl("nb", &["ts-add", "second"])?;
+    program.cli().wait("health", 1, "displaced-1")?;
+    program
+        .cli()
+        .wait_shown("doctor", "was replaced while in use")?;
+    program.add_switch("second")?;
     program.control("nb", &["ovsdb-server/compact"])?;
     assert_eq!(fs::read_to_string(&file)?, "a backup");
 
     fs::remove_file(&file)?;
     program.stop()?;
     program.start()?;
-    let switches = program.ctl("nb", &["show"])?;
+    let switches = program.switches()?;
     ensure!(
         switches.contains("first") && switches.contains("second"),
         "{switches}"

@@ -2,52 +2,25 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use rustix::process::Signal;
-use test_harness::wait::wait_for;
+use test_harness::cli::Cli;
+use test_harness::node::{Node, record};
+use test_harness::wait::{eventually, wait_for};
 
-use crate::check::record;
-use crate::cluster_commands::Cluster;
-use test_harness::node::Node;
+use crate::cluster_commands::start_three;
 
-const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 const SECTOR: usize = 512;
 
 /// Adds a switch whose record has whole sectors.
 fn add(program: &Node, name: &str) -> Result<()> {
-    let padding = format!("external_ids:padding={}", "x".repeat(4 * SECTOR));
-    let words = [
-        "--no-leader-only",
-        "ts-add",
-        name,
-        "--",
-        "set",
-        "Transit_Switch",
-        name,
-        &padding,
-    ];
-    program.ctl("nb", &words).map(drop)
-}
-
-fn switches(program: &Node) -> Result<String> {
-    let words = [
-        "--no-leader-only",
-        "--bare",
-        "--columns=name",
-        "list",
-        "Transit_Switch",
-    ];
-    let text = program.ctl("nb", &words)?;
-    let mut names: Vec<&str> = text.split_whitespace().collect();
-    names.sort_unstable();
-    Ok(names.join(" "))
-}
-
-fn kill(program: &mut Node) -> Result<()> {
-    program.signal(Signal::KILL)?;
-    program.end().map(drop)
+    // In a cluster, an election can interrupt the transaction before or after its commit.
+    eventually(|| {
+        if program.switches()?.contains(name) {
+            return Ok(());
+        }
+        program.add_switch_with(name, &[("padding", &"x".repeat(4 * SECTOR))])
+    })
 }
 
 /// Replaces a part of the record with a switch by zeros: its beginning, or else a whole sector. Returns the new contents.
@@ -72,11 +45,9 @@ fn run_advice(message: &str) -> Result<()> {
     let command = message
         .split('`')
         .find(|part| part.starts_with("ovn-ic-db repair "));
-    let command = command
-        .with_context(|| message.to_owned())?
-        .replacen("ovn-ic-db", OURS, 1);
-    let output = Command::new("sh").args(["-c", &command]).output()?;
-    ensure!(output.status.success(), "{command}: {output:?}");
+    let command = command.with_context(|| message.to_owned())?;
+    let (status, said) = Cli::new().shell(command)?;
+    ensure!(status == 0, "{command}: {said}");
     Ok(())
 }
 
@@ -94,12 +65,10 @@ fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
     add(&program, "first")?;
     // A hole that begins with a sector proves nothing.
     while file.metadata()?.len().is_multiple_of(512) {
-        program.ctl(
-            "nb",
-            &["add", "Transit_Switch", "first", "external_ids", "a=b"],
-        )?;
+        program.add_switch("filler")?;
+        program.delete_switch("filler")?;
     }
-    kill(&mut program)?;
+    program.kill9();
     let mut text = fs::read_to_string(&file)?;
     for (number, name) in ["second", "third"].into_iter().enumerate() {
         let row = format!(
@@ -114,7 +83,7 @@ fn unsynced_records_after_a_hole_are_dropped() -> Result<()> {
     fs::write(&file, text)?;
     make_hole(&file, "second", true)?;
     program.start()?;
-    assert_eq!(switches(&program)?, "first");
+    assert_eq!(program.switches()?, "first");
     program
         .wait_for_output("were never synced; saved as")
         .map(drop)
@@ -132,14 +101,10 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
         let damaged = make_hole(&program.database("nb")?, "second", at_beginning)?;
         let (status, said) = program.run_to_end()?;
         ensure!(status == 1 && said.contains("damaged at offset"), "{said}");
-        let shown = Command::new(OURS)
-            .arg("status")
-            .env("OVN_RUNDIR", program.path("run"))
-            .output()?;
-        run_advice(&String::from_utf8(shown.stderr)?)?;
+        run_advice(&program.cli().output("status", &[])?.stderr)?;
         run_advice(&said)?;
         program.start()?;
-        assert_eq!(switches(&program)?, "first");
+        assert_eq!(program.switches()?, "first");
         ensure!(has_copy(&program, &damaged)?);
     }
     Ok(())
@@ -148,33 +113,41 @@ fn acknowledged_records_after_a_hole_need_a_repair() -> Result<()> {
 /// The two damaged members would be a quorum, but the third one has entries that they have lost.
 #[test]
 fn repaired_members_lose_nothing_that_another_one_has() -> Result<()> {
-    let mut cluster = Cluster::start_for_plain_shell()?;
+    let mut cluster = start_three(None)?;
     for name in ["first", "second", "third"] {
-        add(&cluster.nodes[0], name)?;
+        add(cluster.node(0), name)?;
     }
-    for node in &mut cluster.nodes {
+    for node in 0..3 {
+        let node = cluster.node_mut(node);
         node.wait("all entries", |node| {
-            Ok(switches(node)?.contains("third").then_some(()))
+            Ok(fs::read_to_string(node.file("nb"))?
+                .contains("third")
+                .then_some(()))
         })?;
     }
-    cluster.nodes.iter_mut().try_for_each(kill)?;
+    (0..3).for_each(|node| cluster.node_mut(node).kill9());
+    let waiting = cluster.addressed("waiting for @2, which may have newer data");
     let mut damaged = Vec::new();
-    for node in &mut cluster.nodes[..2] {
+    for node in 0..2 {
+        let node = cluster.node_mut(node);
         damaged.push(make_hole(&node.database("nb")?, "second", false)?);
         node.launch()?;
     }
     wait_for("the finding", || {
-        let (_, shown) = cluster.run(0, "status")?;
+        let (_, shown) = cluster.node(0).cli().run("status")?;
         Ok((shown.contains("damaged") && shown.contains("ovn-ic-db repair")).then_some(()))
     })?;
-    for node in &mut cluster.nodes[..2] {
+    for node in 0..2 {
+        let node = cluster.node_mut(node);
         run_advice(&node.wait_for_output("ovn-ic-db repair")?)?;
-        node.wait_for_output("waiting for 127.21.14.3, which may have newer data")?;
+        node.wait_for_output(&waiting)?;
     }
-    cluster.nodes[2].launch()?;
-    for (node, damaged) in cluster.nodes.iter_mut().zip(&damaged) {
+    cluster.node_mut(2).launch()?;
+    for (node, damaged) in damaged.iter().enumerate() {
+        let node = cluster.node_mut(node);
         node.wait("all switches", |node| {
-            Ok(switches(node)
+            Ok(node
+                .switches()
                 .is_ok_and(|names| names == "first second third")
                 .then_some(()))
         })?;

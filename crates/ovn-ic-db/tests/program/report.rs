@@ -7,22 +7,20 @@ use std::os::unix::fs::MetadataExt;
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
-
-use crate::secrets::{body, holds_nothing_of};
-use crate::status::unwrapped;
-use crate::view_commands::{SOUTHBOUND, command, run};
+use test_harness::fixtures::zones::SOUTHBOUND;
+use test_harness::keys::{holds_nothing_of, pem_body};
 use test_harness::node::Node;
+use test_harness::text::unwrapped;
 
 const LOG: &str = "log/ovsdb-server-ic-nb.log";
 
 /// Returns the report on the standard output. The command has a setting that the server has not.
 fn report(program: &Node, flags: &str) -> Result<String> {
-    let directory = program.path("run").display().to_string();
-    let mut command = command(&directory, format!("report {flags}").trim());
-    let output = command.env("TS_NUM", "77").env("PIN", "hunter2").output()?;
-    let (text, notice) = (String::from_utf8(output.stdout)?, output.stderr);
-    ensure!(output.status.success(), "{text}");
-    for said in [&text, &String::from_utf8(notice)?] {
+    let cli = program.cli().set("TS_NUM", "77").set("PIN", "hunter2");
+    let output = cli.output(&format!("report {flags}"), &[])?;
+    let (text, notice) = (output.stdout, output.stderr);
+    ensure!(output.status == 0, "{text}");
+    for said in [&text, &notice] {
         ensure!(said.contains("contains addresses and names"), "{said}");
     }
     ensure!(!text.contains("hunter2"), "{text}");
@@ -51,6 +49,7 @@ fn report_has_the_settings_of_the_running_server() -> Result<()> {
         .set("OVN_IC_DB_NB_PORT", "1")
         .set("ENABLE_TLS", "hunter2");
     program.start()?;
+    program.wait_for_log("nb", "starts as process")?;
     let record = json!(["something happened"]);
     program.client("sb")?.call("ovn_ic_db.record", record)?;
     let text = report(&program, "")?;
@@ -83,20 +82,17 @@ fn report_has_the_settings_of_the_running_server() -> Result<()> {
 fn report_says_why_a_hung_or_dead_server_has_not_answered() -> Result<()> {
     let mut program = Node::new()?.set("OVN_IC_DB_PROBE_INTERVAL", "47");
     program.start()?;
-    program.wait("the log", |program| {
-        let log = fs::read_to_string(program.path(LOG))?;
-        Ok(log.contains("starts as process").then_some(()))
-    })?;
-    let flags = format!("--timeout 1 --log-dir {}", program.path("log").display());
-    for (signal, why) in [
-        (Signal::STOP, "timed out after 1 s"),
-        (Signal::KILL, "refused"),
+    program.wait_for_log("nb", "starts as process")?;
+
+    for (signal, timeout, why) in [
+        (Signal::STOP, 1, "timed out after 1 s"),
+        (Signal::KILL, 120, "refused"),
     ] {
         program.signal(signal)?;
         if signal == Signal::KILL {
             program.end()?;
         }
-        let text = report(&program, &flags)?;
+        let text = report(&program, &format!("--timeout {timeout} --log-dir log"))?;
         check(
             &text,
             &["Settings", "Findings", "Members", "Events"].map(|it| (it, why)),
@@ -136,7 +132,7 @@ fn report_is_bounded_and_has_no_key() -> Result<()> {
     ];
     check(&text, &found)?;
     ensure!(text.len() < 50_000, "{}", text.len());
-    holds_nothing_of(&text, &body(&key))
+    holds_nothing_of(&text, &pem_body(&key))
 }
 
 #[test]
@@ -146,13 +142,15 @@ fn file_is_private_and_replaces_only_a_report() -> Result<()> {
     let file = program.path("report.txt");
     fs::write(&file, "")?;
     for _ in 0..2 {
-        let (status, said) = run(&program, &format!("report {}", file.display()))?;
+        let (status, said) = program.cli().run(&format!("report {}", file.display()))?;
         ensure!(status == 0 && said.contains("report.txt"), "{said}");
         ensure!(fs::metadata(&file)?.mode() & 0o777 == 0o600);
         check(&fs::read_to_string(&file)?, &[("Members", "Standalone")])?;
     }
     let database = program.database("nb")?;
-    let (status, said) = run(&program, &format!("report {}", database.display()))?;
+    let (status, said) = program
+        .cli()
+        .run(&format!("report {}", database.display()))?;
     ensure!(status == 1 && said.contains("is not a report"), "{said}");
     ensure!(fs::read(database)?.starts_with(b"OVSDB JSON"));
     Ok(())

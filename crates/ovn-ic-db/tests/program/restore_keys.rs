@@ -1,31 +1,11 @@
 //! Tests of the values that `ovn-ic-db restore` keeps: tunnel keys and counters.
 
-use std::process::Command;
-
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-
 use test_harness::node::Node;
 
 const NB: &str = "OVN_IC_Northbound";
 const SB: &str = "OVN_IC_Southbound";
-
-fn run(program: &Node, words: &[&str]) -> Result<String> {
-    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .args(words)
-        .arg(program.path("backup"))
-        .env("OVN_RUNDIR", program.path("run"))
-        .output()?;
-    ensure!(output.status.success(), "{output:?}");
-    Ok(String::from_utf8(output.stdout)?)
-}
-
-fn write(program: &Node, db: &str, operations: &[Value]) -> Result<()> {
-    let name = if db == "nb" { NB } else { SB };
-    let results = json!(program.client(db)?.transact(name, operations)?).to_string();
-    ensure!(!results.contains("error"), "{results}");
-    Ok(())
-}
 
 fn insert(table: &str, row: Value) -> Value {
     let mut operation = json!({"op": "insert", "table": table});
@@ -52,15 +32,7 @@ fn register(program: &Node, datapath: i64, ports: &[(&str, i64)]) -> Result<()> 
         let row = json!({"logical_port": name, "transit_switch": "ts", "availability_zone": zone, "tunnel_key": key});
         insert("Port_Binding", row)
     }));
-    write(program, "sb", &operations)
-}
-
-fn list(program: &Node, db: &str, table: &str, columns: &str) -> Result<String> {
-    let columns = format!("--columns={columns}");
-    let text = program.ctl(db, &["-f", "csv", "--no-headings", &columns, "list", table])?;
-    let mut lines: Vec<&str> = text.lines().collect();
-    lines.sort_unstable();
-    Ok(lines.join(" "))
+    program.transact("sb", &operations).map(drop)
 }
 
 #[test]
@@ -68,15 +40,15 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
     for upgrade in ["true", "false"] {
         let mut program = Node::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", upgrade);
         program.start()?;
-        program.ctl("sb", &["init"])?;
+        program.insert("sb", "IC_SB_Global", &json!({}))?;
         register(&program, 16_711_681, &[("a", 1), ("b", 2), ("gone", 3)])?;
-        run(&program, &["backup"])?;
+        program.cli().expect("backup copy", 0, "")?;
         register(&program, 16_711_682, &[("a", 3), ("b", 1), ("new", 2)])?;
         for (words, verb) in [
-            (&["restore", "--dry-run"][..], "would change"),
-            (&["restore"], "has changed"),
+            ("restore --dry-run copy", "would change"),
+            ("restore copy", "has changed"),
         ] {
-            let said = run(&program, words)?;
+            let said = program.cli().expect(words, 0, "")?;
             let change = format!("port gone: tunnel key {verb} from 3 to 4");
             for words in [
                 &change,
@@ -87,14 +59,14 @@ fn live_tunnel_keys_are_kept_with_each_schema() -> Result<()> {
             }
         }
         assert_eq!(
-            list(&program, "sb", "Port_Binding", "logical_port,tunnel_key")?,
+            program.list("sb", "Port_Binding", "logical_port,tunnel_key")?,
             "a,3 b,1 gone,4"
         );
         assert_eq!(
-            list(&program, "sb", "Datapath_Binding", "tunnel_key")?,
+            program.list("sb", "Datapath_Binding", "tunnel_key")?,
             "16711682"
         );
-        let said = run(&program, &["restore"])?;
+        let said = program.cli().expect("restore copy", 0, "")?;
         ensure!(
             said.matches("already identical").count() == 2 && !said.contains("recompute"),
             "{said}"
@@ -112,7 +84,7 @@ fn live_counters_are_kept() -> Result<()> {
             "IC_NB_Global",
             json!({"nb_ic_cfg": value, "sb_ic_cfg": value - 1}),
         );
-        write(&program, "nb", &[clear("IC_NB_Global"), global])?;
+        program.transact("nb", &[clear("IC_NB_Global"), global])?;
         let global = insert("IC_SB_Global", json!({"nb_ic_cfg": value - 1}));
         let mut operations = vec![clear("IC_SB_Global"), clear("Availability_Zone"), global];
         let zone = |(name, value): &(&str, i64)| {
@@ -122,12 +94,12 @@ fn live_counters_are_kept() -> Result<()> {
             )
         };
         operations.extend(zones.iter().map(zone));
-        write(&program, "sb", &operations)
+        program.transact("sb", &operations).map(drop)
     };
     count(20, &[("az1", 20), ("az2", 19)])?;
-    run(&program, &["backup"])?;
+    program.cli().expect("backup copy", 0, "")?;
     count(7, &[("az1", 7)])?;
-    run(&program, &["restore"])?;
+    program.cli().expect("restore copy", 0, "")?;
     let select = |table, columns: &[&str]| json!({"op": "select", "table": table, "where": [], "columns": columns});
     let north = program
         .client("nb")?

@@ -1,11 +1,8 @@
 //! Tests of what the sessions of `ovn-ic` show: the roll call, and rejected writes.
 
-use std::process::{Command, Stdio};
-
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
-
-use crate::interconnection::{ovn_ic_from, register, view};
+use test_harness::fixtures::zones::{ovn_ic_from, register, view};
 use test_harness::node::Node;
 
 /// Returns how it is known of each zone that it is connected.
@@ -34,12 +31,8 @@ fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
         Ok((evidence(program)? == json!(["count", "count"])).then_some(()))
     })?;
 
-    let doctor = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .args("doctor --roll-call --timeout 120 --format json".split(' '))
-        .env_clear()
-        .env("OVN_RUNDIR", program.path("run"))
-        .stdout(Stdio::piped())
-        .spawn()?;
+    let cli = program.cli();
+    let doctor = std::thread::spawn(move || cli.output("doctor --roll-call --format json", &[]));
     let select = [json!({"op": "select", "table": "IC_NB_Global", "where": []})];
     let global = program.wait("the roll call", |program| {
         let results = program
@@ -55,7 +48,7 @@ fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
             "where": [["name", "==", name]], "row": {"nb_ic_cfg": 1}});
         daemon.transact(name, &[answer])?;
     }
-    let said: Value = serde_json::from_slice(&doctor.wait_with_output()?.stdout)?;
+    let (_, said) = doctor.join().expect("no panic")?.json()?;
     let expected = json!({"answered": names, "silent": []});
     ensure!(said["roll_call"] == expected, "{said}");
     program.wait("zones that are known by their writes", |program| {

@@ -1,14 +1,15 @@
 //! Tests of `OVN_IC_DB_SCHEMA`, and of the schemas that Incus can open.
 
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
-
-use crate::cluster_commands::Cluster;
-use crate::takeover::{served_schemas, zone};
+use test_harness::cluster::Cluster;
+use test_harness::fixtures::schemas::{served_schemas, zone_operations};
 use test_harness::node::{Node, old_database};
+use test_harness::text::unwrapped;
+
+use crate::cluster_commands::{LONG_TIMER, start_three};
 
 const SETTING: &str = "OVN_IC_DB_SCHEMA";
 const LATEST: [&str; 2] = ["1.4.0", "2.7.0"];
@@ -41,34 +42,9 @@ fn wait_for_cksum(program: &mut Node, expected: &str) -> Result<()> {
     })
 }
 
-/// Returns all that `doctor` prints, in one line.
-fn doctor(program: &Node) -> Result<String> {
-    let output = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .arg("doctor")
-        .env_clear()
-        .env("OVN_RUNDIR", program.path("run"))
-        .output()?;
-    let shown = String::from_utf8(output.stdout)?;
-    Ok(Vec::from_iter(shown.split_whitespace()).join(" "))
-}
-
 /// Waits until `doctor` prints these words. Returns all that it prints, in one line.
-fn wait_for_doctor(program: &mut Node, words: &str) -> Result<String> {
-    program.wait(words, |program| {
-        let shown = doctor(program)?;
-        Ok(shown.contains(words).then_some(shown))
-    })
-}
-
-fn insert(program: &Node, db: &str, table: &str, row: &Value) -> Result<()> {
-    let name = match db {
-        "nb" => "OVN_IC_Northbound",
-        _ => "OVN_IC_Southbound",
-    };
-    let operation = json!({"op": "insert", "table": table, "row": row});
-    let results = program.client(db)?.transact(name, &[operation])?;
-    ensure!(!json!(results).to_string().contains("error"), "{results:?}");
-    Ok(())
+fn wait_for_doctor(program: &Node, words: &str) -> Result<String> {
+    Ok(unwrapped(&program.cli().wait_shown("doctor", words)?))
 }
 
 fn backups(program: &Node) -> Result<Vec<String>> {
@@ -100,9 +76,9 @@ fn new_databases_have_the_selected_schemas() -> Result<()> {
 fn conversion_downwards_may_lose_only_counters() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
+    program.insert("nb", "Transit_Router", &json!({"name": "tr"}))?;
     let row = json!({"name": "az1", "nb_ic_cfg": 7});
-    insert(&program, "sb", "Availability_Zone", &row)?;
+    program.insert("sb", "Availability_Zone", &row)?;
     program.stop()?;
 
     // The southbound has room for its rows, but must not lose the counters alone.
@@ -110,7 +86,7 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
     program.start()?;
     assert_eq!(served_schemas(&program)?, LATEST);
     assert_eq!(backups(&program)?, [""; 0]);
-    let shown = wait_for_doctor(&mut program, "The northbound cannot be converted")?;
+    let shown = wait_for_doctor(&program, "The northbound cannot be converted")?;
     ensure!(
         shown.contains("it would lose 1 rows of Transit_Router"),
         "{shown}"
@@ -124,7 +100,7 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
 
     program.start()?;
     assert_eq!(served_schemas(&program)?, ["1.0.0", "1.1.1"]);
-    ensure!(program.ctl("sb", &["show"])?.contains("az1"));
+    ensure!(program.zones()?.contains("az1"));
     let backups = backups(&program)?;
     ensure!(
         backups.len() == 2
@@ -144,15 +120,13 @@ fn conversion_downwards_may_lose_only_counters() -> Result<()> {
 fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    insert(&program, "nb", "Transit_Router", &json!({"name": "tr"}))?;
+    program.insert("nb", "Transit_Router", &json!({"name": "tr"}))?;
     program.stop()?;
 
     program = program.set(SETTING, "23.03");
-    program = program
-        .set("NODE_IPS", "127.21.9.9")
-        .set("LOCAL_IP", "127.21.9.9");
+    program = program.single_member()?;
     program.start()?;
-    wait_for_doctor(&mut program, "would keep the counters")?;
+    wait_for_doctor(&program, "would keep the counters")?;
     assert_eq!(served_schemas(&program)?, LATEST);
     Ok(())
 }
@@ -160,24 +134,20 @@ fn new_cluster_keeps_the_counters_in_both_databases_or_neither() -> Result<()> {
 #[test]
 fn failed_conversion_upwards_is_a_finding() -> Result<()> {
     let mut program = Node::new()?;
-    old_database(&program.database("sb")?, "sb", &zone("stt"))?;
+    old_database(&program.database("sb")?, "sb", &zone_operations("stt"))?;
     program.start()?;
-    let shown = wait_for_doctor(&mut program, "The southbound cannot be converted")?;
+    let shown = wait_for_doctor(&program, "The southbound cannot be converted")?;
     ensure!(shown.contains("use STT to Geneve"), "{shown}");
     Ok(())
 }
 
 #[test]
 fn rows_of_incus_select_its_schema() -> Result<()> {
-    let alone: &[(&str, &str)] = &[];
-    let cluster = [("NODE_IPS", "127.21.9.8"), ("LOCAL_IP", "127.21.9.8")];
-    for variables in [alone, &cluster] {
-        let set = |program: Node, (name, value): &(&str, &str)| program.set(name, value);
-        let mut program = variables.iter().fold(Node::new()?, set);
+    for (mut program, is_member) in [(Node::new()?, false), (Node::new()?.single_member()?, true)] {
         old_database(&program.database("nb")?, "nb", INCUS_SWITCH)?;
-        old_database(&program.database("sb")?, "sb", &zone("geneve"))?;
+        old_database(&program.database("sb")?, "sb", &zone_operations("geneve"))?;
         // The cluster is created with the old schemas, so that its leader converts them.
-        if !variables.is_empty() {
+        if is_member {
             program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
             program.start()?;
             wait_for_schemas(&mut program, ["1.0.0", "1.1.1"])?;
@@ -192,17 +162,17 @@ fn rows_of_incus_select_its_schema() -> Result<()> {
         program = program.set(SETTING, "latest");
         program.start()?;
         wait_for_cksum(&mut program, LATEST_CKSUM)?;
-        wait_for_doctor(&mut program, "set OVN_IC_DB_SCHEMA=incus")?;
+        wait_for_doctor(&program, "set OVN_IC_DB_SCHEMA=incus")?;
         program.stop()?;
 
         program = program.unset(SETTING);
         program.start()?;
         wait_for_cksum(&mut program, INCUS_CKSUM)?;
         program.wait("the note to end", |program| {
-            let shown = doctor(program)?;
+            let shown = unwrapped(&program.cli().run("doctor")?.1);
             Ok((shown.contains("Open files") && !shown.contains("cannot open")).then_some(()))
         })?;
-        ensure!(program.ctl("sb", &["show"])?.contains("availability-zone"));
+        ensure!(program.zones()? == "zone");
         program.stop()?;
     }
     Ok(())
@@ -215,13 +185,13 @@ fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> 
     for (name, digit) in [("a", 1), ("b", 2)] {
         let uuid = format!("00000000-0000-4000-8000-00000000000{digit}");
         let row = json!({"transit_switch": name, "tunnel_key": 7, "nb_ic_uuid": ["uuid", uuid]});
-        insert(&program, "sb", "Datapath_Binding", &row)?;
+        program.insert("sb", "Datapath_Binding", &row)?;
     }
     program.stop()?;
 
     program = program.set(SETTING, "incus");
     program.start()?;
-    let shown = wait_for_doctor(&mut program, "(incus)")?;
+    let shown = wait_for_doctor(&program, "(incus)")?;
     ensure!(shown.contains("tunnel_key"), "{shown}");
     assert_eq!(southbound_cksum(&program)?, LATEST_CKSUM);
     let delete = json!({"op": "delete", "table": "Datapath_Binding", "where": [["transit_switch", "==", "b"]]});
@@ -246,28 +216,30 @@ fn schema_for_incus_needs_unique_tunnel_keys_and_stays_without_the_setting() -> 
 
 #[test]
 fn cluster_is_converted_once_all_members_have_the_setting() -> Result<()> {
-    let mut cluster = Cluster::start()?;
+    let mut cluster = start_three(LONG_TIMER)?;
     let restart = |cluster: &mut Cluster, node: usize| -> Result<()> {
-        let mut program = cluster.nodes.remove(node).set(SETTING, "25.03");
+        let program = cluster.node_mut(node);
+        program.set_variable(SETTING, "25.03");
         program.stop()?;
         program.start()?;
-        cluster.nodes.insert(node, program);
-        cluster.wait(node, "cluster members", "Quorum: 3 of 3 members.")
+        cluster
+            .wait(node, "cluster members", 0, "Quorum: 3 of 3 members.")
+            .map(drop)
     };
     restart(&mut cluster, 0)?;
     restart(&mut cluster, 1)?;
-    cluster.wait(0, "cluster transfer-leader 127.21.14.1", "127.21.14.1")?;
+    cluster.wait(0, "cluster transfer-leader @0", 0, "@0")?;
     // The finding takes far longer than a leader needs to begin a conversion.
-    wait_for_doctor(&mut cluster.nodes[0], "Schema settings differ")?;
-    assert_eq!(served_schemas(&cluster.nodes[0])?, LATEST);
+    wait_for_doctor(cluster.node(0), "Schema settings differ")?;
+    assert_eq!(served_schemas(cluster.node(0))?, LATEST);
 
     restart(&mut cluster, 2)?;
     let mut copies = 0;
-    for node in &mut cluster.nodes {
-        wait_for_schemas(node, OF_25_03)?;
+    for node in 0..3 {
+        wait_for_schemas(cluster.node_mut(node), OF_25_03)?;
     }
-    for node in &cluster.nodes {
-        copies += backups(node)?.len();
+    for node in 0..3 {
+        copies += backups(cluster.node(node))?.len();
     }
     ensure!(copies >= 2, "{copies} backups");
     Ok(())

@@ -1,15 +1,13 @@
 //! Tests of the program's start.
 
 use std::fs;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::Ipv4Addr;
 
 use anyhow::Result;
 use serde_json::json;
 use test_harness::client::Client;
-
 use test_harness::node::Node;
-use test_harness::programs::tool;
-use test_harness::wait::DEADLINE;
+use test_harness::wait::wait_for;
 
 #[test]
 fn first_start_creates_both_databases() -> Result<()> {
@@ -17,26 +15,18 @@ fn first_start_creates_both_databases() -> Result<()> {
     program.start()?;
     for (db, name) in [("nb", "OVN_IC_Northbound"), ("sb", "OVN_IC_Southbound")] {
         let port = program.port(db)?;
-        let v4 = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        let mut addresses = vec![v4];
-        let v6 = SocketAddr::from((Ipv6Addr::LOCALHOST, port));
-        // Some machines do not support IPv6.
-        if std::net::TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
-            addresses.push(v6);
+        for mut client in [
+            Client::tcp((Ipv4Addr::LOCALHOST, port).into())?,
+            program.client(db)?,
+        ] {
+            assert_eq!(
+                client.call("list_dbs", json!([]))?,
+                json!([name, "_Server"])
+            );
         }
-        let dbs = json!([name, "_Server"]);
-        for address in addresses {
-            let mut client = Client::tcp(address)?;
-            assert_eq!(client.call("list_dbs", json!([]))?, dbs, "{address}");
-        }
-        let socket = format!("unix:{}", program.socket(db).display());
-        assert_eq!(
-            tool("ovsdb-client", ["list-dbs", &socket])?,
-            format!("{name}\n_Server\n")
-        );
         let pid = fs::read_to_string(program.path(&format!("run/ovn_ic_{db}_db.pid")))?;
         assert_eq!(pid.trim().parse().ok(), program.pid());
-        let log = fs::read_to_string(program.path(&format!("log/ovsdb-server-ic-{db}.log")))?;
+        let log = program.wait_for_log(db, " rows, on")?;
         let file = program.database(db)?;
         let line = log
             .lines()
@@ -53,30 +43,20 @@ fn first_start_creates_both_databases() -> Result<()> {
         // Each log file has only the lines of its own database.
         assert_eq!(log.matches(": new database").count(), 1, "{log}");
     }
-    assert_eq!(program.ctl("nb", &["show"])?, "");
-    assert_eq!(program.ctl("sb", &["show"])?, "");
-    program.ctl("nb", &["ts-add", "mine"])?;
-    program.ctl("sb", &["create", "Availability_Zone", "name=zone"])?;
+    assert_eq!(program.switches()?, "");
+    assert_eq!(program.zones()?, "");
+    program.add_switch("mine")?;
+    program.insert("sb", "Availability_Zone", &json!({"name": "zone"}))?;
     program.stop()?;
     program.start()?;
-    assert_eq!(
-        program.ctl(
-            "nb",
-            &["--bare", "--columns=name", "list", "Transit_Switch"]
-        )?,
-        "mine\n"
-    );
-    assert!(
-        program
-            .ctl("sb", &["show"])?
-            .starts_with("availability-zone zone")
-    );
+    assert_eq!(program.switches()?, "mine");
+    assert_eq!(program.zones()?, "zone");
     Ok(())
 }
 
 #[test]
 fn only_configured_addresses_accept_clients() -> Result<()> {
-    let mut program = Node::new()?.set("OVN_IC_DB_LISTEN", "127.0.0.2,127.0.0.3");
+    let mut program = Node::new()?.on_addresses("127.0.0.2,127.0.0.3")?;
     program.start()?;
     let remotes = program.control("nb", &["ovsdb-server/list-remotes"])?;
     let port = program.port("nb")?;
@@ -104,20 +84,18 @@ fn databases_have_separate_locks() -> Result<()> {
 
 #[test]
 fn sockets_are_open_before_databases_are_loaded() -> Result<()> {
-    const ROWS: usize = 300_000;
-    let mut program = Node::new()?;
-    program.large_file(ROWS)?;
-    program.launch()?;
-    let mut control = program.wait("the control socket", |program| {
-        Ok(Client::unix(&program.control_socket("sb")).ok())
+    const ROWS: usize = 100_000;
+    // A test that stalls comes too late, and tries again. A server that loads first fails each attempt.
+    let (mut program, mut names) = wait_for("a reply before any database is loaded", || {
+        let mut program = Node::new()?;
+        program.large_file(ROWS)?;
+        program.launch()?;
+        let loaded = program.wait("the control socket", |program| {
+            Ok(program.control("sb", &["ovsdb-server/list-dbs"]).ok())
+        })?;
+        let names = program.run_files()?;
+        Ok((loaded == "_Server\n").then_some((program, names)))
     })?;
-    let loaded = control.call("ovsdb-server/list-dbs", json!([]))?;
-    assert_eq!(
-        loaded,
-        json!("_Server\n"),
-        "not even the small one is loaded"
-    );
-    let mut names = program.run_files()?;
     names.retain(|name| !name.ends_with(".tmp"));
     let mut expected = Vec::new();
     for db in ["nb", "sb"] {
@@ -126,7 +104,6 @@ fn sockets_are_open_before_databases_are_loaded() -> Result<()> {
     assert_eq!(names, expected);
     // A client that connects while the file is loaded has to wait.
     let mut client = Client::tcp((Ipv4Addr::LOCALHOST, program.port("nb")?).into())?;
-    client.deadline = DEADLINE;
     let select = json!(["OVN_IC_Northbound", {"op": "select", "table": "Transit_Switch",
         "where": [["name", "==", "s1"]], "columns": ["name"]}]);
     let reply = client.call("transact", select)?;

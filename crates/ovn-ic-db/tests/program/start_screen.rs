@@ -4,11 +4,11 @@ use std::ffi::OsString;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
+use test_harness::client::Client;
 use test_harness::http::get;
-use test_harness::programs::require;
-
 use test_harness::node::Node;
-use test_harness::programs::tool;
+use test_harness::programs::require;
 
 /// A part of the start screen's last line.
 const SCREEN_END: &str = "Ctrl-C stops it.";
@@ -57,8 +57,11 @@ fn terminal_shows_one_screen_with_working_addresses() -> Result<()> {
         ("--ic-nb-db=", "OVN_IC_Northbound"),
         ("--ic-sb-db=", "OVN_IC_Southbound"),
     ] {
-        let databases = tool("ovsdb-client", ["list-dbs", after(option)?])?;
-        ensure!(databases.contains(database), "{databases}");
+        let address = after(option)?
+            .strip_prefix("tcp:")
+            .context("a TCP remote")?;
+        let databases = Client::tcp(address.parse()?)?.call("list_dbs", json!([]))?;
+        ensure!(databases[0] == database, "{databases}");
     }
     ensure!(get(after("http://")?.parse()?, "/")?.status == 200);
     ensure!(program.path("run").as_os_str() == after("ovn-ic-db status --run-dir")?);

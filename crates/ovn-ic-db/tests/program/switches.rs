@@ -1,28 +1,20 @@
 //! Tests of the transit switches that the program creates.
 
 use anyhow::Result;
-
 use test_harness::node::Node;
 
 /// Returns the name, subnet and vendor of each transit switch, sorted by name.
 fn switches(program: &Node) -> Result<Vec<(String, String, String)>> {
-    let text = program.ctl(
-        "nb",
-        &[
-            "--format=json",
-            "--columns=name,external_ids",
-            "list",
-            "Transit_Switch",
-        ],
-    )?;
-    let table: serde_json::Value = serde_json::from_str(&text)?;
-    let rows = table["data"].as_array().cloned().unwrap_or_default();
+    let rows = program.rows("nb", "Transit_Switch")?;
     let mut switches: Vec<_> = rows
         .iter()
         .map(|row| {
-            let name = row[0].as_str().unwrap_or_default().to_owned();
+            let name = row["name"].as_str().unwrap_or_default().to_owned();
             let id = |key: &str| {
-                let pairs = row[1][1].as_array().cloned().unwrap_or_default();
+                let pairs = row["external_ids"][1]
+                    .as_array()
+                    .cloned()
+                    .unwrap_or_default();
                 let pair = pairs.iter().find(|pair| pair[0] == key);
                 pair.and_then(|pair| pair[1].as_str())
                     .unwrap_or("-")
@@ -71,7 +63,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
             .fold(program, |program, (name, value)| program.set(name, value));
         program.start()?;
         assert_eq!(switches(&program)?, of(&[expected]), "{set:?}");
-        let said = program.said();
+        let said = program.startup_output()?;
         assert!(
             said.contains("created transit switch") && said.contains("1 rows"),
             "{said}"
@@ -87,18 +79,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
 fn existing_switch_keeps_its_subnet_unless_configured() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl(
-        "nb",
-        &[
-            "ts-add",
-            "ts",
-            "--",
-            "set",
-            "Transit_Switch",
-            "ts",
-            "external_ids:subnet=1.2.3.0/24",
-        ],
-    )?;
+    program.add_switch_with("ts", &[("subnet", "1.2.3.0/24")])?;
     program.stop()?;
     let mut program = program.unset("TS_NAME");
     program.start()?;
@@ -122,11 +103,7 @@ fn generated_switches_are_marked_at_start() -> Result<()> {
         ("ts3", Some("169.254.103.0/24")),
         ("mine", Some("169.254.104.0/24")),
     ] {
-        program.ctl("nb", &["ts-add", name])?;
-        if let Some(subnet) = subnet {
-            let id = format!("external_ids:subnet={subnet}");
-            program.ctl("nb", &["set", "Transit_Switch", name, &id])?;
-        }
+        program.add_switch_with(name, subnet.map(|subnet| ("subnet", subnet)).as_slice())?;
     }
     program.stop()?;
     let mut program = program
@@ -158,24 +135,14 @@ fn configured_number_of_switches_is_maintained() -> Result<()> {
     let two = of(&[("ts", first, "kube-ovn"), ("ts1", second, "kube-ovn")]);
     assert_eq!(switches(&program)?, two);
     // Deleted switches are created again, surplus ones are deleted, and those of other programs are kept.
-    program.ctl("nb", &["ts-del", "ts1", "--", "ts-add", "ts8"])?;
-    program.ctl(
-        "nb",
-        &[
-            "ts-add",
-            "ts9",
-            "--",
-            "set",
-            "Transit_Switch",
-            "ts9",
-            "external_ids:vendor=kube-ovn",
-        ],
-    )?;
+    program.add_switch("ts8")?;
+    program.delete_switch("ts1")?;
+    program.add_switch_with("ts9", &[("vendor", "kube-ovn")])?;
     let kept = [two, of(&[("ts8", "-", "-")])].concat();
     program.wait("the number", |program| {
         Ok((switches(program)? == kept).then_some(()))
     })?;
-    let said = program.said();
+    let said = program.wait_for_output("deleted transit switch")?;
     assert!(said.contains("created transit switch \"ts1\""), "{said}");
     assert!(said.contains("deleted transit switch \"ts9\""), "{said}");
     // The number is reduced by a restart.

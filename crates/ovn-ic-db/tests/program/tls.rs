@@ -1,104 +1,22 @@
-//! Tests of TLS at the program's start, and of `ovn-ic-db pki`.
+//! Tests of TLS at the program's start.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use test_harness::keys::Authority;
+use rcgen::{CertificateParams, KeyPair};
+use test_harness::client::Client;
+use test_harness::fixtures::tls_rows::{serves_plain, with_tls_rows};
+use test_harness::keys::{create_pki, with_tls};
+use test_harness::node::{Node, clustered_database};
 use test_harness::ports::free_port;
-
-use test_harness::node::{Node, OLD_SCHEMAS};
-use test_harness::programs::tool;
-
-fn pki(arguments: &[&str]) -> Result<Output> {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
-    Ok(command.arg("pki").args(arguments).output()?)
-}
-
-/// Creates a CA, a key and a certificate in a directory.
-pub fn create_pki(directory: &Path) -> Result<()> {
-    let output = pki(&[&directory.display().to_string()])?;
-    ensure!(output.status.success(), "{output:?}");
-    Ok(())
-}
-
-/// Turns TLS on, with the files of a directory.
-pub fn with_tls(program: Node, directory: &Path) -> Node {
-    let at = |name: &str| directory.join(name).display().to_string();
-    program
-        .set("ENABLE_SSL", "true")
-        .set("OVN_IC_DB_PRIVATE_KEY", &at("key"))
-        .set("OVN_IC_DB_CERTIFICATE", &at("cert"))
-        .set("OVN_IC_DB_CA_CERT", &at("cacert"))
-}
-
-#[test]
-fn pki_never_replaces_files() -> Result<()> {
-    let directory = tempfile::tempdir()?;
-    let at = directory.path().join("a/b");
-    let text = at.display().to_string();
-    let output = pki(&[&text, "--name", "zone1", "--name=zone2"])?;
-    ensure!(output.status.success(), "{output:?}");
-    let mut names = Vec::new();
-    for entry in fs::read_dir(&at)? {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let mode = entry.metadata()?.permissions().mode() & 0o777;
-        let right = match name.as_str() {
-            "key" => 0o640,
-            name if name.contains("key") => 0o600,
-            _ => 0o644,
-        };
-        ensure!(mode == right, "{name}: {mode:o}");
-        names.push(name);
-    }
-    names.sort();
-    let all = [
-        "cacert",
-        "cakey",
-        "cert",
-        "key",
-        "zone1.cert",
-        "zone1.key",
-        "zone2.cert",
-        "zone2.key",
-    ];
-    ensure!(names == all, "{names:?}");
-    let purpose = "-purpose sslclient -CAfile cacert zone1.cert cert";
-    let verified = Command::new("openssl")
-        .arg("verify")
-        .args(purpose.split(' '))
-        .current_dir(&at)
-        .output()?;
-    ensure!(verified.status.success(), "{verified:?}");
-
-    // If one of the files exists, no file is created or replaced.
-    let before = fs::read(at.join("key"))?;
-    let again = pki(&[&text])?;
-    ensure!(again.status.code() == Some(1), "{again:?}");
-    ensure!(String::from_utf8_lossy(&again.stderr).contains("exists already"));
-    ensure!(fs::read(at.join("key"))? == before);
-    let other = directory.path().join("other");
-    fs::create_dir(&other)?;
-    std::os::unix::fs::symlink("nowhere", other.join("cert"))?;
-    let refused = pki(&[&other.display().to_string()])?;
-    ensure!(refused.status.code() == Some(1), "{refused:?}");
-    ensure!(fs::read_dir(&other)?.count() == 1);
-    for name in ["../x", "", ".x", "a b"] {
-        let refused = pki(&[&text, "--name", name])?;
-        ensure!(!refused.status.success(), "{name}");
-    }
-    Ok(())
-}
 
 #[test]
 fn own_certificate_of_another_ca_is_a_warning() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (own, other) = (directory.path().join("own"), directory.path().join("other"));
     create_pki(&own)?;
-    Authority::new(&other)?.issue("other")?.put(&other)?;
+    create_pki(&other)?;
     fs::copy(other.join("cacert"), own.join("cacert"))?;
     let mut program = with_tls(Node::new()?, &own);
     program.start()?;
@@ -115,8 +33,14 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
     );
     create_pki(&good)?;
     create_pki(&other)?;
-    let authority = Authority::new(&directory.path().join("made"))?;
-    let expired = authority.issue_expired("old")?;
+    let (old_key, expired) = (
+        directory.path().join("old-key"),
+        directory.path().join("expired"),
+    );
+    let (pair, mut params) = (KeyPair::generate()?, CertificateParams::default());
+    params.not_after = rcgen::date_time_ymd(2021, 1, 1);
+    fs::write(&old_key, pair.serialize_pem())?;
+    fs::write(&expired, params.self_signed(&pair)?.pem())?;
     let broken = directory.path().join("broken");
     let encrypted = directory.path().join("encrypted");
     fs::write(
@@ -156,10 +80,7 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
             [&key, &broken, &authorities],
             "is not the certificate in PEM form",
         ),
-        (
-            [&expired.key, &expired.certificate, &authorities],
-            "expired on Jan  1",
-        ),
+        ([&old_key, &expired, &authorities], "expired on Jan  1"),
     ];
     for ([key, certificate, authorities], words) in cases {
         let mut program = Node::new()?
@@ -181,13 +102,10 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
     Ok(())
 }
 
-/// Creates the file of a cluster's first member with Debian's schema.
+/// Creates the file of a cluster's first member with an old schema.
 fn cluster_file(program: &Node, db: &str, scheme: &str) -> Result<()> {
-    let file = program.database(db)?.display().to_string();
-    let schema = format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema");
     let address = format!("{scheme}:127.0.0.1:{}", free_port()?);
-    tool("ovsdb-tool", ["create-cluster", &file, &schema, &address])?;
-    Ok(())
+    clustered_database(&program.database(db)?, db, &address)
 }
 
 #[test]
@@ -206,12 +124,12 @@ fn clusters_keep_the_scheme_of_their_addresses() -> Result<()> {
         })?;
         let address = format!("Address: {scheme}:127.0.0.1:");
         ensure!(status.contains(&address), "{status}");
+        program.stop()?;
         let said = program.said();
         ensure!(
             said.contains("NOT encrypted") == (scheme == "tcp"),
             "{said}"
         );
-        program.stop()?;
     }
     let mut program = Node::new()?;
     cluster_file(&program, "nb", "ssl")?;
@@ -222,5 +140,29 @@ fn clusters_keep_the_scheme_of_their_addresses() -> Result<()> {
         "{said}"
     );
     ensure!(fs::read(program.database("nb")?)? == before);
+    Ok(())
+}
+
+#[test]
+fn unreadable_keys_fail_the_start_and_change_nothing() -> Result<()> {
+    let (mut program, nb, _) = with_tls_rows(r#"{"target":"pssl:PORT:[::]"}"#)?;
+    let before = fs::read(program.database("nb")?)?;
+    let (status, said) = program.run_to_end()?;
+    ensure!(status == 1, "{said}");
+    for words in ["keys/", "cannot be read", "OVN_IC_DB_PLAINTEXT=allow"] {
+        ensure!(said.contains(words), "{said}");
+    }
+    ensure!(fs::read(program.database("nb")?)? == before && !program.database("sb")?.exists());
+
+    for (name, value) in [("OVN_IC_DB_PLAINTEXT", "allow"), ("ENABLE_SSL", "false")] {
+        program = program.unset("OVN_IC_DB_PLAINTEXT").set(name, value);
+        program.start()?;
+        ensure!(
+            serves_plain("nb", Client::tcp(([127, 0, 0, 1], nb).into())),
+            "{name}"
+        );
+        program.stop()?;
+    }
+    ensure!(program.said().contains("ask for TLS only, but port"));
     Ok(())
 }

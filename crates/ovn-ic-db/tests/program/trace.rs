@@ -2,8 +2,9 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use test_harness::fixtures::zones::SOUTHBOUND;
 
-use crate::view_commands::{SOUTHBOUND, run, with_two_zones};
+use crate::two_zones::with_two_zones;
 
 #[test]
 fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
@@ -15,7 +16,7 @@ fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
         &[json!({"op": "insert", "table": "Datapath_Binding", "row": datapath})],
     )?;
     let shown = program.wait("the path", |program| {
-        let (status, shown) = run(program, "trace [10.1.0.2]/16 az2")?;
+        let (status, shown) = program.cli().run("trace [10.1.0.2]/16 az2")?;
         Ok((status == 0).then_some(shown))
     })?;
     ensure!(
@@ -31,7 +32,7 @@ fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
         ),
         ("trace az1", 2, "<TO>"),
     ] {
-        let (status, shown) = run(&program, line)?;
+        let (status, shown) = program.cli().run(line)?;
         ensure!(
             status == expected && shown.contains(words),
             "{line}: {status}: {shown}"
@@ -43,7 +44,7 @@ fn exit_status_tells_whether_there_is_a_path() -> Result<()> {
         json!({"op": "update", "table": "Port_Binding", "where": port, "row": {"gateway": ""}});
     southbound.transact(SOUTHBOUND, &[unbind])?;
     let shown = program.wait("the missing link", |program| {
-        let (status, shown) = run(program, "trace az1 10.2.0.2 --format json")?;
+        let (status, shown) = program.cli().run("trace az1 10.2.0.2 --format json")?;
         Ok((status == 1).then_some(shown))
     })?;
     let trace: Value = serde_json::from_str(&shown)?;
@@ -70,7 +71,7 @@ fn routes_by_hand_are_unknown_until_a_link_is_missing() -> Result<()> {
     )?;
     let mut wait = |expected: i32, answer: &str| {
         program.wait(answer, |program| {
-            let (status, shown) = run(program, "trace 10.1.0.2 10.2.0.2 --format json")?;
+            let (status, shown) = program.cli().run("trace 10.1.0.2 10.2.0.2 --format json")?;
             let trace: Value = serde_json::from_str(&shown)?;
             let is_expected = trace["answer"] == answer && trace["has_path"] == false;
             Ok((status == expected && is_expected).then_some(()))

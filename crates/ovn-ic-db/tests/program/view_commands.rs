@@ -2,130 +2,17 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
-use std::ops::{Deref, DerefMut};
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use test_harness::client::Client;
-use test_harness::ovn_ic::MockOvnIc;
-use test_harness::programs::{Program, require};
-use test_harness::server::{Options, Server, Source};
+use test_harness::cli::Cli;
+use test_harness::fixtures::zones::{SOUTHBOUND, insert_zone};
+use test_harness::process::Process;
 use test_harness::wait::wait_for;
 
-use test_harness::node::{Node, OLD_SCHEMAS};
-
-const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
-pub const SOUTHBOUND: &str = "OVN_IC_Southbound";
-
-/// Returns a command for the server with these sockets. It has no other variables that could name servers.
-pub fn command(run_directory: &str, line: &str) -> Command {
-    let mut command = Command::new(OURS);
-    command
-        .args(line.split(' '))
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap_or_default())
-        .env("OVN_RUNDIR", run_directory);
-    command
-}
-
-/// Runs a command for a server. Returns its exit status and everything that it prints.
-pub fn run(program: &Node, line: &str) -> Result<(i32, String)> {
-    said(command(&program.path("run").display().to_string(), line).output()?)
-}
-
-pub fn said(output: Output) -> Result<(i32, String)> {
-    let said = [output.stdout, output.stderr].concat();
-    let status = output.status.code().context("a signal")?;
-    Ok((status, String::from_utf8(said)?))
-}
-
-/// Inserts a zone with a gateway, a port and a route, as its `ovn-ic` does.
-fn insert_zone(client: &mut Client, name: &str, number: u8) -> Result<()> {
-    let zone = json!(["named-uuid", "zone"]);
-    let gateway = format!("gw{number}");
-    let insert = |table: &str, row: Value| json!({"op": "insert", "table": table, "row": row});
-    let results = client.transact(
-        SOUTHBOUND,
-        &[
-            json!({
-                "op": "insert", "table": "Availability_Zone", "row": {"name": name},
-                "uuid-name": "zone"
-            }),
-            json!({
-                "op": "insert", "table": "Encap", "uuid-name": "encap",
-                "row": {"type": "geneve", "ip": format!("10.0.0.{number}"), "gateway_name": gateway}
-            }),
-            insert(
-                "Gateway",
-                json!({
-                    "name": gateway, "hostname": format!("host{number}"),
-                    "availability_zone": zone, "encaps": ["named-uuid", "encap"]
-                }),
-            ),
-            insert(
-                "Port_Binding",
-                json!({
-                    "logical_port": format!("ts-{name}"), "transit_switch": "ts",
-                    "availability_zone": zone, "tunnel_key": number, "gateway": gateway,
-                    "address": format!("02:00:00:00:00:01 169.254.100.{number}/24")
-                }),
-            ),
-            insert(
-                "Route",
-                json!({
-                    "transit_switch": "ts", "availability_zone": zone, "origin": "connected",
-                    "ip_prefix": format!("10.{number}.0.1/16"),
-                    "nexthop": format!("169.254.100.{number}")
-                }),
-            ),
-        ],
-    )?;
-    let has_failed = results.iter().any(|result| !result["error"].is_null());
-    ensure!(!has_failed, "{results:?}");
-    Ok(())
-}
-
-/// A server whose zones stay connected, however long a test takes.
-pub struct WithZones {
-    program: Node,
-    _daemons: [MockOvnIc; 2],
-}
-
-impl Deref for WithZones {
-    type Target = Node;
-
-    fn deref(&self) -> &Node {
-        &self.program
-    }
-}
-
-impl DerefMut for WithZones {
-    fn deref_mut(&mut self) -> &mut Node {
-        &mut self.program
-    }
-}
-
-/// Starts a server with the zones az1 and az2 on the transit switch ts.
-pub fn with_two_zones() -> Result<WithZones> {
-    let mut program = Node::new()?.set("TS_NAME", "ts");
-    program.start()?;
-    let daemon = |name, number| {
-        let mut daemon = MockOvnIc::new(program.client("nb")?, program.client("sb")?)?;
-        insert_zone(&mut daemon.southbound, name, number)?;
-        // The comment names the session, even if the server does not see whose the commit was.
-        let nothing = json!({"op": "delete", "table": "Route", "where": [false]});
-        daemon.transact(name, &[nothing])?;
-        anyhow::Ok(daemon)
-    };
-    let _daemons = [daemon("az1", 1)?, daemon("az2", 2)?];
-    program.wait("both zones in the view", |program| {
-        let (_, shown) = run(program, "zone list")?;
-        Ok((shown.contains("\naz1 ") && shown.contains("\naz2 ")).then_some(()))
-    })?;
-    Ok(WithZones { program, _daemons })
-}
+use crate::two_zones::with_two_zones;
 
 #[test]
 fn zones_are_shown_and_removed() -> Result<()> {
@@ -166,7 +53,7 @@ fn zones_are_shown_and_removed() -> Result<()> {
         ),
         ("zone remove az1 --force", 0, &["has been removed"]),
     ] {
-        let (found, shown) = run(&program, line)?;
+        let (found, shown) = program.cli().run(line)?;
         ensure!(found == status, "{line}: {found}: {shown}");
         // A sentence may have been wrapped.
         let flat = shown.replace('\n', " ");
@@ -177,9 +64,9 @@ fn zones_are_shown_and_removed() -> Result<()> {
             );
         }
     }
-    let left = program.ctl("sb", &["show"])?;
+    let left = program.zones()?;
     ensure!(!left.contains("az1") && left.contains("az2"), "{left}");
-    let routes = program.ctl("sb", &["--bare", "--columns=ip_prefix", "list", "Route"])?;
+    let routes = program.list("sb", "Route", "ip_prefix")?;
     ensure!(routes.trim() == "10.2.0.1/16", "{routes}");
     Ok(())
 }
@@ -187,26 +74,25 @@ fn zones_are_shown_and_removed() -> Result<()> {
 #[test]
 fn events_of_operators_are_followed() -> Result<()> {
     let mut program = with_two_zones()?;
-    let run_directory = program.path("run").display().to_string();
+
     let output = program.path("events");
-    let mut follower = command(&run_directory, "events --follow --since 1h")
-        .stdout(std::fs::File::create(&output)?)
-        .stderr(Stdio::inherit())
-        .spawn()?;
-    let (status, shown) = run(&program, "zone remove az2 --force")?;
+    let follow = program
+        .cli()
+        .command("exec ovn-ic-db events --follow --since 1h --timeout=120")?;
+    let mut follower = Process::spawn_logged(follow, &output)?;
+    let (status, shown) = program.cli().run("zone remove az2 --force")?;
     ensure!(status == 0, "{shown}");
     let event = "removed zone az2";
-    let followed = program.wait("the event", |_| {
+    program.wait("the event", |_| {
         let shown = std::fs::read_to_string(&output)?;
         Ok(shown.contains(event).then_some(()))
-    });
-    kill_process(Pid::from_child(&follower), Signal::INT)?;
-    let status = follower.wait()?;
-    followed?;
+    })?;
+    follower.signal(Signal::INT)?;
+    let status = follower.wait_for_exit()?;
     ensure!(status.code() == Some(0), "{status}");
-    let (status, shown) = run(&program, "events")?;
+    let (status, shown) = program.cli().run("events")?;
     ensure!(status == 0 && shown.contains(event), "{shown}");
-    let (_, shown) = run(&program, "events --since 0s")?;
+    let (_, shown) = program.cli().run("events --since 0s")?;
     ensure!(!shown.contains(event), "{shown}");
     Ok(())
 }
@@ -214,6 +100,13 @@ fn events_of_operators_are_followed() -> Result<()> {
 #[test]
 fn json_is_printed_by_each_command() -> Result<()> {
     let program = with_two_zones()?;
+    // A missing datapath would become a finding after a while.
+    program.insert(
+        "sb",
+        "Datapath_Binding",
+        &json!({"transit_switch": "ts", "tunnel_key": 7}),
+    )?;
+    program.cli().wait("doctor", 0, "No findings.")?;
     for (line, pointer, expected) in [
         ("status", "/2/view/zones/0/name", json!("az1")),
         ("zone list", "/1/name", json!("az2")),
@@ -226,9 +119,7 @@ fn json_is_printed_by_each_command() -> Result<()> {
         ("cluster members", "/databases/1/name", json!(SOUTHBOUND)),
         ("doctor", "/findings", json!([])),
     ] {
-        let run_directory = program.path("run").display().to_string();
-        let output = command(&run_directory, &format!("{line} --format=json")).output()?;
-        let value: Value = serde_json::from_slice(&output.stdout).context(line)?;
+        let (_, value) = program.cli().output(line, &["--format=json"])?.json()?;
         ensure!(
             value.pointer(pointer) == Some(&expected),
             "{line}: {value:#}"
@@ -243,7 +134,7 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
     let mut program = with_two_zones()?;
     // The switch has no datapath, which an `ovn-ic` would add in a moment.
     program.wait("a pending finding", |program| {
-        let (status, shown) = run(program, "doctor --format json")?;
+        let (status, shown) = program.cli().run("doctor --format json")?;
         let pending = &serde_json::from_str::<Value>(&shown)?["pending"];
         Ok((status == 0 && pending[0]["kind"] == "switch_mismatch").then_some(()))
     })?;
@@ -251,7 +142,7 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
     let insert = json!({"op": "insert", "table": "Datapath_Binding", "row": datapath});
     program.client("sb")?.transact(SOUTHBOUND, &[insert])?;
     program.wait("no findings", |program| {
-        let (status, shown) = run(program, "doctor")?;
+        let (status, shown) = program.cli().run("doctor")?;
         Ok((status == 0 && shown.starts_with("No findings.\n")).then_some(()))
     })?;
     program.client("sb")?.transact(
@@ -259,47 +150,15 @@ fn doctor_finds_overlapping_subnets() -> Result<()> {
         &[json!({"op": "update", "table": "Route", "where": [], "row": {"ip_prefix": "10.9.0.1/16"}})],
     )?;
     program.wait("the finding", |program| {
-        let (status, shown) = run(program, "doctor")?;
+        let (status, shown) = program.cli().run("doctor")?;
         Ok((status == 1 && shown.contains("10.9.0.0/16")).then_some(()))
     })?;
     // Both databases are served.
-    let (status, shown) = run(&program, "status")?;
+    let (status, shown) = program.cli().run("status")?;
     ensure!(
         status == 0 && shown.contains("\n! 1  "),
         "{status}: {shown}"
     );
-    Ok(())
-}
-
-/// An `ovsdb-server` does not have the view, so it is made from the rows.
-#[test]
-fn zones_of_ovsdb_servers_are_shown_and_removed() -> Result<()> {
-    let start = |db: &str| {
-        let schema = Source::Schema(format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema").into());
-        Server::start(Program::OvsdbServer, &schema, &Options::default())
-    };
-    let (northbound, southbound) = (start("nb")?, start("sb")?);
-    insert_zone(&mut southbound.client()?, "az1", 1)?;
-    let [nb, sb] = [&northbound, &southbound].map(|server| server.socket().display().to_string());
-    let run = |line: &str| {
-        let line = format!("{line} --nb unix:{nb} --sb unix:{sb}");
-        said(command("/nowhere", &line).output()?)
-    };
-    let (status, shown) = run("status")?;
-    ensure!(status == 0 && shown.contains("\naz1 "), "{status}: {shown}");
-    let (status, shown) = run("zone show az1")?;
-    ensure!(status == 0 && shown.contains("10.1.0.0/16"), "{shown}");
-    let (status, shown) = run("events")?;
-    ensure!(
-        status == 1 && shown.contains("only ovn-ic-db servers"),
-        "{shown}"
-    );
-    let (status, shown) = run("zone remove az1")?;
-    ensure!(status == 1 && shown.contains("--force"), "{shown}");
-    let (status, shown) = run("zone remove az1 --force")?;
-    ensure!(status == 0, "{shown}");
-    let (_, shown) = run("zone list")?;
-    ensure!(!shown.contains("az1"), "{shown}");
     Ok(())
 }
 
@@ -318,12 +177,14 @@ fn missing_servers_are_named() -> Result<()> {
         "doctor",
         "cluster members",
     ] {
-        let (status, shown) = said(command(&directory, line).output()?)?;
+        let (status, shown) = Cli::new().set("OVN_RUNDIR", &directory).run(line)?;
         ensure!(
             status == 1 && shown.starts_with("No server here: "),
             "{line}: {shown}"
         );
-        let (status, shown) = said(command(&directory, &format!("{line} {remotes}")).output()?)?;
+        let (status, shown) = Cli::new()
+            .set("OVN_RUNDIR", &directory)
+            .run(&format!("{line} {remotes}"))?;
         let expected = "No answer from 127.0.0.1 (timed out after 1 s).\n";
         ensure!(status == 1 && shown == expected, "{line}: {shown}");
     }
@@ -341,7 +202,7 @@ fn wrong_flags_exit_with_status_2() -> Result<()> {
         ("zone show", "<NAME>"),
         ("completions tcsh", "bash"),
     ] {
-        let (status, shown) = said(command("/nowhere", line).output()?)?;
+        let (status, shown) = Cli::new().run(line)?;
         ensure!(
             status == 2 && shown.contains(words),
             "{line}: {status}: {shown}"
@@ -353,21 +214,13 @@ fn wrong_flags_exit_with_status_2() -> Result<()> {
 #[test]
 fn status_is_watched_until_a_signal() -> Result<()> {
     let program = with_two_zones()?;
-    let script = require("script", "bsdutils")?;
+
     let output = program.path("watched");
-    let run_directory = program.path("run").display().to_string();
+
     // The shell is replaced, so that the recorded process is the command.
-    let line = format!(
-        "echo $$ > {run_directory}/watch.pid; exec {OURS} status --watch --run-dir {run_directory}"
-    );
-    let mut recorder = Command::new(script)
-        .args(["-qefc", &line])
-        .arg(&output)
-        .env("TERM", "xterm")
-        .env("SHELL", "/bin/sh")
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .spawn()?;
+    let line = "echo $$ >run/watch.pid; exec ovn-ic-db status --watch --timeout=120";
+    let script = format!("exec script -qefc '{line}' watched >/dev/null");
+    let mut recorder = Process::spawn(program.cli().set("TERM", "xterm").command(&script)?)?;
     let watched = || -> Result<String> {
         let bytes = std::fs::read(&output).unwrap_or_default();
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -381,7 +234,7 @@ fn status_is_watched_until_a_signal() -> Result<()> {
         .trim()
         .parse()?;
     kill_process(Pid::from_raw(pid).context("a process")?, Signal::INT)?;
-    let status = recorder.wait()?;
+    let status = recorder.wait_for_exit()?;
     outcome?;
     ensure!(status.success(), "{status}");
     let shown = watched()?;
@@ -396,21 +249,19 @@ fn status_is_watched_until_a_signal() -> Result<()> {
 fn completions_and_manual_pages_are_written() -> Result<()> {
     let directory = tempfile::tempdir()?;
     for shell in ["bash", "zsh", "fish"] {
-        let (status, script) =
-            said(command("/nowhere", &format!("completions {shell}")).output()?)?;
+        let (status, script) = Cli::new().run(&format!("completions {shell}"))?;
         ensure!(
             status == 0 && script.contains("transfer-leader"),
             "{script}"
         );
     }
     let pages = directory.path().join("man1");
-    let (status, shown) = said(command("/nowhere", &format!("man {}", pages.display())).output()?)?;
+    let (status, shown) = Cli::new().run(&format!("man {}", pages.display()))?;
     ensure!(status == 0, "{shown}");
     let page = std::fs::read_to_string(pages.join("ovn-ic-db-zone-remove.1"))?;
     ensure!(page.contains("dry\\-run"), "{page}");
     // A file is in the way.
-    let (status, _) =
-        said(command("/nowhere", &format!("man {}/ovn-ic-db.1", pages.display())).output()?)?;
+    let (status, _) = Cli::new().run(&format!("man {}/ovn-ic-db.1", pages.display()))?;
     ensure!(status == 1);
     Ok(())
 }
@@ -419,18 +270,20 @@ fn completions_and_manual_pages_are_written() -> Result<()> {
 fn watched_status_is_a_json_text_on_each_line() -> Result<()> {
     let program = with_two_zones()?;
     let directory = program.path("run").display().to_string();
-    let mut watcher = command(&directory, "status --watch --format=json")
-        .stdout(Stdio::piped())
-        .spawn()?;
-    let output = watcher.stdout.take().context("the output")?;
+    let mut watch = program
+        .cli()
+        .command("exec ovn-ic-db status --watch --format=json --timeout=120")?;
+    watch.stdout(Stdio::piped());
+    let mut watcher = Process::spawn(watch)?;
+    let output = watcher.child.stdout.take().context("the output")?;
     let line = BufReader::new(output).lines().next();
     // The command ends without a reader.
-    watcher.wait()?;
+    watcher.wait_for_exit()?;
     let view: Value = serde_json::from_str(&line.context("a line")??)?;
     ensure!(view["zones"][0]["name"] == "az1", "{view}");
 
     let line = format!("status --nb unix:{directory}/none --sb unix:{directory}/ovn_ic_sb_db.sock");
-    let (status, shown) = said(command(&directory, &line).output()?)?;
+    let (status, shown) = Cli::new().set("OVN_RUNDIR", &directory).run(&line)?;
     ensure!(status == 1, "the northbound server is missing: {shown}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Keys and certificates, created as operators do it: with `ovs-pki` and OpenSSL.
+//! Keys and certificates, created as operators do it: with `ovs-pki` and OpenSSL, or with `ovn-ic-db pki`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,6 +6,9 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::cli::Cli;
+use crate::node::Node;
+use crate::process;
 use crate::programs::require;
 
 /// A certificate authority of `ovs-pki`, with its certificates, in a directory.
@@ -83,7 +86,7 @@ impl Authority {
             .arg("-out")
             .arg(out)
             .current_dir(self.dir.join("pki/switchca"));
-        succeed(command)?;
+        process::output_of(&mut command)?;
         Ok(self.keys(name))
     }
 
@@ -106,7 +109,7 @@ impl Authority {
             .arg(self.dir.join("pki.log"))
             .args(arguments)
             .current_dir(&self.dir);
-        succeed(command)
+        process::output_of(&mut command).map(drop)
     }
 }
 
@@ -141,13 +144,47 @@ impl Keys {
     }
 }
 
-fn succeed(mut command: Command) -> Result<()> {
-    let output = command.output()?;
-    ensure!(
-        output.status.success(),
-        "{command:?}: {}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+/// Creates a CA, a key and a certificate in a directory.
+pub fn create_pki(directory: &Path) -> Result<()> {
+    Cli::new()
+        .set("DIRECTORY", directory)
+        .expect("pki \"$DIRECTORY\"", 0, "")
+        .map(drop)
+}
+
+/// Turns TLS on, with the files of a directory.
+pub fn with_tls(program: Node, directory: &Path) -> Node {
+    tls_variables(directory)
+        .iter()
+        .fold(program, |program, (name, value)| program.set(name, value))
+}
+
+/// Returns the Base64 text between the first and the last line of a PEM file.
+pub fn pem_body(pem: &str) -> String {
+    pem.lines().filter(|line| !line.contains("-----")).collect()
+}
+
+/// Checks that an output contains no part of a key, neither as text nor as a list of bytes.
+pub fn holds_nothing_of(said: &str, body: &str) -> Result<()> {
+    let parts = (0..body.len() - 12).map(|start| &body[start..start + 12]);
+    for part in parts {
+        let bytes: Vec<String> = part.bytes().map(|byte| byte.to_string()).collect();
+        let bytes = bytes.join(", ");
+        ensure!(!said.contains(part) && !said.contains(&bytes), "{said}");
+    }
     Ok(())
+}
+
+/// Returns the variables that turn TLS on, with the files of a directory.
+pub fn tls_variables(directory: &Path) -> Vec<(String, String)> {
+    let at = |name: &str| directory.join(name).display().to_string();
+    let variables = [
+        ("ENABLE_SSL", "true".to_owned()),
+        ("OVN_IC_DB_PRIVATE_KEY", at("key")),
+        ("OVN_IC_DB_CERTIFICATE", at("cert")),
+        ("OVN_IC_DB_CA_CERT", at("cacert")),
+    ];
+    variables
+        .map(|(name, value)| (name.to_owned(), value))
+        .to_vec()
 }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | any program that ends with the test | [`process::Process`] |
 //! | `ovn-ic-db run`, and a cluster of such nodes | [`node::Node`], [`cluster::Cluster`] |
+//! | another command of ovn-ic-db | [`cli::Cli`] |
 //! | the command line of `ovsdb-server`, with either program | [`server::Server`], [`server::Members`] |
 //! | a private network, or private mounts | [`namespace::Namespace`] |
 //! | zones whose pods ping each other | [`packets::World`] |
@@ -12,10 +13,12 @@
 //! fails and names the Debian package. It is not skipped, as a skipped test proves nothing.
 
 pub mod browser;
+pub mod cli;
 pub mod cluster;
 pub mod container;
 pub mod daemon;
 pub mod differential;
+pub mod fixtures;
 pub mod http;
 pub mod keys;
 pub mod kubernetes;
@@ -30,6 +33,7 @@ pub mod programs;
 pub mod prometheus;
 pub mod relay;
 pub mod server;
+pub mod text;
 pub mod witness;
 pub mod world;
 

@@ -6,6 +6,7 @@
 //! with the data of all members.
 
 pub mod check;
+mod cli;
 pub mod contents;
 pub mod ctl_writer;
 pub mod diary;

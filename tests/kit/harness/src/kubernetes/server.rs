@@ -15,6 +15,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use super::http;
 use super::identity;
 use super::state::{Behaviour, Labels, Seen, State};
+use crate::ports::free_port;
 
 /// Interval at which a thread checks whether the server was stopped.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -60,7 +61,8 @@ impl ApiServer {
             seen: Vec::new(),
             complaints: Vec::new(),
         };
-        let listener = TcpListener::bind((address, 0))?;
+        // The port stays reserved while the server is stopped.
+        let listener = TcpListener::bind((address, free_port()?))?;
         let mut server = Self {
             dir: dir.to_owned(),
             address: listener.local_addr()?,
@@ -203,7 +205,7 @@ fn accept(
                 }));
             }
             Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                std::thread::sleep(POLL_INTERVAL / 10)
+                std::thread::sleep(POLL_INTERVAL / 2)
             }
             // The client closed the connection before it was accepted.
             Err(_) => {}

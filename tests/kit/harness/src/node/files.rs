@@ -1,16 +1,19 @@
 //! Database files that a node finds at its start.
 
 use std::ffi::OsStr;
-use std::fmt::Write as _;
 use std::fs;
-use std::io::Write as _;
-use std::path::Path;
+use std::io::Write;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
+use uuid::Uuid;
 
-use super::Node;
-use crate::programs::tool;
+use super::rows::database_name;
+use crate::node::Node;
+use crate::programs::{Program, tool};
+use crate::server::{Options, Server, Source, create_database};
 
 /// The directory of OVN's schemas in Debian, which are older than those of this project.
 pub const OLD_SCHEMAS: &str = "/usr/share/ovn";
@@ -20,46 +23,23 @@ impl Node {
     pub fn large_file(&self, rows: usize) -> Result<()> {
         let schema = crate::repository().join("schemas/ovn-ic-nb.ovsschema");
         let path = self.database("nb")?;
-        tool(
-            "ovsdb-tool",
-            [
-                "create",
-                &path.display().to_string(),
-                &schema.display().to_string(),
-            ],
-        )?;
-        let mut record = String::from("{\"Transit_Switch\":{");
-        for row in 0..rows {
-            let comma = if row == 0 { "" } else { "," };
-            write!(
-                record,
-                r#"{comma}"{row:08x}-0000-4000-8000-000000000000":{{"name":"s{row}"}}"#
-            )?;
-        }
-        record.push_str("}}\n");
-        let hash: String = Sha1::digest(&record)
-            .iter()
-            .fold(String::new(), |mut hash, byte| {
-                let _ = write!(hash, "{byte:02x}");
-                hash
-            });
+        create_database(&path, &schema)?;
+        let row = |row| format!(r#""{row:08x}-0000-4000-8000-000000000000":{{"name":"s{row}"}}"#);
+        let rows = Vec::from_iter((0..rows).map(row)).join(",");
         let mut file = fs::File::options().append(true).open(path)?;
-        write!(file, "OVSDB JSON {} {hash}\n{record}", record.len())?;
+        file.write_all(record("JSON", &format!(r#"{{"Transit_Switch":{{{rows}}}}}"#)).as_bytes())?;
         Ok(())
     }
 }
 
 /// Creates a database with Debian's schema by `ovsdb-tool`, and executes operations on it.
-pub fn old_database(file: &Path, db: &str, operations: &str) -> Result<()> {
+pub fn debian_database(file: &Path, db: &str, operations: &str) -> Result<()> {
     let schema = format!("{OLD_SCHEMAS}/ovn-ic-{db}.ovsschema");
     tool(
         "ovsdb-tool",
         [OsStr::new("create"), file.as_os_str(), OsStr::new(&schema)],
     )?;
-    let name = match db {
-        "nb" => "OVN_IC_Northbound",
-        _ => "OVN_IC_Southbound",
-    };
+    let name = database_name(db);
     let transaction = format!("[\"{name}\",{operations}]");
     let arguments = [
         OsStr::new("transact"),
@@ -69,4 +49,51 @@ pub fn old_database(file: &Path, db: &str, operations: &str) -> Result<()> {
     let reply = tool("ovsdb-tool", arguments)?;
     ensure!(!reply.contains("\"error\""), "{reply}");
     Ok(())
+}
+
+/// Returns a record in the format of database files.
+pub fn record(kind: &str, json: &str) -> String {
+    let data = format!("{json}\n");
+    let hash =
+        Vec::from_iter(Sha1::digest(&data).iter().map(|byte| format!("{byte:02x}"))).concat();
+    format!("OVSDB {kind} {} {hash}\n{data}", data.len())
+}
+
+/// Returns the repository's copy of a schema of OVN 23.03.
+pub fn old_schema(db: &str) -> PathBuf {
+    // The northbound schema did not change in 23.03.
+    let release = if db == "nb" { "22.09" } else { "23.03" };
+    crate::repository().join(format!("schemas/ovn-{release}/ovn-ic-{db}.ovsschema"))
+}
+
+/// Works like [`debian_database`], but needs no other program.
+pub fn old_database(file: &Path, db: &str, operations: &str) -> Result<()> {
+    create_database(file, &old_schema(db))?;
+    let mut server = Server::start(
+        Program::OvnIcDb,
+        &Source::File(file.to_owned()),
+        &Options::default(),
+    )?;
+    let operations: Vec<Value> = serde_json::from_str(&format!("[{operations}]"))?;
+    let results = server.client()?.transact(database_name(db), &operations)?;
+    ensure!(
+        results.iter().all(|result| result["error"].is_null()),
+        "{results:?}"
+    );
+    server.terminate().map(drop)
+}
+
+/// Writes the file of a cluster's first member with [`old_schema`], as `ovsdb-tool create-cluster` does.
+pub fn clustered_database(file: &Path, db: &str, address: &str) -> Result<()> {
+    // Clusters have no ephemeral columns.
+    let schema = fs::read_to_string(old_schema(db))?
+        .replace(r#""ephemeral": true"#, r#""ephemeral": false"#);
+    let schema: Value = serde_json::from_str(&schema)?;
+    let [cluster, server, entry] = [(); 3].map(|()| Uuid::new_v4().to_string());
+    let header = json!({
+        "name": database_name(db), "cluster_id": cluster, "server_id": server, "local_address": address,
+        "prev_term": 1, "prev_index": 1, "prev_eid": entry, "prev_data": [schema, {}],
+        "prev_servers": {&server: address},
+    });
+    Ok(fs::write(file, record("CLUSTER", &header.to_string()))?)
 }

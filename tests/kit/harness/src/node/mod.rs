@@ -4,6 +4,8 @@ mod access;
 mod faults;
 mod files;
 mod kind;
+mod rows;
+mod setups;
 
 use std::ffi::OsString;
 use std::fs;
@@ -18,13 +20,14 @@ use serde_json::json;
 use tempfile::TempDir;
 
 use crate::client::Client;
-use crate::namespace::{Isolation, Namespace};
 use crate::process::{self, Process};
 use crate::programs::{Program, executable};
 use crate::wait::wait_for;
 use crate::world::interconnect::Side;
 
-pub use files::{OLD_SCHEMAS, old_database};
+pub use files::{
+    OLD_SCHEMAS, clustered_database, debian_database, old_database, old_schema, record,
+};
 pub use kind::Kind;
 
 /// Lets the methods of [`Node`] take a side in place of `"nb"` or `"sb"`.
@@ -49,14 +52,10 @@ pub struct Node {
     directory: TempDir,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    /// The shell that starts the program, with its arguments, or nothing.
-    shell: Vec<String>,
     /// The user ID to run as. `None` for the user of the tests.
     user: Option<u32>,
     /// The start of a command line that enters the namespace of the node, or nothing.
     within: Vec<OsString>,
-    /// The namespace of [`Node::in_script`].
-    mounts: Option<Namespace>,
 }
 
 impl Node {
@@ -89,10 +88,8 @@ impl Node {
             directory,
             arguments: vec!["run".to_owned()],
             environment: Vec::new(),
-            shell: Vec::new(),
             user: None,
             within: Vec::new(),
-            mounts: None,
         };
         node.reset_environment();
         Ok(node)
@@ -149,16 +146,7 @@ impl Node {
         Ok(self)
     }
 
-    /// Makes a shell script start the program, in its own mount namespace. End it with `exec "$0" "$@"`.
-    pub fn in_script(mut self, script: &str) -> Result<Node> {
-        self.shell = ["sh", "-c", script].map(str::to_owned).to_vec();
-        let mounts = Namespace::create(&[Isolation::Mounts], "")?;
-        self.within = mounts.enter();
-        self.mounts = Some(mounts);
-        Ok(self)
-    }
-
-    /// Puts `line` before the program's command line, such as [`Namespace::enter`].
+    /// Puts `line` before the program's command line, such as [`Namespace::enter`](crate::namespace::Namespace::enter).
     pub fn within(mut self, line: &[OsString]) -> Node {
         self.within = line.to_vec();
         self
@@ -202,18 +190,11 @@ impl Node {
 
     /// Returns `ovn-ic-db` without arguments, in the node's namespace, environment and directory, as in its container.
     pub fn exec(&self) -> Command {
-        self.command_after(&[])
-    }
-
-    fn command_after(&self, shell: &[String]) -> Command {
-        let mut line = Vec::from_iter(shell.iter().map(OsString::from));
-        line.push(self.program.clone().into());
-        let mut command = process::command(&self.within, &line[0]);
+        let mut command = process::command(&self.within, &self.program);
         if let Some(user) = self.user {
             command.uid(user).gid(user);
         }
         command
-            .args(&line[1..])
             .env_clear()
             .envs(self.environment.iter().cloned())
             .current_dir(self.folder());
@@ -235,7 +216,7 @@ impl Node {
     /// Starts the process without waiting, with other destinations for its standard output and standard error.
     pub fn launch_to(&mut self, output: impl Into<Stdio>, console: impl Into<Stdio>) -> Result<()> {
         ensure!(!self.runs(), "node {} is already running", self.number);
-        let mut command = self.command_after(&self.shell);
+        let mut command = self.exec();
         command.args(&self.arguments).stdout(output).stderr(console);
         self.processes.push(Process::spawn(command)?);
         Ok(())
@@ -360,7 +341,7 @@ impl Node {
 pub fn must_be_root() -> Result<()> {
     ensure!(
         rustix::process::geteuid().is_root(),
-        "this test becomes other users and mounts file systems: run it as root"
+        "this test becomes other users: run it as root"
     );
     Ok(())
 }

@@ -7,9 +7,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use rustix::process::Signal;
-
-use crate::tls::{create_pki, with_tls};
+use test_harness::cli::says;
+use test_harness::keys::{create_pki, with_tls};
 use test_harness::node::Node;
+use test_harness::text::utf8;
 
 /// The user of the container image.
 const NOBODY: u32 = 65534;
@@ -62,7 +63,7 @@ fn refuses(program: &mut Node, words: &[&str]) -> Result<()> {
 fn of_root() -> Result<Node> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "kept"])?;
+    program.add_switch("kept")?;
     program.stop()?;
     for directory in ["db", "run", "log"] {
         give(&program.path(directory))?;
@@ -107,7 +108,7 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
     // The server starts after following the advice.
     mode(0o600)?;
     program.start()?;
-    ensure!(program.ctl("nb", &["show"])?.contains("kept"));
+    ensure!(program.switches()?.contains("kept"));
     // The log file still belongs to root, which is only a warning.
     program.wait_for_output("the log file cannot be opened")?;
     program.stop()
@@ -117,7 +118,7 @@ fn database_files_of_root_fail_start_with_advice() -> Result<()> {
 fn run_files_of_root_fail_start_with_advice() -> Result<()> {
     let mut program = Node::new()?;
     program.start()?;
-    program.ctl("nb", &["ts-add", "kept"])?;
+    program.add_switch("kept")?;
     program.signal(Signal::KILL)?;
     program.end()?;
     for directory in ["db", "log"] {
@@ -135,7 +136,7 @@ fn run_files_of_root_fail_start_with_advice() -> Result<()> {
     refuses(&mut program, &[&socket, of_root, &chown])?;
     give_all(&run)?;
     program.start()?;
-    ensure!(program.ctl("nb", &["show"])?.contains("kept"));
+    ensure!(program.switches()?.contains("kept"));
     program.stop()
 }
 
@@ -186,5 +187,38 @@ fn unreadable_key_fails_start_with_advice() -> Result<()> {
         ensure!(said.contains(words), "{words}: {said}");
     }
     ensure!(!program.path("db").exists() && !program.path("run").exists());
+    Ok(())
+}
+
+/// Root creates files for the user of the server.
+#[test]
+fn new_files_get_the_owner_of_their_directory() -> Result<()> {
+    let mut program = Node::new()?;
+    program.start()?;
+    let (run, copies) = (program.path("run"), program.path("copies"));
+    let (run, directory) = (utf8(&run)?, utf8(&copies)?);
+    says(&["backup", "--run-dir", run, directory])?;
+    let owner = |path: &Path| -> Result<(u32, u32)> {
+        let found = fs::symlink_metadata(path)?;
+        Ok((found.uid(), found.gid()))
+    };
+    let own = owner(&copies)?;
+    ensure!(owner(&copies.join("ovn_ic_nb_db.db"))? == own);
+    let home = program.path("home");
+    fs::create_dir(&home)?;
+    chown(&home, Some(65534), Some(65533))?;
+    let to = home.join("etc/ovn");
+    says(&["restore", "--to", utf8(&to)?, directory])?;
+    for name in ["", "ovn_ic_nb_db.db", ".ovn_ic_sb_db.db.~lock~"] {
+        ensure!(owner(&to.join(name))? == (65534, 65533), "{name}");
+    }
+    // A replaced file keeps its owner.
+    let file = copies.join("ovn_ic_nb_db.db");
+    chown(&file, Some(7), Some(8))?;
+    chown(&copies, Some(65534), Some(65533))?;
+    says(&["backup", "--run-dir", run, "--overwrite", directory])?;
+    ensure!(owner(&file)? == (7, 8));
+    let south = owner(&copies.join("ovn_ic_sb_db.db"))?;
+    ensure!(south == own, "{south:?}");
     Ok(())
 }

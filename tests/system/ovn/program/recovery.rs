@@ -6,13 +6,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
-use test_harness::programs::require;
+use test_harness::cli::Cli;
+use test_harness::node::{OLD_SCHEMAS, record};
+use test_harness::programs::{require, tool};
+use test_harness::text::utf8;
 
-use crate::check::record;
-use test_harness::node::OLD_SCHEMAS;
-use test_harness::programs::tool;
-
-const OURS: &str = env!("CARGO_BIN_EXE_ovn-ic-db");
 /// Number of switches in the log: `s1`, `s2` and so on, each in its own entry.
 const SWITCHES: usize = 8;
 
@@ -83,12 +81,10 @@ impl Log {
 }
 
 fn found_from(file: &Path) -> Result<(bool, String)> {
-    let output = Command::new(OURS)
-        .args(["cluster", "recover", "--yes"])
-        .arg(file)
-        .output()?;
-    let said = [output.stdout, output.stderr].concat();
-    Ok((output.status.success(), String::from_utf8(said)?))
+    let (status, said) = Cli::new()
+        .output("cluster recover --yes", &[utf8(file)?])?
+        .merged();
+    Ok((status == 0, said))
 }
 
 /// Returns the quoted names of the first `count` switches.
@@ -240,15 +236,14 @@ fn check_suggests_a_working_recovery_command() -> Result<()> {
     let mut records = log.records.clone();
     records[FIFTH][100] ^= 1;
     fs::write(&file, records.concat())?;
-    let output = Command::new(OURS).arg("check").arg(&file).output()?;
-    let said = String::from_utf8(output.stdout)?;
-    ensure!(output.status.code() == Some(1), "{said}");
+    let output = Cli::new().output("check", &[utf8(&file)?])?;
+    let said = output.stdout;
+    ensure!(output.status == 1, "{said}");
     ensure!(said.contains("recoverable: 4 rows"), "{said}");
     // The suggested command works as it is.
     let command = said.split('`').nth(1).context("a command")?;
-    let command = command.replacen("ovn-ic-db ", &format!("{OURS} "), 1);
-    let output = Command::new("sh").args(["-c", &command]).output()?;
-    ensure!(output.status.success(), "{command}: {output:?}");
+    let (status, said) = Cli::new().shell(command)?;
+    ensure!(status == 0, "{command}: {said}");
     ensure!(log.switches(&file)?.matches("name").count() == 4);
     Ok(())
 }
@@ -264,8 +259,8 @@ fn check_names_the_entries_that_only_a_new_cluster_keeps() -> Result<()> {
     // The commit index after the fifth switch.
     records[FIFTH + 1][22] ^= 3;
     fs::write(log.file(), records.concat())?;
-    let output = Command::new(OURS).arg("check").arg(log.file()).output()?;
-    let said = String::from_utf8(output.stdout)?;
+    let output = Cli::new().output("check", &[utf8(&log.file())?])?;
+    let said = output.stdout;
     ensure!(said.contains("a repair drops the entries 7 to 9"), "{said}");
     ensure!(said.contains("cluster recover"), "{said}");
     Ok(())

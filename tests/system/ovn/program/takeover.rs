@@ -2,22 +2,15 @@
 
 use std::fs;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use serde_json::{Value, json};
-
-use test_harness::node::{Node, OLD_SCHEMAS, old_database};
-use test_harness::programs::tool;
+use test_harness::fixtures::schemas::{served_schemas, zone_operations};
+use test_harness::node::{Node, OLD_SCHEMAS, debian_database};
+use test_harness::programs::{Program, tool};
+use test_harness::server::{Options, Server, Source};
+use test_harness::text::utf8;
 
 const SWITCH: &str = r#"{"op":"insert","table":"Transit_Switch","row":{"name":"old","external_ids":["map",[["a","b"]]]}}"#;
-
-/// Returns operations that insert an availability zone with a gateway of this encapsulation type.
-pub fn zone(encapsulation: &str) -> String {
-    format!(
-        r#"{{"op":"insert","table":"Availability_Zone","row":{{"name":"zone"}},"uuid-name":"az"}},
-           {{"op":"insert","table":"Encap","row":{{"type":"{encapsulation}","ip":"10.0.0.1","gateway_name":"gw"}},"uuid-name":"encap"}},
-           {{"op":"insert","table":"Gateway","row":{{"name":"gw","availability_zone":["named-uuid","az"],"encaps":["named-uuid","encap"]}}}}"#
-    )
-}
 
 /// Returns the version and the checksum of a file's schema.
 fn schema_of(file: &str) -> Result<(String, String)> {
@@ -26,20 +19,16 @@ fn schema_of(file: &str) -> Result<(String, String)> {
     Ok((version.trim().to_owned(), cksum.trim().to_owned()))
 }
 
-fn text(path: &std::path::Path) -> Result<&str> {
-    path.to_str().context("UTF-8")
-}
-
 #[test]
 fn old_schemas_are_converted_after_a_backup() -> Result<()> {
     let mut program = Node::new()?;
     let (nb, sb) = (program.database("nb")?, program.database("sb")?);
-    old_database(&nb, "nb", SWITCH)?;
-    old_database(&sb, "sb", &zone("geneve"))?;
+    debian_database(&nb, "nb", SWITCH)?;
+    debian_database(&sb, "sb", &zone_operations("geneve"))?;
     let before = [(&nb, fs::read(&nb)?), (&sb, fs::read(&sb)?)];
     let copies: Vec<String> = [&nb, &sb]
         .map(|file| {
-            let file = text(file)?;
+            let file = utf8(file)?;
             let (version, cksum) = schema_of(file)?;
             let first = cksum.split(' ').next().unwrap_or_default();
             Ok(format!("{file}.backup{version}-{first}"))
@@ -65,7 +54,11 @@ fn old_schemas_are_converted_after_a_backup() -> Result<()> {
     for ((file, old), copy) in before.iter().zip(&copies) {
         assert!(&fs::read(copy)? == old, "{copy} differs");
         assert!(&fs::read(file)? != old);
-        assert!(program.said().contains(copy), "{}", program.said());
+        assert!(
+            program.startup_output()?.contains(copy),
+            "{}",
+            program.said()
+        );
     }
     program.stop()?;
     for (db, file) in [("nb", &nb), ("sb", &sb)] {
@@ -74,11 +67,15 @@ fn old_schemas_are_converted_after_a_backup() -> Result<()> {
             env!("CARGO_MANIFEST_DIR")
         );
         let version = tool("ovsdb-tool", ["schema-version", &newest])?;
-        assert_eq!(schema_of(text(file)?)?.0, version.trim());
+        assert_eq!(schema_of(utf8(file)?)?.0, version.trim());
     }
     // The second start does not convert again.
     program.start()?;
-    assert!(!program.said().contains("converted"), "{}", program.said());
+    assert!(
+        !program.startup_output()?.contains("converted"),
+        "{}",
+        program.said()
+    );
     assert!(program.ctl("nb", &["show"])?.contains("Transit_Switch old"));
     // The file with the hosts of zones appears a moment after the start.
     let files = fs::read_dir(program.path("db"))?.flatten();
@@ -96,16 +93,16 @@ fn old_schemas_are_converted_after_a_backup() -> Result<()> {
 fn inconvertible_database_is_served_unchanged() -> Result<()> {
     let mut program = Node::new()?;
     let sb = program.database("sb")?;
-    old_database(&sb, "sb", &zone("stt"))?;
+    debian_database(&sb, "sb", &zone_operations("stt"))?;
     let before = fs::read(&sb)?;
     program.start()?;
-    let said = program.said();
+    let said = program.startup_output()?;
     assert!(
         said.contains("|ERR|") && said.contains("cannot be converted"),
         "{said}"
     );
     assert!(said.contains("stt"), "{said}");
-    let version = tool("ovsdb-tool", ["db-version", text(&sb)?])?;
+    let version = tool("ovsdb-tool", ["db-version", utf8(&sb)?])?;
     assert!(fs::read(&sb)? == before, "the file is touched");
     assert!(program.ctl("sb", &["show"])?.contains("type: stt"));
     let schema = program
@@ -115,7 +112,7 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
     // Clients can write to the database.
     program.ctl("sb", &["create", "Availability_Zone", "name=second"])?;
     program.stop()?;
-    assert_eq!(schema_of(text(&sb)?)?.0, version.trim());
+    assert_eq!(schema_of(utf8(&sb)?)?.0, version.trim());
     let mut names = Vec::new();
     for entry in fs::read_dir(program.path("db"))? {
         names.push(entry?.file_name().into_string().unwrap_or_default());
@@ -126,10 +123,10 @@ fn inconvertible_database_is_served_unchanged() -> Result<()> {
     );
     // After the offending value is changed, the next start converts the database.
     let delete = r#"["OVN_IC_Southbound",{"op":"update","table":"Encap","where":[],"row":{"type":"vxlan"}}]"#;
-    tool("ovsdb-tool", ["transact", text(&sb)?, delete])?;
+    tool("ovsdb-tool", ["transact", utf8(&sb)?, delete])?;
     program.start()?;
     assert!(
-        program.said().contains("converted from schema"),
+        program.startup_output()?.contains("converted from schema"),
         "{}",
         program.said()
     );
@@ -147,19 +144,19 @@ fn newer_schema_is_served_unchanged() -> Result<()> {
     schema["tables"]["Future"] = json!({"columns": {"name": {"type": "string"}}, "isRoot": true});
     let newer = program.path("newer.ovsschema");
     fs::write(&newer, schema.to_string())?;
-    tool("ovsdb-tool", ["create", text(&nb)?, text(&newer)?])?;
+    tool("ovsdb-tool", ["create", utf8(&nb)?, utf8(&newer)?])?;
     program.start()?;
     let insert =
         json!(["OVN_IC_Northbound", {"op": "insert", "table": "Future", "row": {"name": "x"}}]);
     let reply = program.client("nb")?.call("transact", insert)?;
     assert!(reply[0]["uuid"].is_array(), "{reply}");
     assert!(
-        program.said().contains("schema 99.0.0"),
+        program.startup_output()?.contains("schema 99.0.0"),
         "{}",
         program.said()
     );
     program.stop()?;
-    assert_eq!(schema_of(text(&nb)?)?.0, "99.0.0");
+    assert_eq!(schema_of(utf8(&nb)?)?.0, "99.0.0");
     Ok(())
 }
 
@@ -170,12 +167,8 @@ fn ovsdb_server_can_use_our_files() -> Result<()> {
     program.ctl("nb", &["ts-add", "ours"])?;
     program.stop()?;
     let nb = program.database("nb")?;
-    let source = test_harness::server::Source::File(nb);
-    let mut server = test_harness::server::Server::start(
-        test_harness::programs::Program::OvsdbServer,
-        &source,
-        &test_harness::server::Options::default(),
-    )?;
+    let source = Source::File(nb);
+    let mut server = Server::start(Program::OvsdbServer, &source, &Options::default())?;
     let database = format!("--db=unix:{}", server.socket().display());
     assert!(tool("ovn-ic-nbctl", [&database, "show"])?.contains("ours"));
     tool("ovn-ic-nbctl", [&database, "ts-add", "theirs"])?;
@@ -189,29 +182,12 @@ fn ovsdb_server_can_use_our_files() -> Result<()> {
     Ok(())
 }
 
-/// Returns the schema versions of both databases.
-pub fn served_schemas(program: &Node) -> Result<[String; 2]> {
-    let version = |db: &str, name: &str| -> Result<String> {
-        let schema = program.client(db)?.call("get_schema", json!([name]))?;
-        Ok(schema["version"].as_str().unwrap_or_default().to_owned())
-    };
-    Ok([
-        version("nb", "OVN_IC_Northbound")?,
-        version("sb", "OVN_IC_Southbound")?,
-    ])
-}
-
 /// This is necessary while a zone runs `ovn-ic` before 22.12, which may insert a route twice.
 #[test]
 fn schema_upgrade_can_be_disabled() -> Result<()> {
-    let alone: &[(&str, &str)] = &[];
-    let cluster = [("NODE_IPS", "127.21.9.7"), ("LOCAL_IP", "127.21.9.7")];
-    for variables in [alone, &cluster] {
-        let program = Node::new()?.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
-        let mut program = variables
-            .iter()
-            .fold(program, |program, (name, value)| program.set(name, value));
-        old_database(&program.database("nb")?, "nb", SWITCH)?;
+    for (program, is_member) in [(Node::new()?, false), (Node::new()?.single_member()?, true)] {
+        let mut program = program.set("OVN_IC_DB_SCHEMA_UPGRADE", "false");
+        debian_database(&program.database("nb")?, "nb", SWITCH)?;
         program.start()?;
         let held = ["1.0.0", "1.1.0"].map(str::to_owned);
         program.wait("both databases", |program| {
@@ -232,7 +208,7 @@ fn schema_upgrade_can_be_disabled() -> Result<()> {
             &[json!({"op": "delete", "table": "Route", "where": []})],
         )?;
         // A leader checks the schema every second, and converts it after three checks.
-        if variables.is_empty() {
+        if !is_member {
             program.stop()?;
             program.start()?;
         } else {

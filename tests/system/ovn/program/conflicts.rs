@@ -2,11 +2,12 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use test_harness::cli::Cli;
 use test_harness::client::Client;
+use test_harness::node::Node;
 use test_harness::wait::wait_for;
 
-use super::{parsed, start_ovsdb_server, status, text};
-use test_harness::node::Node;
+use super::status::start_ovsdb_server;
 
 const EQUAL: &str = "az1 and az2 both advertise";
 const NESTED: &str = "Subnets of az1 and az2 overlap";
@@ -36,9 +37,11 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
     let zones = ["az1", "az2"]
         .map(|name| json!({"op": "insert", "table": "Availability_Zone", "row": {"name": name}}));
     let zones = southbound.transact("OVN_IC_Southbound", &zones)?;
-    let run = |flags: &[&str]| status(&[&["--nb", &nb, "--sb", &sb], flags].concat(), None);
+    let run = |flags: &[&str]| {
+        Cli::new().output("status", &[&["--nb", &nb, "--sb", &sb], flags].concat())
+    };
     let finding = |flags: &[&str]| -> Result<Option<&str>> {
-        let shown = text(&run(flags)?);
+        let shown = run(flags)?.stdout;
         let mut findings = shown
             .lines()
             .filter(|line| line.trim_start().starts_with('!'));
@@ -50,7 +53,7 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
         (["0.0.0.0/0", "0.0.0.0/0"], None),
     ] {
         advertise(&mut southbound, &zones, prefixes)?;
-        let (_, json) = parsed(&run(&["--format=json"])?)?;
+        let (_, json) = run(&["--format=json"])?.json()?;
         let troubles = json[2]["interconnection"]["troubles"].to_string();
         assert_eq!(conflict_in(&troubles), expected, "{troubles}");
         // A server reports a conflict only after it has lasted.
@@ -58,7 +61,7 @@ fn check(mut southbound: Client, [nb, sb]: [String; 2]) -> Result<()> {
             Ok((finding(&[])? == expected).then_some(()))
         })?;
         assert_eq!(finding(&["--all"])?, expected, "{prefixes:?}");
-        let all = text(&run(&["--all"])?);
+        let all = run(&["--all"])?.stdout;
         for prefix in prefixes {
             let mark = format!("    ! {prefix} overlaps a subnet of another zone");
             assert_eq!(all.contains(&mark), expected.is_some(), "{all}");

@@ -2,16 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
+use test_harness::cli::fails;
 use test_harness::client::Client;
 use test_harness::programs::Program;
 use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
 
-use crate::control::ask;
+use super::control::ask;
 
 /// A schema with two tables.
 const SCHEMA: &str = r#"{"name":"mydb","version":"1.0.0","tables":{
@@ -38,12 +38,6 @@ fn wait_for_line(server: &Server, words: &[&str]) -> Result<String> {
         let has = |line: &&str| words.iter().all(|word| line.contains(word));
         Ok(log.lines().find(has).map(str::to_owned))
     })
-}
-
-fn control(server: &Server, command: &str, arguments: &[&str]) -> Result<String> {
-    let [result, error] = ask(&server.control_socket(), command, arguments)?;
-    ensure!(error.is_null(), "{command} {arguments:?}: {error}");
-    Ok(result.as_str().unwrap_or_default().to_owned())
 }
 
 fn insert(client: &mut Client, name: &str) -> Result<Value> {
@@ -120,7 +114,7 @@ fn logging_commands_match_ovsdb_server() -> Result<()> {
     }
     // All modules of `ovsdb-server` are listed, with the same levels.
     let [own, expected] =
-        [&ovn_ic_db, &ovsdb_server].map(|server| control(server, "vlog/list", &[]));
+        [&ovn_ic_db, &ovsdb_server].map(|server| server.control("vlog/list", &[]));
     let (own, expected) = (own?, expected?);
     for line in expected.lines() {
         ensure!(own.lines().any(|own| own == line), "{line}\n{own}");
@@ -152,9 +146,9 @@ fn jsonrpc_messages_are_logged_at_debug_level() -> Result<()> {
         shown.contains(": send reply, result=[\"first\"], id="),
         "{shown}"
     );
-    control(&server, "vlog/set", &["jsonrpc:info"])?;
+    server.control("vlog/set", &["jsonrpc:info"])?;
     client.call("echo", json!(["second"]))?;
-    control(&server, "vlog/message", &["third"])?;
+    server.control("vlog/message", &["third"])?;
     wait_for_line(&server, &["|vlog|INFO|user-message: third"])?;
     ensure!(!fs::read_to_string(server.log())?.contains("second"));
     Ok(())
@@ -179,7 +173,7 @@ fn column_diffs_can_be_disabled_for_old_servers() -> Result<()> {
         };
         let text = file(r#"["map",[["a","1"],["b","x y"],["c","d"]]]"#)?;
         ensure!(!text.contains("_is_diff"), "{text}");
-        control(&server, "ovsdb/file/column-diff-enable", &[])?;
+        server.control("ovsdb/file/column-diff-enable", &[])?;
         let update = json!({"op": "mutate", "table": "things", "where": [],
             "mutations": [["options", "insert", ["map", [["e", "f"]]]]]});
         client.call("transact", json!(["mydb", update]))?;
@@ -209,7 +203,7 @@ fn changed_rows_are_logged_like_ovsdb_server() -> Result<()> {
     let mut outputs = Vec::new();
     for program in [Program::OvnIcDb, Program::OvsdbServer] {
         let server = start(program, &[])?;
-        control(&server, "ovsdb-server/tlog-set", &["mydb:things", "on"])?;
+        server.control("ovsdb-server/tlog-set", &["mydb:things", "on"])?;
         let mut client = server.client()?;
         insert(&mut client, "one")?;
         let update =
@@ -241,7 +235,7 @@ fn memory_show_matches_ovsdb_server() -> Result<()> {
         client.call("monitor", json!(["mydb", 1, {"things": {}}]))?;
         let keys = ["atoms", "cells", "monitors", "n-weak-refs", "sessions"];
         let figures = wait_for("one session", || {
-            let shown = control(&server, "memory/show", &[])?;
+            let shown = server.control("memory/show", &[])?;
             let pairs = shown
                 .split_whitespace()
                 .filter_map(|pair| pair.split_once(':'));
@@ -261,7 +255,8 @@ fn counters_match_the_executed_transactions() -> Result<()> {
     let server = start(Program::OvnIcDb, &[])?;
     let mut client = server.client()?;
     let read = |name: &str| -> Result<u64> {
-        Ok(control(&server, "coverage/read-counter", &[name])?
+        Ok(server
+            .control("coverage/read-counter", &[name])?
             .trim()
             .parse()?)
     };
@@ -270,7 +265,7 @@ fn counters_match_the_executed_transactions() -> Result<()> {
         insert(&mut client, name)?;
     }
     assert_eq!(read("transaction_committed")?, before + 3);
-    let shown = control(&server, "coverage/show", &[])?;
+    let shown = server.control("coverage/show", &[])?;
     ensure!(
         shown.starts_with("Event coverage, avg rate over last: 5 seconds, "),
         "{shown}"
@@ -283,7 +278,7 @@ fn counters_match_the_executed_transactions() -> Result<()> {
         "{shown}"
     );
     let count = || -> Result<Option<u64>> {
-        let shown = control(&server, "ovsdb-server/perf-counters-show", &[])?;
+        let shown = server.control("ovsdb-server/perf-counters-show", &[])?;
         let line = shown
             .lines()
             .find_map(|line| line.strip_prefix("mydb: transaction "));
@@ -291,7 +286,7 @@ fn counters_match_the_executed_transactions() -> Result<()> {
         Ok(count.map(str::parse).transpose()?)
     };
     assert_eq!(count()?, Some(before + 3));
-    control(&server, "ovsdb-server/perf-counters-clear", &[])?;
+    server.control("ovsdb-server/perf-counters-clear", &[])?;
     assert_eq!(count()?, Some(0));
     Ok(())
 }
@@ -303,10 +298,7 @@ fn console_lines_follow_the_configured_pattern() -> Result<()> {
     wait_for("a line in the pattern", || {
         Ok(server.said().contains("<ovsdb-server|INFO|").then_some(()))
     })?;
-    let wrong = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"))
-        .args(["ovsdb-server", "-vPATTERN:x:y"])
-        .output()?;
-    let said = String::from_utf8_lossy(&wrong.stderr);
+    let said = fails(&["ovsdb-server", "-vPATTERN:x:y"])?;
     ensure!(
         said.contains("processing \"PATTERN:x:y\": unknown destination \"x\""),
         "{said}"

@@ -1,21 +1,22 @@
-//! Tests of the guard's rules by certificate.
-
-use std::process::Command;
+//! Tests of the guard with OVN's tools over TLS, and with `ovsdb-server`.
 
 use anyhow::{Result, ensure};
-
-use crate::guard::{add_zone, expect, shell, visible_routes, wait_shown};
-use crate::tls::with_tls;
+use test_harness::fixtures::guard::{add_zone, visible_routes, with_withheld_route};
+use test_harness::keys::with_tls;
 use test_harness::node::Node;
+use test_harness::wait::wait_for;
 
 /// Runs a tool of OVN over TLS, as the owner of a certificate. `db` is `nb` or `sb`.
 fn ctl_as(program: &Node, name: &str, db: &str, line: &str) -> Result<(i32, String)> {
     let port = program.port(db)?;
     let keys = format!("-p keys/{name}.key -c keys/{name}.cert -C keys/cacert");
-    shell(
-        program,
-        &format!("ovn-ic-{db}ctl --timeout=20 --db=ssl:127.0.0.1:{port} {keys} {line}"),
-    )
+    // The tool gives up if its handshake takes more than a second. It names no reason then.
+    wait_for("a handshake in time", || {
+        let (status, said) = program.cli().shell(&format!(
+            "ovn-ic-{db}ctl --timeout=120 --db=ssl:127.0.0.1:{port} {keys} {line}"
+        ))?;
+        Ok((!said.contains("connection failed ()")).then_some((status, said)))
+    })
 }
 
 #[test]
@@ -23,9 +24,7 @@ fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
     let program = Node::new()?;
     let names = "--name=az1 --name=az2 --name=admin --name=other";
     let keys = program.path("keys");
-    let mut pki = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
-    let made = pki.arg("pki").arg(&keys).args(names.split(' ')).output()?;
-    ensure!(made.status.success(), "{made:?}");
+    program.cli().expect(&format!("pki keys {names}"), 0, "")?;
     let mut program = with_tls(program, &keys);
     program.start()?;
     add_zone(&program, "az1", &["10.1.0.1/16"])?;
@@ -36,7 +35,7 @@ fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
         "guard operator --certificate admin",
         "guard enforce",
     ] {
-        expect(&program, line, 0, "")?;
+        program.cli().expect(line, 0, "")?;
     }
     // `None` if the connection is closed.
     let routes = |name| -> Result<Option<usize>> {
@@ -76,7 +75,9 @@ fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
     ensure!(ctl_as(&program, "admin", "nb", "ts-add extra")?.0 == 0);
 
     // A certificate that a rule names goes before the address. Any other one falls to the address.
-    expect(&program, "guard operator --from 127.0.0.1", 0, "")?;
+    program
+        .cli()
+        .expect("guard operator --from 127.0.0.1", 0, "")?;
     ensure!(routes("az1")? == Some(2) && routes("other")? == Some(3));
 
     // The certificate of a broken rule does not.
@@ -87,35 +88,17 @@ fn zones_at_one_address_are_told_apart_by_their_certificates() -> Result<()> {
 }
 
 #[test]
-fn operator_is_known_by_its_certificate() -> Result<()> {
-    let program = Node::new()?;
-    let keys = program.path("keys");
-    let mut pki = Command::new(env!("CARGO_BIN_EXE_ovn-ic-db"));
+fn commands_agree_that_an_ovsdb_server_publishes_withheld_routes() -> Result<()> {
+    let program = with_withheld_route()?;
+    test_harness::programs::require("ovsdb-server", "openvswitch-common")?;
+    let line = "ovn-ic-db backup copy; export S=\"--timeout=120 --nb unix:$PWD/other --sb unix:$PWD/other\"
+        ovsdb-server -vconsole:off --unixctl=$PWD/other.ctl --remote=punix:$PWD/other copy/*.db \
+            --run='ovn-ic-db status --all $S; ovn-ic-db trace 10.2.0.2 10.1.0.2 $S; true'";
+    let (_, said) = program.cli().shell(line)?;
     ensure!(
-        pki.arg("pki")
-            .arg(&keys)
-            .args(["--name=admin", "--name=other"])
-            .output()?
-            .status
-            .success()
+        said.contains("10.1.0.1/24") && !said.contains("withh"),
+        "{said}"
     );
-    let mut program = with_tls(program, &keys);
-    program.start()?;
-    let flags = |name| format!("$SSL -p keys/{name}.key -c keys/{name}.cert -C keys/cacert");
-    let (admin, other) = (flags("admin"), flags("other"));
-    expect(
-        &program,
-        &format!("guard operator --certificate admin {admin}"),
-        0,
-        "",
-    )?;
-    expect(
-        &program,
-        &format!("guard enforce {other}"),
-        1,
-        "127.0.0.1 (certificate other)",
-    )?;
-    expect(&program, &format!("guard enforce {admin}"), 0, "")?;
-    let refused = format!("guard {other} && exit; ovn-ic-db guard {admin}");
-    wait_shown(&mut program, &refused, "certificate other: in no rule")
+    ensure!(said.contains("10.1.0.0/24"), "{said}");
+    Ok(())
 }

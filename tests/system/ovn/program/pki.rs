@@ -7,26 +7,27 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
-use time::{Duration, OffsetDateTime};
-
-use crate::tls::with_tls;
-use crate::view_commands::{command, said};
+use test_harness::cli::Cli;
+use test_harness::keys::with_tls;
 use test_harness::node::Node;
+use test_harness::process;
+use test_harness::programs::require;
+use time::{Duration, OffsetDateTime};
 
 /// Runs `pki` on a directory, and checks its exit status and a part of its output.
 fn pki(directory: &Path, flags: &str, status: i32, words: &str) -> Result<String> {
-    let mut command = command("/nowhere", format!("pki . {flags}").trim_end());
-    let (found, said) = said(command.current_dir(directory).output()?)?;
-    ensure!(found == status && said.contains(words), "{flags}: {said}");
-    Ok(said)
+    Cli::new()
+        .at(directory)
+        .expect(&format!("pki . {flags}"), status, words)
 }
 
-fn openssl(directory: &Path, line: &str) -> Result<String> {
-    let mut command = Command::new("openssl");
-    let command = command.args(line.split(' ')).current_dir(directory);
-    let (status, said) = said(command.output()?)?;
-    ensure!(status == 0, "{line}: {said}");
-    Ok(said)
+/// Runs OpenSSL in a directory. Returns its output.
+pub fn openssl(directory: &Path, line: &str) -> Result<String> {
+    process::output_of(
+        Command::new(require("openssl", "openssl")?)
+            .args(line.split(' '))
+            .current_dir(directory),
+    )
 }
 
 /// Returns whether a certificate is still valid in so many days.
@@ -161,4 +162,58 @@ fn expired_ca_issues_nothing_until_it_is_extended() -> Result<()> {
     pki(at, "--renew", 1, "the CA expired on")?;
     pki(at, "--renew-ca", 0, "")?;
     openssl(at, "verify -CAfile cacert cert").map(drop)
+}
+
+#[test]
+fn pki_never_replaces_files() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let at = directory.path().join("a/b");
+    let text = at.display().to_string();
+    let output = Cli::new().output("pki", &[&text, "--name", "zone1", "--name=zone2"])?;
+    ensure!(output.status == 0, "{output:?}");
+    let mut names = Vec::new();
+    for entry in fs::read_dir(&at)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let mode = entry.metadata()?.permissions().mode() & 0o777;
+        let right = match name.as_str() {
+            "key" => 0o640,
+            name if name.contains("key") => 0o600,
+            _ => 0o644,
+        };
+        ensure!(mode == right, "{name}: {mode:o}");
+        names.push(name);
+    }
+    names.sort();
+    let all = [
+        "cacert",
+        "cakey",
+        "cert",
+        "key",
+        "zone1.cert",
+        "zone1.key",
+        "zone2.cert",
+        "zone2.key",
+    ];
+    ensure!(names == all, "{names:?}");
+    let purpose = "-purpose sslclient -CAfile cacert zone1.cert cert";
+    openssl(&at, &format!("verify {purpose}"))?;
+
+    // If one of the files exists, no file is created or replaced.
+    let before = fs::read(at.join("key"))?;
+    let again = Cli::new().output("pki", &[&text])?;
+    ensure!(again.status == 1, "{again:?}");
+    ensure!(again.stderr.contains("exists already"));
+    ensure!(fs::read(at.join("key"))? == before);
+    let other = directory.path().join("other");
+    fs::create_dir(&other)?;
+    std::os::unix::fs::symlink("nowhere", other.join("cert"))?;
+    let refused = Cli::new().output("pki", &[&other.display().to_string()])?;
+    ensure!(refused.status == 1, "{refused:?}");
+    ensure!(fs::read_dir(&other)?.count() == 1);
+    for name in ["../x", "", ".x", "a b"] {
+        let refused = Cli::new().output("pki", &[&text, "--name", name])?;
+        ensure!(refused.status != 0, "{name}");
+    }
+    Ok(())
 }

@@ -3,53 +3,36 @@
 use std::ffi::OsString;
 use std::fs;
 use std::path::Path;
-use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Result, ensure};
+use rustix::process::Signal;
 use serde_json::json;
 use test_harness::cluster::network::Namespaces;
+use test_harness::node::Node;
+use test_harness::process;
+use test_harness::process::Process;
 use test_harness::programs::require;
 
-use test_harness::node::Node;
-
-/// Maximum time until the locks of a dead host are released.
-const LIMIT: Duration = Duration::from_secs(15);
-
-/// A running `ovsdb-client`, killed when dropped.
-struct Tool(Child);
-
-impl Tool {
-    fn start(within: &[OsString], arguments: &[&str], output: &Path) -> Result<Tool> {
-        let (first, others) = within.split_first().context("no namespace")?;
-        let mut command = Command::new(first);
-        command.args(others);
-        command.arg(require("ovsdb-client", "openvswitch-common")?);
-        command.args(arguments).stdout(fs::File::create(output)?);
-        Ok(Tool(command.spawn()?))
-    }
-
-    fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill_process(Pid::from_child(&self.0), signal)?)
-    }
+/// Starts `ovsdb-client` in a namespace.
+fn start_client(within: &[OsString], arguments: &[&str], output: &Path) -> Result<Process> {
+    let mut command = process::command(within, require("ovsdb-client", "openvswitch-common")?);
+    command.args(arguments).stdout(fs::File::create(output)?);
+    Process::spawn(command)
 }
 
-impl Drop for Tool {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
+/// Probes are an hour apart, and the kernel's own timeouts exceed the test's deadline. So only the server's host check
+/// can end the sessions. Its unit tests cover how long that takes.
 #[test]
 fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<()> {
     let network = Namespaces::make(2)?;
     let (here, there) = (network.at_node(0), network.at_node(1));
-    let mut program = Node::new()?.within(&here);
+    let mut program = Node::new()?
+        .on_all_addresses(&here)
+        .set("OVN_IC_DB_PROBE_INTERVAL", "3600");
     program.start()?;
     // The monitors below print nothing, and so cannot be seen to run, while the table is empty.
-    program.ctl("nb", &["ts-add", "first"])?;
+    program.add_switch("first")?;
     let remote = |address: &str, db: &str| -> Result<String> {
         Ok(format!("tcp:{address}:{}", program.port(db)?))
     };
@@ -66,10 +49,10 @@ fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<
             "name",
         ]
     };
-    let _holder = Tool::start(&there, &["lock", &sb, "zone"], &output("lock"))?;
+    let _holder = start_client(&there, &["lock", &sb, "zone"], &output("lock"))?;
     // The host dies before it acknowledges this data.
-    let _watcher = Tool::start(&there, &monitor(&nb), &output("watcher"))?;
-    let mut busy = Tool::start(&here, &monitor(&local), &output("busy"))?;
+    let _watcher = start_client(&there, &monitor(&nb), &output("watcher"))?;
+    let mut busy = start_client(&here, &monitor(&local), &output("busy"))?;
     let (lock, busy_output) = (output("lock"), output("busy"));
     let outputs = [output("lock"), output("watcher"), output("busy")];
     program.wait("all clients", |_| {
@@ -84,7 +67,7 @@ fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<
 
     busy.signal(Signal::STOP)?;
     network.isolate(1)?;
-    let cut = Instant::now();
+
     // More data than the socket buffers hold.
     let mut writer = program.client("nb")?;
     for number in 0..40 {
@@ -92,11 +75,11 @@ fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<
         let row = json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name}});
         writer.transact("OVN_IC_Northbound", &[row])?;
     }
-    heir.deadline = Duration::from_secs(60);
+    let blocked = Instant::now();
     let notification = heir.receive()?;
-    let took = cut.elapsed();
+
     ensure!(notification["method"] == "locked", "{notification}");
-    ensure!(took < LIMIT, "the lock passed on after {took:?}");
+
     program.wait("the end of both", |program| {
         let ended = program
             .said()
@@ -104,13 +87,12 @@ fn busy_client_stays_connected_and_locks_of_dead_hosts_are_released() -> Result<
             .count();
         Ok((ended == 2).then_some(()))
     })?;
-    let took = cut.elapsed();
-    ensure!(took < LIMIT, "the other one was given up after {took:?}");
 
-    std::thread::sleep(Duration::from_secs(17).saturating_sub(cut.elapsed()));
+    // The busy client reads nothing for longer than a dead host is tolerated.
+    std::thread::sleep(Duration::from_secs(17).saturating_sub(blocked.elapsed()));
     busy.signal(Signal::CONT)?;
     program.wait("the last switch at the busy client", |_| {
-        ensure!(busy.0.try_wait()?.is_none(), "it was cut off");
+        ensure!(busy.exit_status()?.is_none(), "it was cut off");
         let seen = fs::read_to_string(&busy_output)?;
         Ok(seen.contains("39-xxx").then_some(()))
     })?;

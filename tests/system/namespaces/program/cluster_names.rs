@@ -1,0 +1,176 @@
+//! Tests of members with host names.
+
+use std::fs;
+
+use anyhow::Result;
+use tempfile::TempDir;
+use test_harness::cluster::{Cluster, Kind, Options, Variables, Wiring};
+use test_harness::keys::{create_pki, tls_variables};
+use test_harness::namespace::{Isolation, Namespace};
+use test_harness::node::old_schema;
+use test_harness::programs::tool;
+use test_harness::server::join_cluster;
+use test_harness::text::utf8;
+use test_harness::wait::wait_for;
+use test_harness::world::Side;
+
+const NAMES: &str = "NODE_IPS=db1.test,DB2.test.,db3.test";
+
+/// A mount namespace in which only the test's own file resolves names.
+struct Hosts {
+    mounts: Namespace,
+    files: TempDir,
+}
+
+impl Hosts {
+    fn new() -> Result<Hosts> {
+        let files = tempfile::tempdir()?;
+        fs::write(files.path().join("nsswitch.conf"), "hosts: files\n")?;
+        fs::write(files.path().join("hosts"), "")?;
+        let setup = format!(
+            "cd '{}'; for file in *; do mount --bind $file /etc/$file; done",
+            files.path().display()
+        );
+        let mounts = Namespace::create(&[Isolation::Mounts], &setup)?;
+        Ok(Hosts { mounts, files })
+    }
+
+    /// Returns nodes that will run in the namespace.
+    fn cluster(&self, variables: Vec<(String, String)>) -> Result<Cluster> {
+        Cluster::new(&Options {
+            spare: 3,
+            election_timer: Some(10_000),
+            within: self.mounts.enter(),
+            variables: Variables::new(move |_, _| variables.clone()),
+            ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+        })
+    }
+
+    /// Replaces all names. The lines of the file are separated by semicolons.
+    fn resolve(&self, nodes: &Cluster, lines: &str) -> Result<()> {
+        let text = nodes.addressed(lines).replace(';', "\n");
+        Ok(fs::write(self.files.path().join("hosts"), text + "\n")?)
+    }
+}
+
+/// Kills a node if it runs, and starts it with these settings.
+fn restart(nodes: &mut Cluster, number: usize, settings: &str) -> Result<()> {
+    nodes.node_mut(number).kill9();
+    nodes.launch_with(number, settings)
+}
+
+/// Waits until each node is a member of a cluster of three, and finds nothing.
+fn wait_without_findings(nodes: &Cluster) -> Result<()> {
+    nodes.wait_for_members(&[1, 2, 3])?;
+    (1..=3).try_for_each(|number| {
+        nodes
+            .wait(number, "doctor", 0, "between all members")
+            .map(drop)
+    })
+}
+
+/// Creates the files of a node with Open vSwitch's tool. Node 1 has the cluster, and the others join it.
+fn create_files(nodes: &Cluster, number: usize) -> Result<()> {
+    for side in Side::BOTH {
+        let (file, port) = (nodes.node(number).file(side), nodes.raft_port(side));
+        let [own, first] = [number, 1].map(|it| format!("tcp:DB{it}.test:{port}"));
+        if number == 1 {
+            // A long timer prevents elections on a busy machine, which would be a finding.
+            let schema = old_schema(side.as_ref());
+            tool(
+                "ovsdb-tool",
+                [
+                    "--election-timer=10000",
+                    "create-cluster",
+                    utf8(&file)?,
+                    utf8(&schema)?,
+                    &own,
+                ],
+            )?;
+        } else {
+            join_cluster(&file, side.database(), &own, &[first])?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn files_with_names_are_served_with_names_with_addresses_and_without_variables() -> Result<()> {
+    let hosts = Hosts::new()?;
+    let mut nodes = hosts.cluster(Vec::new())?;
+    hosts.resolve(&nodes, "@1 db1.test;@2 db2.test")?;
+    (1..=3).try_for_each(|number| create_files(&nodes, number))?;
+    restart(&mut nodes, 1, &format!("{NAMES} LOCAL_IP=@1"))?;
+    restart(&mut nodes, 2, "NODE_IPS=@1,@2,@3 LOCAL_IP=@2")?;
+    restart(&mut nodes, 3, "OVN_IC_DB_LISTEN=@3")?;
+    let reason = "the name db3.test does not resolve";
+    nodes.wait(
+        3,
+        "status",
+        1,
+        &format!("This node waits for its own address: {reason}."),
+    )?;
+    nodes.wait(3, "health", 1, reason)?;
+    nodes.node_mut(3).wait_for_log("sb", reason)?;
+    nodes.wait(2, "cluster members", 0, "Quorum: 2 of 2 members.")?;
+    hosts.resolve(&nodes, "@1 db1.test;@2 db2.test;@3 db3.test")?;
+    wait_without_findings(&nodes)?;
+    nodes.wait(2, "cluster transfer-leader @1", 0, "the leader is db1.test")?;
+    nodes.wait(2, "cluster add @1", 0, "db1.test is a member already")?;
+
+    // After a lost disk, the member with the address takes the place of that with the name.
+    nodes.node_mut(2).kill9();
+    nodes.node_mut(2).lose_disk()?;
+    restart(&mut nodes, 2, "NODE_IPS=@1,@2,@3 LOCAL_IP=@2")?;
+    wait_without_findings(&nodes)?;
+    restart(&mut nodes, 2, &format!("{NAMES} LOCAL_IP=db2.test"))?;
+    wait_without_findings(&nodes)?;
+    nodes.wait(
+        1,
+        "cluster remove --force DB2.test.",
+        0,
+        "is not a member any more",
+    )?;
+
+    restart(
+        &mut nodes,
+        3,
+        &format!("{NAMES} LOCAL_IP=db2.test OVN_IC_DB_LISTEN=@3"),
+    )?;
+
+    wait_for("the error for another node's file", || {
+        let said = nodes.node(3).said();
+        Ok(said
+            .contains("is the file of the member at tcp:DB3.test")
+            .then_some(()))
+    })
+}
+
+#[test]
+fn new_cluster_with_names_follows_a_new_address_under_tls_and_the_guard() -> Result<()> {
+    let hosts = Hosts::new()?;
+    create_pki(hosts.files.path())?;
+    let mut nodes = hosts.cluster(tls_variables(hosts.files.path()))?;
+    let settings = |number| format!("{NAMES} LEADER_IP=db1.test LOCAL_IP=db{number}.test");
+    let others = "@1 db1.test;@2 db2.test;@4 db2.test";
+    hosts.resolve(&nodes, others)?;
+    for number in 1..=3 {
+        restart(&mut nodes, number, &settings(number))?;
+    }
+    nodes.wait(3, "health", 1, "the name db3.test does not resolve")?;
+    nodes.wait(2, "health", 0, "")?;
+    hosts.resolve(&nodes, &format!("{others};@3 db3.test"))?;
+    wait_without_findings(&nodes)?;
+    nodes.wait(1, "guard enforce", 0, "")?;
+    // A member that keeps running moves its Raft ports.
+    hosts.resolve(&nodes, &format!("{others};@5 db3.test"))?;
+    let moved = (nodes.addressed("@5"), nodes.raft_port(Side::Northbound));
+    wait_for("the Raft port at the new address", || {
+        Ok(std::net::TcpStream::connect(&moved).ok())
+    })?;
+    restart(&mut nodes, 3, &settings(3))?;
+    nodes.wait(3, "health", 0, "")?;
+    nodes
+        .wait(1, "cluster transfer-leader @5", 0, "the leader is db3.test")
+        .map(drop)
+}

@@ -1,0 +1,167 @@
+//! Tests of a node that listens on all addresses, as it does by default.
+
+use std::net::TcpListener;
+use std::os::fd::OwnedFd;
+use std::process::Stdio;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+use test_harness::client::Client;
+use test_harness::fixtures::tls_rows::{ctl_with_tls, serves_plain, with_tls_rows};
+use test_harness::fixtures::zones::SOUTHBOUND;
+use test_harness::keys::create_pki;
+use test_harness::namespace::Namespace;
+use test_harness::node::Node;
+use test_harness::process::Process;
+use test_harness::programs::tool;
+use test_harness::wait::eventually;
+
+/// Returns a network namespace with a loopback device.
+fn network() -> Result<Namespace> {
+    let network = Namespace::network()?;
+    network.ip("link set lo up\n")?;
+    Ok(network)
+}
+
+/// Connects to a port in a namespace, through a shell that copies in both directions until one side closes.
+fn connect(network: &Namespace, host: &str, port: u16) -> Result<Client> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let client = Client::tcp(listener.local_addr()?)?;
+    let socket = OwnedFd::from(listener.accept()?.0);
+    let script = format!(
+        "exec 3<>/dev/tcp/{host}/{port} || exit; cat <&0 >&3 & cat <&3 & wait -n; kill $(jobs -p)"
+    );
+    let mut shell = network.command("bash");
+    shell
+        .args(["--norc", "-c", &script])
+        .stdin(socket.try_clone()?)
+        .stdout(socket)
+        .stderr(Stdio::null());
+    let mut shell = Process::spawn(shell)?;
+    std::thread::spawn(move || shell.child.wait());
+    Ok(client)
+}
+
+#[test]
+fn default_ports_are_open_on_all_addresses() -> Result<()> {
+    let network = network()?;
+    let mut program = Node::new()?
+        .arguments(&["run"])
+        .on_all_addresses(&network.enter());
+    program.start()?;
+    let mut hosts = vec!["127.0.0.1", "127.0.0.2"];
+    // Some machines do not support IPv6.
+    hosts.extend(TcpListener::bind("[::1]:0").is_ok().then_some("::1"));
+    for (db, name, port) in [("nb", "OVN_IC_Northbound", 6645), ("sb", SOUTHBOUND, 6646)] {
+        for host in &hosts {
+            let names = connect(&network, host, port)?.call("list_dbs", json!([]))?;
+            assert_eq!(names, json!([name, "_Server"]), "{host}");
+        }
+        let socket = format!("unix:{}", program.socket(db).display());
+        assert_eq!(
+            tool("ovsdb-client", ["list-dbs", &socket])?,
+            format!("{name}\n_Server\n")
+        );
+        assert_eq!(program.ctl(db, &["show"])?, "");
+    }
+    Ok(())
+}
+
+/// Returns the rows of `Connection` as `ovn-ic-nbctl` prints them.
+fn connection_rows(program: &Node) -> Result<String> {
+    let columns = "--columns=target,is_connected,status";
+    program.ctl("nb", &[columns, "list", "Connection"])
+}
+
+/// A configured remote with the default port only sets options of that port.
+#[test]
+fn options_for_the_default_port_are_applied() -> Result<()> {
+    let network = network()?;
+    let mut program = Node::new()?
+        .on_all_addresses(&network.enter())
+        .set("OVN_IC_DB_PROBE_INTERVAL", "3600");
+    program.start()?;
+    program.ctl("nb", &["init"])?;
+    let port = program.port("nb")?;
+    let connect = || connect(&network, "127.0.0.1", port);
+    for target in [
+        format!("ptcp:{port}"),
+        format!("ptcp:{port}:[::]"),
+        format!("ptcp:{port}:0.0.0.0"),
+        format!("ptcp:{port}:127.0.0.1"),
+    ] {
+        let mut client = connect()?;
+        client.call("list_dbs", json!([]))?;
+        let set = ["--inactivity-probe=1000", "set-connection", &target];
+        program.ctl("nb", &set)?;
+        // The client is probed after one second instead of one hour.
+        client.answer_echo = false;
+        let probe = client.receive()?;
+        ensure!(probe["method"] == "echo", "{probe}");
+        client.answer_echo = true;
+        program.wait("its status", |program| {
+            // Requests keep the client connected, unless the test stalls for two probe intervals.
+            if client.call("echo", json!([])).is_err() {
+                client = connect()?;
+            }
+            let rows = connection_rows(program)?;
+            let is_listening =
+                rows.contains("true") && rows.contains(&format!("bound_port=\"{port}\""));
+            Ok(is_listening.then_some(()))
+        })?;
+        program.ctl("nb", &["del-connection"])?;
+    }
+    let said = program.said();
+    ensure!(!said.contains("listen failed"), "{said}");
+    // The port cannot use TLS, as no TLS files are configured.
+    program.ctl("nb", &["set-connection", &format!("pssl:{port}")])?;
+    program.wait("the reason", |program| {
+        Ok(program.said().contains("served without TLS").then_some(()))
+    })?;
+    connect()?.call("list_dbs", json!([]))?;
+    let rows = connection_rows(&program)?;
+    ensure!(rows.contains("false"), "{rows}");
+    program.stop()
+}
+
+#[test]
+fn port_is_served_as_its_rows_ask() -> Result<()> {
+    let (program, nb, sb) = with_tls_rows(r#"{"target":"pssl:PORT:127.0.0.1"}"#)?;
+    let network = network()?;
+    let mut program = program.on_all_addresses(&network.enter());
+    let keys = program.path("keys");
+    create_pki(&keys)?;
+    program.start()?;
+    program.wait_for_output("OVN_IC_DB_PLAINTEXT=allow admits them")?;
+    // The tool gives up if its handshake takes more than a second.
+    eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-add kept"))?;
+    ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.2", nb, "ts-list").is_err());
+    ensure!(
+        !serves_plain("nb", connect(&network, "127.0.0.1", nb))
+            && !serves_plain("nb", connect(&network, "127.0.0.2", nb))
+    );
+    let remotes = program.control("nb", &["ovsdb-server/list-remotes"])?;
+    ensure!(remotes.contains("pssl:") && !remotes.contains("ptcp:"));
+
+    // The other database has no rows.
+    ensure!(serves_plain("sb", connect(&network, "127.0.0.1", sb)));
+    ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.1", sb, "ts-list").is_err());
+    program.wait_for_output("a TLS hello, but this port is served without TLS")?;
+
+    let (tls, plain) = (format!("pssl:{nb}"), format!("ptcp:{nb}:127.0.0.2"));
+    program.ctl("nb", &["set-connection", &tls, &plain])?;
+    program.wait("the new row", |_| {
+        Ok(serves_plain("nb", connect(&network, "127.0.0.2", nb)).then_some(()))
+    })?;
+    ensure!(!serves_plain("nb", connect(&network, "127.0.0.1", nb)));
+    program.stop()?;
+
+    let mut program = program.set("OVN_IC_DB_PLAINTEXT", "allow");
+    program.start()?;
+    ensure!(serves_plain("nb", connect(&network, "127.0.0.1", nb)));
+    ensure!(
+        eventually(|| ctl_with_tls(&network.enter(), &keys, "127.0.0.1", nb, "ts-list"))?
+            .contains("kept")
+    );
+    program.stop()
+}

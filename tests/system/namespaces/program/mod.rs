@@ -1,0 +1,7 @@
+//! Tests of the program with its own disks, host names, network or process IDs.
+
+mod client_hosts;
+mod cluster_names;
+mod disks;
+mod listeners;
+mod orphans;

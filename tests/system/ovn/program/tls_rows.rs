@@ -1,0 +1,89 @@
+//! Tests of client ports whose rows `SSL` and `Connection` ask for TLS only.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use test_harness::client::Client;
+
+use test_harness::cluster::{Cluster, Kind, Options, Wiring};
+use test_harness::fixtures::tls_rows::{ctl_with_tls, serves_plain};
+use test_harness::keys::create_pki;
+use test_harness::wait::eventually;
+
+#[test]
+fn members_serve_no_plain_client_and_reach_each_other() -> Result<()> {
+    let mut cluster = Cluster::new(&Options {
+        election_timer: Some(30_000),
+        ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
+    })?;
+    let hosts = [0, 1].map(|node| cluster.network().address(node));
+    let ports = cluster.network().ports();
+    let (nb, sb) = (ports.northbound, ports.southbound);
+    cluster.launch_with(0, "NODE_IPS=@0 LOCAL_IP=@0")?;
+    let first = cluster.node_mut(0);
+    // Each database has its own CA. The file's snapshot admits clients without TLS, and only its log does not.
+    for (db, port) in [("nb", nb), ("sb", sb)] {
+        let keys = first.path(db);
+        create_pki(&keys)?;
+        let keys = keys.display();
+        let line =
+            format!("set-ssl {keys}/key {keys}/cert {keys}/cacert -- set-connection pssl:{port}");
+        let line: Vec<&str> = line.split(' ').collect();
+        let plain = ["set-connection", &format!("ptcp:{port}")];
+        first.wait("a leader", |first| Ok(first.ctl(db, &plain).ok()))?;
+        first.control(db, &["ovsdb-server/compact"])?;
+        first.ctl(db, &line)?;
+    }
+    first.stop()?;
+
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let was_served = scope.spawn(|| {
+            while !is_done.load(Ordering::Relaxed) {
+                if hosts
+                    .iter()
+                    .any(|host| serves_plain("nb", Client::tcp((*host, nb).into())))
+                {
+                    return true;
+                }
+                // The attempts must be frequent to find a short gap, but must leave the CPU to the nodes.
+                std::thread::sleep(Duration::from_millis(2));
+            }
+            false
+        });
+        let started = (0..2).try_for_each(|node| {
+            cluster.launch_with(node, &format!("NODE_IPS=@0,@1 LOCAL_IP=@{node}"))?;
+            cluster.wait(node, "health", 0, "healthy").map(drop)
+        });
+        is_done.store(true, Ordering::Relaxed);
+        ensure!(matches!(was_served.join(), Ok(false)));
+        started
+    })?;
+    let hosts = hosts.map(|host| host.to_string());
+    let first = cluster.node_mut(0);
+    // The tool gives up if its handshake takes more than a second.
+    eventually(|| ctl_with_tls(&[], &first.path("nb"), &hosts[1], nb, "ts-add kept"))?;
+    // A member's program is only known from its report.
+    first.wait("the report of the second node", |first| {
+        let (_, view) = first
+            .container_cli()
+            .output("status --format json", &[])?
+            .json()?;
+        let mut members = view[2]["view"]["members"].as_array().into_iter().flatten();
+        let has_report = |it: &serde_json::Value| it["program"].to_string().contains("ovn-ic-db");
+        Ok(members
+            .any(|it| it["host"] == hosts[1] && has_report(it))
+            .then_some(()))
+    })?;
+
+    // A command finds the keys for the other node, also when its own server has exited.
+    let second = cluster.node_mut(1);
+    second.wait("the list of keys", |second| {
+        Ok(second.path("run/ovn_ic_sb_db.tls").exists().then_some(()))
+    })?;
+    second.stop()?;
+    let shown = second.container_cli().output("status", &[])?.stdout;
+    ensure!(shown.contains(&hosts[0]), "{shown}");
+    Ok(())
+}

@@ -1,0 +1,3 @@
+//! Tests of the program with files of other users.
+
+mod foreign;
