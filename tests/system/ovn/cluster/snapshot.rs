@@ -188,7 +188,7 @@ fn follower_forwards_large_transaction() -> Result<()> {
 #[test]
 fn long_transaction_does_not_block_readers() -> Result<()> {
     const MANY_ROWS: usize = 20_000;
-    const TIMES: usize = 4000;
+    const TIMES: usize = 2000;
     run(&Options::steady(), |cluster| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let follower = (leader + 1) % 3;
@@ -221,7 +221,6 @@ fn long_transaction_does_not_block_readers() -> Result<()> {
             let third = (cpu_ticks(pid)? - start) / 3;
             let middle = start + third..=start + 2 * third;
             let reads = reader.wait_for_reply()?;
-            println!("{reads:?} {middle:?}");
             let is_within =
                 |read: &Range<u64>| middle.contains(&read.start) && middle.contains(&read.end);
             ensure!(

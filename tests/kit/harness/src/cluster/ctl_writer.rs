@@ -24,8 +24,9 @@ pub struct CtlWriter {
     pub rest: Duration,
 }
 
-/// Timeout of a command in seconds. The next command follows after it.
-const TIMEOUT: &str = "--timeout=2";
+/// Timeouts in seconds, by the number of commands that have failed in a row. A short one leaves a frozen member soon, but
+/// a busy machine may need a long one.
+const TIMEOUTS: [u8; 6] = [2, 2, 2, 4, 8, 16];
 
 impl CtlWriter {
     /// Writes until the history is closed.
@@ -36,20 +37,23 @@ impl CtlWriter {
         let mut line = self.at.clone();
         line.push(require("ovn-ic-nbctl", "ovn-ic")?.into());
         let program = require(&line.remove(0).to_string_lossy(), "util-linux")?;
-        line.extend([TIMEOUT.into(), format!("--db={}", self.remotes).into()]);
-        let mut number = 0;
+        line.push(format!("--db={}", self.remotes).into());
+        let (mut number, mut failures) = (0, 0);
         while diary.is_open() {
             number += 1;
             let name = format!("{NAME_PREFIX}{}-{number}", self.name);
             let sent = diary.now();
             let output = Command::new(&program)
                 .args(&line)
+                .arg(format!("--timeout={}", TIMEOUTS[failures]))
                 .args(["ts-add", &name])
                 .output()
                 .with_context(|| format!("cannot start {}", program.display()))?;
             let outcome = if output.status.success() {
+                failures = 0;
                 Outcome::Done
             } else {
+                failures = (TIMEOUTS.len() - 1).min(failures + 1);
                 // The command may have written before it failed.
                 let said = String::from_utf8_lossy(&output.stderr);
                 Outcome::Unknown(format!("{}: {said}", output.status))

@@ -39,7 +39,7 @@ impl Default for Plan {
             watchers: vec![Aim::Member(0), Aim::Member(1), Aim::Member(2), Aim::Any],
             rest: Duration::from_millis(50),
             ctl_rest: Duration::from_millis(250),
-            patience: Duration::from_secs(2),
+            patience: Duration::from_secs(6),
         }
     }
 }

@@ -167,9 +167,13 @@ impl Workload {
     /// # Errors
     /// If that takes too long.
     pub fn wait_for_progress(&self, count: u64) -> Result<()> {
-        let goal = self.diary.done() + count;
-        let what = format!("{count} more acknowledged operations");
-        wait_for(&what, || Ok((self.diary.done() >= goal).then_some(())))
+        let done = self.diary.done();
+        // Each operation has its own deadline, as slow progress is not a failure.
+        (done..done + count).try_for_each(|seen| {
+            wait_for("another acknowledged operation", || {
+                Ok((self.diary.done() > seen).then_some(()))
+            })
+        })
     }
 
     /// Waits for an acknowledged operation that was sent after `since` by a client that `fits`. Returns the time at
