@@ -2,7 +2,8 @@
 
 mod before_guard;
 mod catalogue;
-pub mod kubernetes;
+mod differential;
+mod kubernetes;
 mod package;
 mod packets;
 mod upgrade;

@@ -1,8 +1,10 @@
 //! Sends the same random requests to ovn-ic-db and to Debian's `ovsdb-server`, and compares the replies.
 
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use serde_json::json;
 use test_harness::differential::shrink::shrink;
 use test_harness::differential::{pipelined, run};
@@ -10,6 +12,13 @@ use test_harness::programs::Program;
 use test_harness::server::{Options, Server, Source};
 
 const SCHEMA: &str = r#"{"name":"d","version":"1.0.0","tables":{"t":{"columns":{"i":{"type":"integer"}},"isRoot":true}}}"#;
+
+/// Number of schemas of a usual run.
+pub const SCHEMAS: u64 = 24;
+/// Number of actions with each schema.
+pub const STEPS: u64 = 200;
+/// Number of seeds that run at once. On a busy machine, each one mostly waits for its turn on a CPU.
+const THREADS: usize = 4;
 
 #[test]
 fn restarted_server_keeps_rows() -> Result<()> {
@@ -54,44 +63,54 @@ fn servers_reply_alike() -> Result<()> {
         Ok("reference") => Program::OvsdbServer,
         _ => Program::OvnIcDb,
     };
-    let programs = [Program::OvsdbServer, second];
     let seed = setting("DIFFERENTIAL_SEED", 1);
-    let schemas = setting("DIFFERENTIAL_SCHEMAS", 60).max(1);
-    let steps = setting("DIFFERENTIAL_STEPS", 12_000).div_ceil(schemas) as usize;
+    let schemas = setting("DIFFERENTIAL_SCHEMAS", SCHEMAS).max(1);
+    let steps = setting("DIFFERENTIAL_STEPS", SCHEMAS * STEPS).div_ceil(schemas);
+    compare_seeds(second, seed..seed + schemas, steps)
+}
+
+/// Compares a program with `ovsdb-server`, with this number of actions for each seed. Prints each difference.
+pub fn compare_seeds(second: Program, seeds: Range<u64>, steps: u64) -> Result<()> {
+    let programs = [Program::OvsdbServer, second];
     let max_differences = setting("DIFFERENTIAL_DIFFERENCES", 1);
-    let mut differing_seeds = Vec::new();
-    let mut ovsdb_server_exits = 0;
-    for seed in seed..seed + schemas {
-        println!(
-            "DIFFERENTIAL_SEED={seed} DIFFERENTIAL_SCHEMAS=1 DIFFERENTIAL_STEPS={steps} \
-             ovsdb-server against {second:?}"
-        );
-        let found = run(programs, seed, steps)?;
-        if let Some(found) = found {
-            if found.reference_ended {
-                println!(
-                    "ovsdb-server exited by itself after {} actions",
-                    found.actions.len()
-                );
-                ovsdb_server_exits += 1;
-                continue;
+    let (differences, exits) = (AtomicU64::new(0), AtomicU64::new(0));
+    let compare_share = |thread: usize| -> Result<()> {
+        for seed in seeds.clone().skip(thread).step_by(THREADS) {
+            let name = format!(
+                "DIFFERENTIAL_SEED={seed} DIFFERENTIAL_SCHEMAS=1 DIFFERENTIAL_STEPS={steps}"
+            );
+            match run(programs, seed, steps as usize).context(name.clone())? {
+                None => println!("{name}: {second:?} replies alike"),
+                Some(found) if found.reference_ended => {
+                    let count = found.actions.len();
+                    println!("{name}: ovsdb-server exited by itself after {count} actions");
+                    exits.fetch_add(1, Ordering::Relaxed);
+                }
+                Some(found) => {
+                    differences.fetch_add(1, Ordering::Relaxed);
+                    let found = shrink(programs, found, Duration::from_secs(20));
+                    println!("{name}: {found}");
+                }
             }
-            let found = shrink(programs, found, Duration::from_secs(20));
-            println!("seed {seed}: {found}");
-            differing_seeds.push(seed);
-            if differing_seeds.len() as u64 >= max_differences {
+            if differences.load(Ordering::Relaxed) >= max_differences {
                 break;
             }
         }
-    }
-    assert!(
-        differing_seeds.is_empty(),
-        "seeds that show a difference: {differing_seeds:?}"
-    );
+        Ok(())
+    };
+    std::thread::scope(|scope| {
+        let threads: [_; THREADS] =
+            std::array::from_fn(|thread| scope.spawn(move || compare_share(thread)));
+        threads
+            .into_iter()
+            .try_for_each(|thread| thread.join().expect("a thread that does not panic"))
+    })?;
+    assert_eq!(differences.into_inner(), 0, "seeds that show a difference");
     // A single exit of `ovsdb-server` is chance. Many exits mean that the requests are unsuitable.
+    let exits = exits.into_inner();
     assert!(
-        ovsdb_server_exits <= 1 + schemas / 20,
-        "ovsdb-server exited {ovsdb_server_exits} times"
+        exits <= 1 + (seeds.end - seeds.start) / 20,
+        "ovsdb-server exited {exits} times"
     );
     Ok(())
 }

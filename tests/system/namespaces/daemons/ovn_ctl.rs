@@ -6,13 +6,13 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
-use test_harness::keys::Authority;
 use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
 use test_harness::world::ctl::Ctl;
 
 use super::DaemonHost;
+use crate::ovn::server_command::tls::Pki;
 
 const SCRIPT: &str = "/usr/share/ovn/scripts/ovn-ctl";
 const NO_TIME_LIMITS: &str = concat!(
@@ -231,7 +231,7 @@ fn ovn_ctl_creates_joins_and_upgrades_cluster() -> Result<()> {
 fn run_with_database_keys(program: Program) -> Result<String> {
     let sandbox = Sandbox::new(program)?;
     let keys = sandbox.path("keys");
-    Authority::new(&keys)?.issue("server")?.put(&keys)?;
+    Pki::new(&keys, &[])?;
     let file = |name: &str| keys.join(name).display().to_string();
     let (key, certificate, authority) = (file("key"), file("cert"), file("cacert"));
     sandbox.run(&["start_ic_nb_ovsdb"])?;

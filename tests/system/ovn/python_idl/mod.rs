@@ -9,7 +9,6 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::cluster::{Cluster, Kind, Options as ClusterOptions, Wiring, run};
 use test_harness::daemon::Daemon;
-use test_harness::keys::Authority;
 use test_harness::ports::free_port;
 use test_harness::process;
 use test_harness::programs::Program;
@@ -18,6 +17,7 @@ use test_harness::wait::wait_for;
 use test_harness::world::ctl::Ctl;
 use test_harness::world::interconnect::{Side, debian_schema};
 
+use crate::ovn::server_command::tls::Pki;
 use interpreter::Python;
 
 const SCHEMA: &str = include_str!("things.ovsschema");
@@ -101,9 +101,8 @@ fn idl_works_as_with_ovsdb_server() -> Result<()> {
 #[test]
 fn idl_works_over_tls() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let authority = Authority::new(&folder.path().join("authority"))?;
-    let [own, clients] = ["server", "client"].map(|name| authority.issue(name));
-    let (own, clients) = (own?, clients?);
+    let pki = Pki::new(folder.path(), &["server", "client"])?;
+    let (own, clients) = (pki.keys("server"), pki.keys("client"));
     let port = free_port()?;
     let mut arguments = own.options().to_vec();
     arguments.push(format!("--remote=pssl:{port}:127.0.0.1"));

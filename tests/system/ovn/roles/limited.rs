@@ -16,6 +16,8 @@ use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
 use test_harness::world::ctl::timeout_option;
 
+use crate::ovn::server_command::tls::Pki;
+
 /// Permissions of a remote's clients.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Permissions {
@@ -45,6 +47,14 @@ pub struct ClientKeys {
 }
 
 impl ClientKeys {
+    /// Creates keys for the server only.
+    pub fn without_clients(folder: &Path) -> Result<ClientKeys> {
+        Ok(ClientKeys {
+            server: Pki::new(folder, &["server"])?.keys("server"),
+            clients: BTreeMap::new(),
+        })
+    }
+
     /// Creates an authority and issues the keys.
     pub fn new<'a>(folder: &Path, names: impl IntoIterator<Item = &'a str>) -> Result<ClientKeys> {
         let authority = Authority::new(&folder.join("authority"))?;

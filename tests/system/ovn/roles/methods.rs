@@ -99,7 +99,7 @@ fn compare(role: &str, read_only: bool) -> Result<()> {
         read_only,
     };
     let folder = tempfile::tempdir()?;
-    let client_keys = ClientKeys::new(folder.path(), [])?;
+    let client_keys = ClientKeys::without_clients(folder.path())?;
     let expected = replies(Program::OvsdbServer, &permissions, &client_keys)?;
     let found = replies(Program::OvnIcDb, &permissions, &client_keys)?;
     for (expected, found) in expected.iter().zip(&found) {

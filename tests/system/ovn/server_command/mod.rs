@@ -4,7 +4,7 @@
 mod configuration;
 mod databases;
 mod remotes;
-mod tls;
+pub mod tls;
 
 use std::path::{Path, PathBuf};
 

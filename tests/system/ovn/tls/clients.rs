@@ -19,6 +19,8 @@ use test_harness::world::ctl::timeout_option;
 use test_harness::world::interconnect::{Side, debian_schema};
 use test_harness::world::standalone::Standalone;
 
+use crate::ovn::server_command::tls::Pki;
+
 /// `ovn-ic-db run` with TLS, on free ports.
 struct TlsNode {
     running: Standalone,
@@ -212,7 +214,7 @@ fn invalid_certificates_are_rejected() -> Result<()> {
     server.wait_for_line(&["WARN", "ssl:127.0.0.1:", "it shows no certificate"])?;
     // The client rejects a server of another authority.
     let distrusting = Keys {
-        authority: other.issue("x")?.authority,
+        authority: other.keys("foreign").authority,
         ..server.keys.clone()
     };
     ensure!(!has_databases(&server.list("ssl", &distrusting.options())?));
@@ -279,7 +281,7 @@ fn new_keys_are_loaded_without_closing_sessions() -> Result<()> {
     ensure!(certificate_subject(&server)?.contains("CN = newer"));
     session.echo("after")?;
     // After a change of the authority, the server rejects certificates of the old one.
-    let other = Authority::new(&server.folder.path().join("other"))?.issue("next")?;
+    let other = Pki::new(&server.folder.path().join("other"), &["next"])?.keys("next");
     other.put(&server.tls())?;
     server.wait_for_line(&["certificates reloaded", "CN=next"])?;
     ensure!(has_databases(&server.list("ssl", &other.options())?));
@@ -312,7 +314,7 @@ fn status_command_uses_tls_keys() -> Result<()> {
     let refused = status(&expired.options(), &server.remote("ssl"))?;
     ensure!(refused.status.code() == Some(2), "{refused:?}");
     ensure!(String::from_utf8_lossy(&refused.stderr).contains("expired on Jan  1"));
-    let other = Authority::new(&server.folder.path().join("other"))?.issue("x")?;
+    let other = Pki::new(&server.folder.path().join("other"), &["x"])?.keys("x");
     let foreign = status(&other.options(), &server.remote("ssl"))?;
     let text = String::from_utf8(foreign.stdout)?;
     ensure!(text.contains("trusted here"), "{text}");

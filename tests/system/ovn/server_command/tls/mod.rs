@@ -17,7 +17,7 @@ use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
 use test_harness::world::ctl::timeout_option;
 
-/// A certificate authority and the keys that it has issued.
+/// A certificate authority and the keys that it has issued. The RSA keys of `ovs-pki` take far longer to create.
 pub struct Pki(PathBuf);
 
 impl Pki {

@@ -14,7 +14,7 @@ use crate::world::interconnect::debian_schema;
 
 /// The election timer in milliseconds. A busy machine must not cause an election: `ovn-nbctl` would repeat a command
 /// that is already committed, and fail.
-const ELECTION_TIMER: u32 = 16_000;
+const ELECTION_TIMER: u32 = 10_000;
 
 /// The seven servers.
 #[derive(Debug)]
