@@ -124,9 +124,11 @@ fn configured_relay_connects_to_source_by_tls() -> Result<()> {
     ))?;
     let _process = server.start(&pki.keys("relay").options())?;
     let socket = server.0.path().join("a.sock");
-    wait_for("the rows of the source", || {
+    // The relay rejects requests until it has the schema of its source.
+    eventually(|| {
         let results = Client::unix(&socket)?.transact("D", &[tls::select()])?;
-        Ok((results[0]["rows"] == json!([{"n": 1}])).then_some(()))
+        ensure!(results[0]["rows"] == json!([{"n": 1}]), "{results:?}");
+        Ok(())
     })?;
     let insert = [json!({"op": "insert", "table": "T", "row": {"n": 2}})];
     Client::unix(&socket)?.transact("D", &insert)?;
