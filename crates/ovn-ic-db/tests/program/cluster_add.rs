@@ -7,6 +7,7 @@ use test_harness::cluster;
 use test_harness::cluster::{Cluster, Kind, Variables, Wiring};
 use test_harness::keys::{create_pki, tls_variables};
 use test_harness::text::check_width;
+use test_harness::wait::eventually;
 use test_harness::world::Side;
 
 use crate::cluster_commands::LONG_TIMER;
@@ -63,8 +64,13 @@ fn all_hosts_but_one_change_without_its_restart() -> Result<()> {
     nodes.wait_shown(3, "doctor", "NODE_IPS=@1,@2,@3")?;
     // Commands turn to the real members, which take an event from another host unless the guard is enforcing.
     nodes.wait(3, "guard off", 0, "")?;
-    nodes.wait(3, "cluster add @9", 0, "@9 may join")?;
-    nodes.wait(2, "events --format json", 0, "allowed node @9 to join")?;
+    eventually(|| {
+        // The command does not wait long for its event to be recorded, and records only a change.
+        let remove = nodes.addressed("cluster remove @9");
+        nodes.node(3).container_cli().run(&remove)?;
+        nodes.expect(3, "cluster add @9", 0, "@9 may join")?;
+        nodes.expect(2, "events --format json", 0, "allowed node @9 to join")
+    })?;
     let (_, status) = nodes.node(3).container_cli().run("status --all")?;
     ensure!(!status.contains("not in NODE_IPS"), "{status}");
     Ok(())
@@ -72,7 +78,7 @@ fn all_hosts_but_one_change_without_its_restart() -> Result<()> {
 
 #[test]
 fn cluster_is_shown_in_80_columns_and_reported_without_a_quorum() -> Result<()> {
-    let (_keys, mut nodes) = start(&[1, 2, 3], None)?;
+    let (_keys, mut nodes) = start(&[1, 2, 3], Some(5_000))?;
     nodes.wait(2, "cluster status", 0, "Quorum: ")?;
     let all = nodes.wait(1, "status --all", 0, "@3:")?;
     check_width(&all)?;

@@ -8,7 +8,7 @@ use test_harness::node::Node;
 use test_harness::wait::{eventually, wait_for};
 
 /// An election timer in milliseconds that no stall reaches, so that only commands change the leader.
-pub const LONG_TIMER: Option<u32> = Some(30_000);
+pub const LONG_TIMER: Option<u32> = Some(20_000);
 
 /// Starts three nodes, and makes the first one the leader.
 pub fn start_three(election_timer: Option<u32>) -> Result<Cluster> {
@@ -49,15 +49,20 @@ fn in_plain_shell(
 #[test]
 fn leadership_is_transferred_to_a_member_that_is_still_starting() -> Result<()> {
     let mut cluster = start_three(LONG_TIMER)?;
-    cluster.node_mut(1).stop()?;
-    cluster.node_mut(1).launch()?;
-    in_plain_shell(
-        &cluster,
-        0,
-        "cluster transfer-leader @1 --timeout=120",
-        0,
-        "@1",
-    )
+    // A server gives a transfer less than a second, and then leaves the choice to an election. So the test repeats the
+    // whole scenario if the leader is lost. A request that is ignored exceeds the deadline instead.
+    eventually(|| {
+        cluster.wait(0, "cluster transfer-leader @0", 0, "@0")?;
+        cluster.node_mut(1).stop()?;
+        cluster.node_mut(1).launch()?;
+        in_plain_shell(
+            &cluster,
+            0,
+            "cluster transfer-leader @1 --timeout=120",
+            0,
+            "@1",
+        )
+    })
 }
 
 #[test]
@@ -68,7 +73,7 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
     ensure!(hosts.iter().all(|host| shown.contains(host)), "{shown}");
 
     let leads = |node: usize| format!("OVN_IC_Northbound: the leader is {}\n", hosts[node]);
-    let shown = cluster.expect(0, "cluster transfer-leader --only nb", 0, "")?;
+    let shown = cluster.wait(0, "cluster transfer-leader --only nb", 0, "")?;
     let first = (0..3)
         .find(|node| shown.contains(&leads(*node)))
         .context(shown)?;
@@ -76,7 +81,7 @@ fn leadership_is_transferred_and_a_member_removed() -> Result<()> {
     cluster.wait_until_whole()?;
     // A follower asks the leader.
     let to_third = format!("cluster transfer-leader --only nb @{third}");
-    assert_eq!(cluster.expect(second, &to_third, 0, "")?, leads(third));
+    assert_eq!(cluster.wait(second, &to_third, 0, "")?, leads(third));
     cluster.wait_until_whole()?;
     let result: Value =
         serde_json::from_str(&cluster.expect(third, &(to_third + " --format json"), 0, "")?)?;

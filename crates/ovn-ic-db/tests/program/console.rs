@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, pipe};
 use std::process::Stdio;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::json;
 use test_harness::node::Node;
@@ -31,18 +31,21 @@ fn blocked_console_does_not_block_clients() -> Result<()> {
 
     // The log files are complete, and the console reports how many lines it has lost.
     program.control("nb", &["vlog/set", "jsonrpc:console:info"])?;
-    let lines = std::thread::spawn(move || -> Result<Vec<String>> {
-        Ok(BufReader::new(reader).lines().collect::<Result<_, _>>()?)
-    });
-    let log = program.path("log/ovsdb-server-ic-nb.log");
     let dropped_text = " lines for the console were dropped: the reader was too slow";
-    program.wait("the count", |_| {
-        let text = fs::read_to_string(&log)?;
-        Ok(text.contains(dropped_text).then_some(()))
+    // The backlog is read before the exit, which does not wait long for the console.
+    let mut lines = BufReader::new(reader).lines().map_while(Result::ok);
+    let backlog = std::thread::spawn(move || {
+        lines
+            .any(|line| line.contains(dropped_text))
+            .then_some(lines)
+    });
+    program.wait_for_log("nb", dropped_text)?;
+    program.wait("the count on the console", |_| {
+        Ok(backlog.is_finished().then_some(()))
     })?;
+    let rest = backlog.join().expect("no panic").context("no count")?;
     program.stop()?;
-    let lines = lines.join().expect("no panic")?;
-    ensure!(lines.iter().any(|line| line.contains(dropped_text)));
+    let lines = Vec::from_iter(rest);
     ensure!(lines.iter().any(|line| line.contains("SIGTERM: stopping")));
     ensure!(
         lines.last().is_some_and(|line| line.contains("stopped")),

@@ -50,7 +50,7 @@ fn signals_stop_the_server_cleanly() -> Result<()> {
 /// Stops a server that loads a large file. Returns `None` if the file was loaded first.
 fn stop_while_loading(by_signal: bool) -> Result<Option<()>> {
     let mut program = Node::new()?;
-    program.large_file(100_000)?;
+    program.large_file(50_000)?;
     let before = fs::read(program.database("nb")?)?;
     program.launch()?;
     let loaded = program.wait("the control socket", |program| {

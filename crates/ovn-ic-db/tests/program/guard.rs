@@ -81,7 +81,7 @@ fn rules_are_stored_in_both_databases_as_people_type_them() -> Result<()> {
             "comes from 127.0.0.1, which no rule makes an operator",
         ),
     ] {
-        program.cli().expect(line, status, text)?;
+        program.cli_with_ports()?.expect(line, status, text)?;
     }
     for db in ["nb", "sb"] {
         ensure!(

@@ -212,7 +212,7 @@ fn certificate_metrics_are_exported() -> Result<()> {
     assert!(authority >= expiry, "{authority}");
 
     program.cli_with_ports()?.at(directory.path()).expect(
-        "status $SSL -p foreign/key -c foreign/cert -C ours/cacert",
+        "status --all $SSL -p foreign/key -c foreign/cert -C ours/cacert",
         1,
         "",
     )?;

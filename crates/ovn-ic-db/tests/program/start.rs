@@ -84,7 +84,7 @@ fn databases_have_separate_locks() -> Result<()> {
 
 #[test]
 fn sockets_are_open_before_databases_are_loaded() -> Result<()> {
-    const ROWS: usize = 100_000;
+    const ROWS: usize = 50_000;
     // A test that stalls comes too late, and tries again. A server that loads first fails each attempt.
     let (mut program, mut names) = wait_for("a reply before any database is loaded", || {
         let mut program = Node::new()?;

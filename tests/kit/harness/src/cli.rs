@@ -85,7 +85,7 @@ impl Cli {
         path.push(":");
         path.push(std::env::var_os("PATH").unwrap_or_default());
         let mut command = process::command(&self.within, "bash");
-        command.args(["-ec", &format!("{LONG_TIMEOUTS}\n{script}"), "bash"]);
+        command.args(["-euc", &format!("{LONG_TIMEOUTS}\n{script}"), "bash"]);
         command
             .env_clear()
             .env("PATH", path)
