@@ -84,6 +84,10 @@ fn members_serve_no_plain_client_and_reach_each_other() -> Result<()> {
     })?;
     second.stop()?;
     let shown = second.container_cli().output("status", &[])?.stdout;
-    ensure!(shown.contains(&hosts[0]), "{shown}");
+    // Only the first node can have sent a view. The view names that node until it notices the lost quorum.
+    ensure!(
+        shown.contains(&hosts[0]) || shown.contains("quorum lost, 1 of 2 members"),
+        "{shown}"
+    );
     Ok(())
 }
