@@ -22,7 +22,7 @@ fn leader(cluster: &Cluster) -> Result<usize> {
 fn inject(cluster: &Cluster, node: usize, scenario: &str) -> Result<()> {
     let reply = cluster
         .node(node)
-        .appctl(SIDE, "cluster/failure-test", &[scenario])?;
+        .control(SIDE, &["cluster/failure-test", scenario])?;
     let expected = if scenario == "clear" {
         "test dismissed"
     } else {
@@ -153,7 +153,7 @@ fn injected_silence_and_delays_affect_elections() -> Result<()> {
             cluster.wait_until_whole()?;
         }
         let node = cluster.node(first);
-        let wrong = node.appctl(SIDE, "cluster/failure-test", &["explode"]);
+        let wrong = node.control(SIDE, &["cluster/failure-test", "explode"]);
         let wrong = wrong.expect_err("an unknown one").to_string();
         ensure!(wrong.contains("unknown test scenario"), "{wrong}");
         Ok(())
@@ -177,7 +177,7 @@ fn status_shows_pending_changes() -> Result<()> {
         let status_text = |cluster: &Cluster| {
             cluster
                 .node(leader)
-                .appctl(SIDE, "cluster/status", &[database])
+                .control(SIDE, &["cluster/status", database])
         };
         let wait = |cluster: &Cluster, what: &str| {
             let mut last = String::new();
@@ -191,7 +191,7 @@ fn status_shows_pending_changes() -> Result<()> {
             cluster.node_mut(follower).freeze()?;
         }
         let control = cluster.node(leader);
-        control.appctl(SIDE, "cluster/change-election-timer", &[database, "20000"])?;
+        control.control(SIDE, &["cluster/change-election-timer", database, "20000"])?;
         wait(
             cluster,
             &format!("Election timer: {timer} (changing to 20000)"),
@@ -225,7 +225,7 @@ fn status_shows_pending_changes() -> Result<()> {
         }
         cluster
             .node(leader)
-            .appctl(SIDE, "cluster/kick", &[database, &id])?;
+            .control(SIDE, &["cluster/kick", database, &id])?;
         wait(cluster, "Removing server ")?;
         for frozen in [followers[0], followers[1], spare] {
             cluster.node_mut(frozen).thaw()?;
@@ -246,9 +246,9 @@ fn smallest_backlog_threshold_is_enough() -> Result<()> {
     under_workload(&options, &Plan::default(), |cluster, workload| {
         let database = SIDE.database();
         let set = |cluster: &Cluster, node: usize, arguments: [&str; 2]| {
-            let arguments = [&[database][..], &arguments].concat();
+            let arguments = [&["cluster/set-backlog-threshold", database][..], &arguments].concat();
             let control = cluster.node(node);
-            control.appctl(SIDE, "cluster/set-backlog-threshold", &arguments)
+            control.control(SIDE, &arguments)
         };
         for (arguments, words) in [
             (["49", "1000"], "values out of range"),

@@ -142,7 +142,7 @@ pub fn write_without(
     fill(cluster, leader, bytes)?;
     for node in (0..cluster.size()).filter(|node| *node != follower) {
         // The command fails while the member compacts by itself.
-        eventually(|| cluster.node(node).appctl(SIDE, "ovsdb-server/compact", &[]))?;
+        eventually(|| cluster.node(node).control(SIDE, &["ovsdb-server/compact"]))?;
     }
     // A leader keeps the entries that it is sending until sending has failed. Nothing reports that moment.
     std::thread::sleep(DROP_DELAY);
@@ -158,11 +158,14 @@ fn crash_at_the_snapshot(cluster: &mut Cluster, follower: usize) -> Result<()> {
         cluster.node_mut(*other).freeze()?;
     }
     cluster.start(follower)?;
-    let how = ["crash-before-sending-install-snapshot-reply"];
+    let how = [
+        "cluster/failure-test",
+        "crash-before-sending-install-snapshot-reply",
+    ];
     wait_for("the failure test", || {
         let control = cluster.node(follower);
         // The command fails while the server is still starting.
-        let reply = control.appctl(SIDE, "cluster/failure-test", &how);
+        let reply = control.control(SIDE, &how);
         Ok(reply
             .is_ok_and(|reply| reply.trim_end() == "test engaged")
             .then_some(()))
@@ -263,7 +266,7 @@ fn log_in_memory_is_limited_in_bytes() -> Result<()> {
             for node in cluster.working() {
                 wait_for("the end of a compaction", || {
                     let node = cluster.node(node);
-                    Ok(node.appctl(SIDE, "ovsdb-server/compact", &[]).ok())
+                    Ok(node.control(SIDE, &["ovsdb-server/compact"]).ok())
                 })?;
             }
             cluster.start(follower)?;

@@ -39,7 +39,9 @@ fn insert(cluster: &Cluster, node: usize, side: Side, name: &str) -> Result<()> 
 
 fn cluster_id(cluster: &Cluster, node: usize, side: Side) -> Result<String> {
     let command = "cluster/cid";
-    cluster.node(node).appctl(side, command, &[side.database()])
+    cluster
+        .node(node)
+        .control(side, &[command, side.database()])
 }
 
 /// Connects repeatedly as a member of a larger cluster, with its own address and with one of the nodes'.

@@ -30,9 +30,12 @@ fn follower_answers_committed_transactions_of_a_crashed_leader() -> Result<()> {
         let database = SIDE.database();
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let mut client = Client::unix(&cluster.node((leader + 1) % 3).socket(SIDE))?;
-        let crash = ["crash-before-sending-execute-command-reply"];
+        let crash = [
+            "cluster/failure-test",
+            "crash-before-sending-execute-command-reply",
+        ];
         let node = cluster.node(leader);
-        node.appctl(SIDE, "cluster/failure-test", &crash)?;
+        node.control(SIDE, &crash)?;
 
         let named = |name: &str| json!([["name", "==", name]]);
         let rename = json!({"op": "update", "table": ZONES, "where": named("a"),
@@ -73,9 +76,12 @@ fn expensive_transaction_is_not_forwarded_after_its_leader_has_crashed() -> Resu
         client.transact(database, &zones)?;
         // The leader must have nothing left to send, or it would crash before it has the transactions.
         cluster.wait_until_even()?;
-        let crash = ["crash-before-sending-append-request"];
+        let crash = [
+            "cluster/failure-test",
+            "crash-before-sending-append-request",
+        ];
         let node = cluster.node(leader);
-        node.appctl(SIDE, "cluster/failure-test", &crash)?;
+        node.control(SIDE, &crash)?;
 
         let scan = json!({"op": "select", "table": ZONES, "where": [false]});
         let mut expensive = vec![json!(database), insert("expensive")];

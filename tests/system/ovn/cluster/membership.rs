@@ -28,7 +28,7 @@ fn with_workload(
 fn leave(cluster: &mut Cluster, node: usize, left: usize) -> Result<()> {
     for side in Side::BOTH {
         let command = cluster.node(node);
-        command.appctl(side, "cluster/leave", &[side.database()])?;
+        command.control(side, &["cluster/leave", side.database()])?;
     }
     let others: Vec<usize> = cluster.working();
     let others = others.into_iter().filter(|other| *other != node);
@@ -44,7 +44,7 @@ fn kick(cluster: &mut Cluster, ids: &[String; 2], left: usize) -> Result<()> {
     for (side, id) in Side::BOTH.into_iter().zip(ids) {
         let leader = cluster.wait_for_leader(side, |_| true)?;
         let leader = cluster.node(leader);
-        leader.appctl(side, "cluster/kick", &[side.database(), id])?;
+        leader.control(side, &["cluster/kick", side.database(), id])?;
     }
     cluster.wait_for_servers(left)
 }
@@ -131,11 +131,11 @@ fn kicked_running_node_stays_removed() -> Result<()> {
             let leader = cluster.wait_for_leader(side, |_| true)?;
             let victim = if leader == 1 { 2 } else { 1 };
             let id = cluster.status(victim, side)?.server_id;
-            let kick = ["OVN_IC_Southbound", &id];
-            cluster.node(leader).appctl(side, "cluster/kick", &kick)?;
+            let kick = ["cluster/kick", "OVN_IC_Southbound", &id];
+            cluster.node(leader).control(side, &kick)?;
             let victim = cluster.node(victim);
             // A kicked `ovsdb-server` closes the database.
-            let has_left = || match victim.appctl(side, "cluster/status", &kick[..1]) {
+            let has_left = || match victim.control(side, &["cluster/status", side.database()]) {
                 Ok(text) => text.contains("Status: left cluster"),
                 Err(error) => format!("{error:#}").contains("unknown cluster"),
             };

@@ -62,10 +62,8 @@ fn schema_upgrade_waits_for_legacy_members_and_fitting_data() -> Result<()> {
         }
         // A leader that runs ovn-ic-db checks repeatedly whether a member runs `ovsdb-server`.
         if cluster.wait_for_leader(Side::Northbound, |_| true)? == 2 {
-            let leave = ["OVN_IC_Northbound", "transfer-leadership"];
-            let _ = cluster
-                .node(2)
-                .appctl(Side::Northbound, "cluster/failure-test", &leave[1..]);
+            let transfer = ["cluster/failure-test", "transfer-leadership"];
+            let _ = cluster.node(2).control(Side::Northbound, &transfer);
         }
         std::thread::sleep(Duration::from_secs(5));
         ensure!(versions(cluster, Side::Northbound)? == nb_before);

@@ -21,6 +21,9 @@ const SIDE: Side = Side::Southbound;
 const DEFAULT_MB: usize = 70;
 /// Size of a large transaction in MB.
 const LARGE_MB: usize = 60;
+/// Limits of the pause between the requests of a [`RepeatingClient`].
+const MIN_PAUSE: Duration = Duration::from_millis(25);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 fn transact(client: &mut Client, operations: &[Value]) -> Result<Vec<Value>> {
     let results = client.transact(SIDE.database(), operations)?;
@@ -71,8 +74,13 @@ impl RepeatingClient {
         };
         let (replies, receiver) = channel();
         std::thread::spawn(move || {
-            while replies.send(request()).is_ok() {
-                std::thread::sleep(Duration::from_millis(25));
+            loop {
+                let start = Instant::now();
+                if replies.send(request()).is_err() {
+                    return;
+                }
+                // On a busy machine, the clients must leave the CPUs to the work that the test waits for.
+                std::thread::sleep((start.elapsed() * 4).clamp(MIN_PAUSE, MAX_PAUSE));
             }
         });
         Ok(Self(receiver))
@@ -120,7 +128,7 @@ fn clients_are_served_during_large_snapshot() -> Result<()> {
         wait_for("the start of the transfer", || {
             let status = cluster
                 .node(leader)
-                .appctl(SIDE, "cluster/status", &[SIDE.database()])?;
+                .control(SIDE, &["cluster/status", SIDE.database()])?;
             Ok((status.contains("(adding: ") || has_data()).then_some(()))
         })?;
         // The transfer cannot end while its receiver is frozen, so these replies do not wait for it.

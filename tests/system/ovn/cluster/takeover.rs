@@ -111,7 +111,7 @@ fn downgraded_node_votes_for_ovn_ic_db() -> Result<()> {
         cluster.wait_until_whole()?;
         let side = Side::Southbound;
         let command = cluster.node(2);
-        command.appctl(side, "cluster/failure-test", &["force-election"])?;
+        command.control(side, &["cluster/failure-test", "force-election"])?;
         cluster.wait_until_whole()?;
         cluster.node_mut(2).stop()?;
         cluster.start_as(2, Kind::OvsdbServer)?;

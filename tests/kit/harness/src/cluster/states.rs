@@ -49,10 +49,9 @@ impl Cluster {
             if current != timer {
                 // One command can at most double the timer.
                 let next = timer.min(current * 2).to_string();
-                self.nodes[leader].appctl(
+                self.nodes[leader].control(
                     side,
-                    "cluster/change-election-timer",
-                    &[side.database(), &next],
+                    &["cluster/change-election-timer", side.database(), &next],
                 )?;
             }
             for number in self.working() {

@@ -40,7 +40,7 @@ impl Target {
         let address = address.split_once(':').context("an address")?.1;
         let id = cluster
             .node(number)
-            .appctl(side, "cluster/cid", &[side.database()])?;
+            .control(side, &["cluster/cid", side.database()])?;
         Ok(Self {
             address: address.parse()?,
             cluster: id.trim().to_owned(),

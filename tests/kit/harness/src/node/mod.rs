@@ -201,12 +201,6 @@ impl Node {
         command
     }
 
-    /// Runs a command of a control socket, and returns its output.
-    pub fn appctl(&self, side: Side, command: &str, arguments: &[&str]) -> Result<String> {
-        let answer = Client::unix(&self.control_socket(side))?.call(command, json!(arguments))?;
-        Ok(answer.as_str().context("no text")?.to_owned())
-    }
-
     /// Starts the process without waiting.
     pub fn launch(&mut self) -> Result<()> {
         let output = fs::File::create(self.path("output"))?;

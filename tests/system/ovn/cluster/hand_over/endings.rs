@@ -66,8 +66,8 @@ fn removed_member_keeps_no_session() -> Result<()> {
         let id = monitor_server(&mut unix(cluster, follower)?, json!("own"))?["sid"][1].take();
         let mut client = at_leader(unix(cluster, follower)?)?;
         acquire(&mut client, "held")?;
-        let kick = [DATABASE, id.as_str().unwrap_or_default()];
-        cluster.node(leader).appctl(SIDE, "cluster/kick", &kick)?;
+        let kick = ["cluster/kick", DATABASE, id.as_str().unwrap_or_default()];
+        cluster.node(leader).control(SIDE, &kick)?;
         wait_until_closed(&mut client)?;
         acquire(&mut unix(cluster, leader)?, "held")?;
         cluster.node_mut(follower).kill9();
