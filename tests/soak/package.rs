@@ -9,6 +9,7 @@ use test_harness::container::debian_host::DebianHost;
 use test_harness::programs::{Program, executable, require};
 
 use crate::docker::package::neighbours::shared_machine;
+use crate::docker::package::takeover::takeover_from_debian;
 use crate::docker::package::{TIMER, check_files_are_written, check_served, create_switch};
 
 #[test]
@@ -27,6 +28,12 @@ fn lintian_finds_no_error() -> Result<()> {
 #[ignore = "too slow for make test: make package-test"]
 fn debian_13_shares_the_machine() -> Result<()> {
     DebianHost::test("trixie-ovn", shared_machine)
+}
+
+#[test]
+#[ignore = "too slow for make test: make package-test"]
+fn debian_13_replaces_ovn_ic_db() -> Result<()> {
+    DebianHost::test("trixie-ovn", takeover_from_debian)
 }
 
 /// Returns all rows of both databases.

@@ -5,7 +5,7 @@
 #   bookworm, trixie          a small Debian that starts systemd
 #   bookworm-ovn, trixie-ovn  the same with logrotate, and with the programs and schemas of OVN, but without its services
 #
-# Without arguments, it builds all of them. DEBIAN_MIRROR names where packages come from.
+# Without arguments, it builds those that `make test` needs. DEBIAN_MIRROR names where packages come from.
 set -eu
 repository=$(cd "$(dirname "$0")/../../.." && pwd)
 # A change of this script gives the images new names.
@@ -73,7 +73,7 @@ END
 # Tests run this script side by side. One builds, and the others wait for it.
 exec 9<"$0"
 flock 9
-[ $# != 0 ] || set -- product bookworm bookworm-ovn trixie trixie-ovn
+[ $# != 0 ] || set -- product bookworm bookworm-ovn trixie
 for base in "$@"; do
     case $base in
     product)

@@ -47,7 +47,7 @@ fn backup(place: &Place, side: Side, version: &str) -> Result<String> {
 fn single_node_migrates_both_ways() -> Result<()> {
     let sandbox = Sandbox::new()?;
     let place = sandbox.place(0)?;
-    let before = old::start(&sandbox, "before", &place, None, &[])?;
+    let before = old::start(&sandbox, "before", &place, None, &["--network=none"])?;
     old::wait_until_served(&before, &place)?;
     before.exec(&["ovn-ic-nbctl", "ts-add", "kept"])?;
     before.exec(&["ovn-ic-sbctl", "create", "Availability_Zone", "name=az1"])?;
@@ -86,7 +86,7 @@ fn single_node_migrates_both_ways() -> Result<()> {
     drop(client);
     node.stop()?;
 
-    let after = old::start(&sandbox, "after", &place, None, &[])?;
+    let after = old::start(&sandbox, "after", &place, None, &["--network=none"])?;
     old::wait_until_served(&after, &place)?;
     ensure!(schema_version(&after, Side::Southbound)? == "1.1.1");
     ensure!(names(&place, Side::Northbound, "Transit_Switch")? == ["kept", "ts"]);
@@ -119,7 +119,8 @@ fn three_nodes_migrate_both_ways() -> Result<()> {
     let start_old = |round: &str| -> Result<Vec<Container>> {
         let nodes = places.iter().enumerate().map(|(number, place)| {
             let name = format!("{round}-{number}");
-            old::start(&sandbox, &name, place, Some((number, &addresses)), &[])
+            let network = ["--network", sandbox.network()?, "--ip", &addresses[number]];
+            old::start(&sandbox, &name, place, Some((number, &addresses)), &network)
         });
         let nodes: Vec<Container> = nodes.collect::<Result<_>>()?;
         for (node, place) in nodes.iter().zip(&places) {

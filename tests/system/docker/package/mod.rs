@@ -2,7 +2,7 @@
 
 mod life_cycle;
 pub mod neighbours;
-mod takeover;
+pub mod takeover;
 
 use anyhow::{Result, ensure};
 use serde_json::json;

@@ -81,7 +81,8 @@ fn keys_that_only_root_can_read(host: &DebianHost) -> Result<()> {
     host.run("umask 077 && ovn-ic-db pki /etc/ovn/tls")?;
     host.run("sed -Ei 's,^#(ENABLE_SSL=|.*=/etc/ovn/tls/),\\1,' /etc/default/ovn-ic-db")?;
     host.run("systemctl restart ovn-ic-db && systemctl start ovn-ic-db-backup")?;
-    host.run(
+    // The tool gives up on a TLS handshake after a second.
+    host.wait_for(
         "cd /etc/ovn/tls && ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p key -c cert -C cacert ts-list",
     )?;
     Ok(())

@@ -5,7 +5,7 @@ use test_harness::container::debian_host::DebianHost;
 
 use crate::docker::package::{SWITCH, check_served};
 
-fn takeover_from_debian(host: &DebianHost) -> Result<()> {
+pub fn takeover_from_debian(host: &DebianHost) -> Result<()> {
     host.apt("install --no-install-recommends ovn-ic-db ovn-common")?;
     host.wait_for(&format!("ovn-ic-nbctl ts-add {SWITCH}"))?;
     host.wait_for("ovn-ic-sbctl init")?;
@@ -52,7 +52,8 @@ fn takeover_with_tls_only(host: &DebianHost) -> Result<()> {
 
     host.apt("install /mnt/0.0.1.deb")?;
     let with_tls = "ovn-ic-nbctl --db=ssl:127.0.0.1:6645 -p key -c cert -C cacert ts-list";
-    host.run(&format!("cd {keys} && {with_tls} | grep {SWITCH}"))?;
+    // The tool gives up on a TLS handshake after a second.
+    host.wait_for(&format!("cd {keys} && {with_tls} | grep {SWITCH}"))?;
     host.run("ovn-ic-db health --timeout=120")?;
     host.run("! ovn-ic-nbctl --timeout=5 --db=tcp:127.0.0.1:6645 ts-list")?;
 
@@ -73,9 +74,4 @@ fn debian_12_keeps_a_port_with_tls_only() -> Result<()> {
 #[test]
 fn debian_12_replaces_ovn_ic_db() -> Result<()> {
     DebianHost::test("bookworm-ovn", takeover_from_debian)
-}
-
-#[test]
-fn debian_13_replaces_ovn_ic_db() -> Result<()> {
-    DebianHost::test("trixie-ovn", takeover_from_debian)
 }

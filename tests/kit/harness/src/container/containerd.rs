@@ -1,5 +1,6 @@
 //! `ctr`, the command line of containerd, with the containerd that Docker installs.
 
+use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
@@ -12,6 +13,15 @@ use super::sandbox::Sandbox;
 const SOCKETS: [&str; 2] = [
     "/run/containerd/containerd.sock",
     "/var/run/docker/containerd/containerd.sock",
+];
+
+/// The directories in which containerd and runc leave an empty subdirectory for each namespace.
+const STATE_DIRECTORIES: [&str; 5] = [
+    "/run/containerd",
+    "/var/lib/containerd",
+    "/run/docker/containerd/daemon",
+    "/var/lib/docker/containerd/daemon",
+    "/sys/fs/cgroup",
 ];
 
 /// A containerd namespace of one test, with its image and containers. When it is dropped, all of them are removed.
@@ -79,8 +89,15 @@ impl Containerd {
         for image in self.ctr(&["images", "list", "--quiet"])?.lines() {
             let _ = self.ctr(&["images", "delete", "--sync", image]);
         }
-        self.ctr(&["namespaces", "remove", &self.namespace])
-            .map(drop)
+        self.ctr(&["namespaces", "remove", &self.namespace])?;
+        for directory in STATE_DIRECTORIES {
+            let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+            for parent in entries.map(|it| it.path()).chain([directory.into()]) {
+                // Most of these do not exist.
+                let _ = fs::remove_dir(parent.join(&self.namespace));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -54,6 +54,7 @@ impl DebianHost {
             "--env=container=docker",
         ]);
         options.extend(["--tmpfs=/run", "--tmpfs=/run/lock", "--tmpfs=/tmp"]);
+        options.extend(["--tmpfs=/var/log/journal", "--tmpfs=/var/cache/apt"]);
         options.extend(privileged()?);
         options.extend([&image, "sh", "-c", INIT]);
         docker(&options)?;

@@ -18,7 +18,7 @@ wait
 ";
 
 /// Starts a node with `ovsdb-server`. `cluster` has its number and the addresses of all nodes, or is `None` for a
-/// standalone node. `settings` are further variables of the container.
+/// standalone node. `further` are options of `docker run`, such as the network.
 ///
 /// # Errors
 /// If the container does not start.
@@ -27,36 +27,32 @@ pub fn start(
     name: &str,
     place: &Place,
     cluster: Option<(usize, &[String])>,
-    settings: &[&str],
+    further: &[&str],
 ) -> Result<Container> {
     let volumes = place.volumes();
     let mut options: Vec<&str> = volumes.iter().map(String::as_str).collect();
     // The default directory for databases of Debian's package differs from that of Kube-OVN's image.
     options.extend(["--env", "OVN_DBDIR=/etc/ovn"]);
-    options.extend(settings.iter().flat_map(|one| ["--env", one]));
+    options.extend(further);
     let mut arguments = Vec::new();
     let variables = cluster.map_or_else(Vec::new, |(number, all)| variables(number, all));
     options.extend(variables.iter().flat_map(|one| ["--env", one]));
-    match cluster {
-        None => options.extend(["--network", "none"]),
-        Some((number, addresses)) => {
-            options.extend(["--network", sandbox.network()?, "--ip", &addresses[number]]);
-            let all = |port: u16| {
-                let all = addresses
-                    .iter()
-                    .map(|address| format!("tcp:[{address}]:{port}"));
-                all.collect::<Vec<_>>().join(",")
-            };
-            arguments.push(format!("--ovn-ic-nb-db={}", all(6647)));
-            arguments.push(format!("--ovn-ic-sb-db={}", all(6648)));
-            for side in ["nb", "sb"] {
-                let local = &addresses[number];
-                arguments.push(format!("--db-ic-{side}-addr=[::]"));
-                arguments.push(format!("--db-ic-{side}-cluster-local-addr={local}"));
-                if number > 0 {
-                    let first = &addresses[0];
-                    arguments.push(format!("--db-ic-{side}-cluster-remote-addr={first}"));
-                }
+    if let Some((number, addresses)) = cluster {
+        let all = |port: u16| {
+            let all = addresses
+                .iter()
+                .map(|address| format!("tcp:[{address}]:{port}"));
+            all.collect::<Vec<_>>().join(",")
+        };
+        arguments.push(format!("--ovn-ic-nb-db={}", all(6647)));
+        arguments.push(format!("--ovn-ic-sb-db={}", all(6648)));
+        for side in ["nb", "sb"] {
+            let local = &addresses[number];
+            arguments.push(format!("--db-ic-{side}-addr=[::]"));
+            arguments.push(format!("--db-ic-{side}-cluster-local-addr={local}"));
+            if number > 0 {
+                let first = &addresses[0];
+                arguments.push(format!("--db-ic-{side}-cluster-remote-addr={first}"));
             }
         }
     }

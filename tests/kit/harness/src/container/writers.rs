@@ -25,8 +25,8 @@ const STEP_COUNTER: &str = "stepped";
 /// The counter that the raw writer adds to.
 const ADD_COUNTER: &str = "added";
 
-/// Pause after each transaction of the raw writer.
-const RAW_PAUSE: Duration = Duration::from_millis(100);
+/// Pause after each transaction of the raw writer. Most of them add a zone, which each node then has to watch.
+const RAW_PAUSE: Duration = Duration::from_millis(200);
 /// Pause after each `ovn-ic-nbctl`, which costs far more: it is a process, and reads the whole database.
 const CTL_PAUSE: Duration = Duration::from_millis(500);
 

@@ -1,6 +1,7 @@
 //! A machine of the manual: a mount namespace with its own `/etc/ovn` and other directories, in which the scripts of
 //! `stand-ins` replace `docker` and `ssh`.
 
+use std::cell::RefCell;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,8 @@ pub struct Machine {
     prefix: String,
     /// The script that runs its argument on this machine.
     login: PathBuf,
+    /// The idle container that has the address, or `None` while the machine is off the network.
+    network_holder: RefCell<Option<Container>>,
     _mounts: Namespace,
 }
 
@@ -71,9 +74,7 @@ impl Machine {
             ("SECOND_IMAGE", sandbox.images.second.clone()),
             ("SITE_DIR", text(sandbox.folder())),
             ("SITE_LABEL", sandbox.label()),
-            ("SITE_NETWORK", sandbox.network()?.to_owned()),
             ("MACHINE_DIR", directory),
-            ("MACHINE_ADDRESS", address.clone()),
             ("MACHINE_PREFIX", prefix.clone()),
         ];
         let exports = variables.map(|(name, value)| format!("export {name}='{value}'\n"));
@@ -91,8 +92,28 @@ impl Machine {
             place,
             prefix,
             login,
+            network_holder: RefCell::new(None),
             _mounts: mounts,
         })
+    }
+
+    /// Puts the machine on the network, and returns the option of `docker run` that replaces `--network=host`.
+    ///
+    /// Like a real host, it then refuses connections while no server runs. The first node of a new cluster would wait
+    /// half a minute for hosts that do not answer at all.
+    pub(super) fn connect(&self, sandbox: &Sandbox) -> Result<String> {
+        let mut holder = self.network_holder.borrow_mut();
+        if holder.is_none() {
+            let options = ["--network", sandbox.network()?, "--ip", &self.address];
+            let command = [&sandbox.images.ours, "sleep", "infinity"];
+            *holder = Some(sandbox.run(&format!("{}-host", self.name), &options, &command)?);
+        }
+        Ok(format!("--network=container:{}-host", self.prefix))
+    }
+
+    /// Takes the machine off the network. Its server must be gone already.
+    pub(super) fn disconnect(&self) -> Result<()> {
+        self.network_holder.take().map_or(Ok(()), |it| it.remove())
     }
 
     /// Runs a line of the shell on the machine.

@@ -67,12 +67,16 @@ impl Site {
     /// # Errors
     /// As [`Site::follow`].
     pub fn follow_on(&self, machines: &str, link: &str) -> Result<()> {
+        let mut selected = Vec::new();
         for step in steps(link)? {
             let name: char =
                 (step.host.parse()).with_context(|| format!("{link}: no zones here"))?;
-            if !machines.contains(name) {
-                continue;
+            if machines.contains(name) {
+                self.machine(name).connect(&self.sandbox)?;
+                selected.push((name, step));
             }
+        }
+        for (name, step) in selected {
             let (start, machine) = (Instant::now(), self.machine(name));
             let attempt = || self.type_in(machine, &step);
             let result = if step.is_check() {
@@ -208,13 +212,15 @@ impl Site {
             for node in nodes {
                 keys.put(&node.place.path().join("tls"))?;
             }
-            settings.extend(["ENABLE_SSL=true", "OVN_LEADER_PROBE_INTERVAL=7"]);
+            settings.extend(["--env=ENABLE_SSL=true", "--env=OVN_LEADER_PROBE_INTERVAL=7"]);
         }
         let addresses: Vec<String> = nodes.iter().map(|node| node.address.clone()).collect();
         for (number, node) in nodes.iter().enumerate() {
             let cluster = (what != Old::Alone).then_some((number, addresses.as_slice()));
             let name = node.container_name();
-            let container = old::start(&self.sandbox, &name, &node.place, cluster, &settings)?;
+            let network = node.connect(&self.sandbox)?;
+            let options = [&settings[..], &[&network]].concat();
+            let container = old::start(&self.sandbox, &name, &node.place, cluster, &options)?;
             old::wait_until_served(&container, &node.place)?;
         }
         Ok(())
@@ -226,6 +232,7 @@ impl Site {
     /// If something cannot be removed.
     pub fn lose(&self, machine: char) -> Result<()> {
         self.container(machine).remove()?;
+        self.machine(machine).disconnect()?;
         // The directory itself stays, as the machine has it mounted.
         for entry in fs::read_dir(self.place(machine).path().join("etc"))? {
             let path = entry?.path();
