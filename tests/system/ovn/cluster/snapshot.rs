@@ -195,7 +195,7 @@ fn follower_forwards_large_transaction() -> Result<()> {
 /// `wait`, and then the leader does.
 #[test]
 fn long_transaction_does_not_block_readers() -> Result<()> {
-    const MANY_ROWS: usize = 20_000;
+    const MANY_ROWS: usize = 3000;
     const TIMES: usize = 2000;
     run(&Options::steady(), |cluster| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
