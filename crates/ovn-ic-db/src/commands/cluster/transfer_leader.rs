@@ -124,7 +124,10 @@ async fn transfer_one(
     let repeat = async {
         loop {
             tokio::time::sleep(REPEAT_INTERVAL).await;
-            if let Err(error) = request().await {
+            // The request also fails during the election that an earlier one has started, which can still succeed.
+            if let Err(error) = request().await
+                && (local.status(database).await).is_ok_and(|now| now.leader == before.leader)
+            {
                 return error;
             }
         }
