@@ -14,7 +14,7 @@ is_root() {
 
 has_namespaces() {
     if is_root; then user=; else user=--map-root-user; fi
-    unshare $user --net --mount --pid --fork true 2>/dev/null
+    unshare $user --net --mount --pid --fork --mount-proc true 2>/dev/null
 }
 
 # Records a need that is not met, and the directories of tests/system that depend on it. Each directory includes the

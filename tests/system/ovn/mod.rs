@@ -10,6 +10,7 @@ pub mod files;
 pub mod greedy_clients;
 pub mod helm_chart;
 pub mod interconnection;
+pub mod make_test;
 pub mod metrics;
 pub mod node_files;
 pub mod program;
