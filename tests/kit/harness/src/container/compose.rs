@@ -32,7 +32,7 @@ impl Composed {
     pub fn one(sandbox: &Sandbox, network: &HostNetwork, dirs: &Path) -> Result<Self> {
         let one =
             json!({"restart": "no", "labels": [sandbox.label()], "network_mode": network.mode()});
-        Self::new(sandbox, "one", dirs, &json!({"services": {"one": one}}))
+        Self::new(sandbox, "one", dirs, &json!({"one": one}))
     }
 
     /// Prepares the profile `three`.
@@ -40,25 +40,28 @@ impl Composed {
     /// # Errors
     /// If a file cannot be written.
     pub fn three(sandbox: &Sandbox) -> Result<Self> {
-        let labels = [sandbox.label()];
-        // Compose replaces the whole definition of a network by this one.
-        let network = json!({"labels": labels, "ipam": {"config": [{"subnet": "${SUBNET}.0/24"}]}});
-        let mut overrides = json!({"networks": {"nodes": network}});
-        for node in ["node1", "node2", "node3"] {
-            overrides["services"][node] = json!({"restart": "no", "labels": labels});
-            overrides["volumes"][node] = json!({"labels": labels});
-        }
-        Self::new(sandbox, "three", sandbox.folder(), &overrides)
+        let node = json!({"restart": "no", "labels": [sandbox.label()]});
+        let services = json!({"node1": node, "node2": node, "node3": node});
+        Self::new(sandbox, "three", sandbox.folder(), &services)
     }
 
-    fn new(sandbox: &Sandbox, profile: &str, dirs: &Path, contents: &Value) -> Result<Self> {
+    fn new(sandbox: &Sandbox, profile: &str, dirs: &Path, services: &Value) -> Result<Self> {
+        // Compose 1 creates the network and the volumes for either profile. It replaces a network's whole definition.
+        let labels = [sandbox.label()];
+        let network = json!({"labels": labels, "ipam": {"config": [{"subnet": "${SUBNET}.0/24"}]}});
+        let mut contents = json!({"services": services, "networks": {"nodes": network}});
+        for node in ["node1", "node2", "node3"] {
+            contents["volumes"][node] = json!({"labels": labels});
+        }
+        // The tests of the two profiles run side by side, so their addresses must not overlap.
+        let range = if profile == "one" { 1..128 } else { 128..255 };
         let overrides = sandbox.folder().join("overrides.yaml");
         fs::write(&overrides, format!("{contents:#}"))?;
         let environment = [
             ("COMPOSE_HTTP_TIMEOUT", DEADLINE.as_secs().to_string()),
             ("IMAGE", sandbox.images.ours.clone()),
             ("FOLDERS", dirs.display().to_string()),
-            ("SUBNET", format!("10.214.{}", fastrand::u8(1..255))),
+            ("SUBNET", format!("10.214.{}", fastrand::u8(range))),
         ];
         Ok(Self {
             project: sandbox.name(profile),
