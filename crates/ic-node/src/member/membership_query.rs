@@ -1,5 +1,7 @@
 //! Queries a server's cluster in `_Server`, which all OVSDB servers have.
 
+use std::io::ErrorKind;
+
 use ovsdb::Uuid;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::{Value, json};
@@ -42,6 +44,13 @@ pub async fn server_row(
     let reply: Value =
         serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
     Ok(reply[0]["rows"][0].clone())
+}
+
+/// Returns whether a call has failed because no server answers. Another attempt without TLS is useless then, and a
+/// server that answers a moment later would report it as a client without a certificate.
+pub(crate) fn is_unreachable(error: &CallError) -> bool {
+    let kinds = [ErrorKind::ConnectionRefused, ErrorKind::TimedOut];
+    matches!(error, CallError::Io(error) if kinds.contains(&error.kind()))
 }
 
 fn read(row: &Value) -> Option<Membership> {

@@ -20,6 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clock::{time_of_day, timestamp};
 use super::methods::REPORT;
+use crate::member::membership_query::is_unreachable;
 
 /// Pause between two questions.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -290,6 +291,7 @@ async fn connect_to_any(addresses: &[Address]) -> Result<Client, CallError> {
     for address in addresses.iter().filter(is_usable) {
         match connect(address).await {
             Ok(client) => return Ok(client),
+            Err(error) if is_unreachable(&error) => return Err(first_error.unwrap_or(error)),
             Err(error) => {
                 first_error.get_or_insert(error);
             }

@@ -9,7 +9,7 @@ use ovsdb_raft::wire::ClusterId;
 use tokio::task::JoinSet;
 
 use super::ConflictContext;
-use crate::member::membership_query::{Membership, query_membership};
+use crate::member::membership_query::{Membership, is_unreachable, query_membership};
 
 /// Time limit for the reply to a query. A node that does not reply in time is queried again later.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -61,8 +61,11 @@ impl ConflictContext {
             for remote in remotes {
                 let query =
                     async { query_membership(host.connect(&remote).await?, database).await };
-                if let Ok(Ok(membership)) = tokio::time::timeout(REPLY_TIMEOUT, query).await {
-                    return membership.map(|membership| (node, membership));
+                // Neither a timeout nor a closed port shows that the node lacks TLS.
+                match tokio::time::timeout(REPLY_TIMEOUT, query).await.ok()? {
+                    Ok(membership) => return membership.map(|membership| (node, membership)),
+                    Err(error) if is_unreachable(&error) => return None,
+                    Err(_) => {}
                 }
             }
             None
