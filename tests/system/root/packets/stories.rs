@@ -24,10 +24,21 @@ fn packets_are_tunnelled(world: &World) -> Result<()> {
     })
 }
 
+/// Adds a pod whose subnet comes later, and waits until the switch has handled the new device.
+fn plug_pod(world: &World, zone: &str, pod: &str, network: &str) -> Result<()> {
+    let line = format!(
+        "plug_pod {pod} {network}.0.1/16 {network}.0.2
+        await eval 'ip -6 route show table local dev {pod} | grep ^local'
+        ovs-appctl revalidator/wait; ovs-appctl revalidator/wait"
+    );
+    world.run(zone, &line).map(drop)
+}
+
 fn death_of_the_database_loses_no_ping(world: &World) -> Result<()> {
+    plug_pod(world, "az2", "new", "10.30")?;
     let mut pings = world.start_pings("pod1", "10.17.0.2")?;
     world.run("db1", "stop database KILL")?;
-    world.run("az2", "add_subnet new 10.30.0.1/16 10.30.0.2")?;
+    world.run("az2", "add_network new 10.30.0.1/16 10.30.0.2")?;
     world.wait_reaches("pod2", "10.30.0.2")?;
     ensure!(
         !world.reaches("pod1", "10.30.0.2")?,
@@ -39,15 +50,17 @@ fn death_of_the_database_loses_no_ping(world: &World) -> Result<()> {
 }
 
 fn changes_of_leader_lose_no_ping(world: &World) -> Result<()> {
+    plug_pod(world, "az2", "new", "10.30")?;
+    plug_pod(world, "az3", "newer", "10.31")?;
     let mut pings = world.start_pings("pod1", "10.17.0.2")?;
     let killed = world.leader()?;
     world.run(&killed, "stop database KILL")?;
-    world.run("az2", "add_subnet new 10.30.0.1/16 10.30.0.2")?;
+    world.run("az2", "add_network new 10.30.0.1/16 10.30.0.2")?;
     world.wait_reaches("pod1", "10.30.0.2")?;
     world.run(&killed, "start_database; await ovn-ic-db health")?;
     // An election on a busy machine may interrupt a transfer.
     world.run(&killed, "await ovn-ic-db cluster transfer-leader $LOCAL_IP")?;
-    world.run("az3", "add_subnet newer 10.31.0.1/16 10.31.0.2")?;
+    world.run("az3", "add_network newer 10.31.0.1/16 10.31.0.2")?;
     world.wait_reaches("pod1", "10.31.0.2")?;
     pings.check_none_lost()
 }

@@ -229,10 +229,21 @@ move_to_switch() {
 # add_subnet POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: a switch net-POD at the router's port to-POD, with one pod. The pod
 # is a host of the world. IPv4 or IPv6.
 add_subnet() {
+    add_network "$@"
+    plug_pod "$@"
+}
+
+# add_network POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: the rows of add_subnet.
+add_network() {
+    ovn-nbctl ls-add "net-$1" -- lsp-add "net-$1" "$1" -- lsp-set-addresses "$1" "$(mac "$1") $3"
+    attach "net-$1" "from-$1" "to-$1" "$2"
+}
+
+# plug_pod POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: the pod of add_subnet. The userspace datapath can drop a tunnel packet
+# while a device of its host changes, so call this before a test counts lost pings.
+plug_pod() {
     local pod=$1 router=${2%/*} length=${2#*/} address=$3 mac
     mac=$(mac "$pod")
-    ovn-nbctl ls-add "net-$pod" -- lsp-add "net-$pod" "$pod" -- lsp-set-addresses "$pod" "$mac $address"
-    attach "net-$pod" "from-$pod" "to-$pod" "$2"
     new_namespace "$pod"
     echo "ADDRESS=$address" >"/run/hosts/$pod/variables"
     ip link add "$pod" up type veth peer name eth0 address "$mac" mtu 1400 netns "$pod"
