@@ -42,8 +42,7 @@ IMAGE ?= ovn-ic-db:latest
 
 # On debian:trixie-slim, or on what BASE names; made from Debian's packages where there is no registry.
 image: release ## the container images (IMAGE)
-	docker/make-image.sh $(TARGET)/release/ovn-ic-db $(IMAGE)
-	docker/make-image.sh --minimal $(TARGET)/release/ovn-ic-db $(IMAGE)-minimal
+	docker/make-image.sh --both $(TARGET)/release/ovn-ic-db $(IMAGE)
 
 dist: ## all files of a release, in dist/
 	packaging/make-dist.sh

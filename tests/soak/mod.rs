@@ -4,6 +4,7 @@ mod before_guard;
 mod catalogue;
 mod differential;
 mod kubernetes;
+mod large_database;
 mod package;
 mod packets;
 mod upgrade;

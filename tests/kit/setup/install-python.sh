@@ -15,5 +15,5 @@ mkdir -p "$place"
 # Without a compiler ovs comes as plain Python: its C part is not needed, and would want Open vSwitch's headers.
 # The constraint is for what builds it.
 CC=false PIP_CONSTRAINT=$requirements \
-    "$place/bin/pip" install --quiet --disable-pip-version-check -r $requirements
+    "$place/bin/pip" install --quiet --no-cache-dir --disable-pip-version-check -r $requirements
 cp $requirements "$made"

@@ -63,9 +63,9 @@ if runs ovn; then preparations="packages $preparations"; fi
 if runs docker; then preparations="base-images $preparations"; fi
 # A shell makes its background jobs ignore Ctrl-C.
 # shellcheck disable=SC2086
-env --default-signal=INT "$make" --no-print-directory $preparations &
+env --default-signal=INT $make --no-print-directory $preparations &
 status=0
-"$make" --no-print-directory lint || status=$?
+$make --no-print-directory lint || status=$?
 wait $!
 [ $status = 0 ] || exit $status
 

@@ -119,6 +119,10 @@ impl Release {
         Ok(())
     }
 
+    pub fn pod_template(&self) -> Result<Value> {
+        Ok(self.plane.get(DEPLOYMENT)?["spec"]["template"].take())
+    }
+
     /// Returns the pods that are not being deleted.
     pub fn pods(&self) -> Result<Vec<Value>> {
         let mut pods = self.plane.pods()?;

@@ -137,22 +137,13 @@ fn host_is_replaced_only_after_the_removal_of_its_member() -> Result<()> {
     })
 }
 
-/// Installs the earlier chart with the earlier program. It takes any master, so only `hosts` are masters meanwhile.
+/// Installs the earlier chart with the earlier program.
 fn install_earlier(release: &Release, hosts: &[usize]) -> Result<()> {
     earlier_ovn_ic_db()?;
     let chart = std::env::var("EARLIER_CHART");
     let chart = chart.context("EARLIER_CHART does not name a chart: run make kubernetes-test")?;
-    let label = |nodes: &str, label: &str| {
-        let line = ["kubectl", "label", "--overwrite", "nodes", nodes, label];
-        release.plane.run(&line)
-    };
-    label("--all", "kube-ovn/role-")?;
-    for host in hosts {
-        label(&format!("host{host}"), "kube-ovn/role=master")?;
-    }
     release.upgrade_to(&chart, &[&nodes(hosts), &image(EARLIER_IMAGE)])?;
-    release.wait_for_rollout(hosts)?;
-    label("--all", "kube-ovn/role=master").map(drop)
+    release.wait_for_rollout(hosts)
 }
 
 #[test]
@@ -163,9 +154,12 @@ fn earlier_release_is_upgraded_with_quorum_and_data() -> Result<()> {
         release.write_row(&THREE)?;
         // First only the chart, then the program.
         for further in [&[][..], &[image("ovn-ic-db:1").as_str()]] {
+            let before = release.pod_template()?;
             release.upgrade(&[&["--reuse-values"], further].concat())?;
             release.wait_for_rollout(&THREE)?;
-            release.check_replaced_with_quorum(3)?;
+            // A chart that renders the same pods must restart none.
+            let is_same = further.is_empty() && release.pod_template()? == before;
+            release.check_replaced_with_quorum(if is_same { 0 } else { 3 })?;
             release.wait_for_leader_labels()?;
             release.check_row(&THREE)?;
         }

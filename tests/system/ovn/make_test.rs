@@ -8,23 +8,31 @@ use test_harness::process::output_of;
 use test_harness::programs::require;
 use test_harness::repository;
 
-/// Runs the steps of `make test` without Docker, and with stand-ins for `make` and the runner. Returns whether they
-/// succeed, and their output.
-fn run_without_docker(make: &str, runner: &str, require_all: &str) -> Result<(bool, String)> {
-    let empty = tempfile::tempdir()?;
-    let no_daemon = format!("unix://{}/docker.sock", empty.path().display());
+/// Runs the steps of `make test` without Docker, and with stand-ins for the Makefile and the runner. Returns whether
+/// they succeed, and their output.
+fn run_without_docker(
+    failing_target: &str,
+    runner: &str,
+    require_all: &str,
+) -> Result<(bool, String)> {
+    let directory = tempfile::tempdir()?;
+    let makefile = directory.path().join("Makefile");
+    fs::write(&makefile, format!("%:\n\ttest $@ != {failing_target}\n"))?;
+    let make = format!("make -C {}", directory.path().display());
+    let no_daemon = format!("unix://{}/docker.sock", directory.path().display());
     let output = Command::new(repository().join("tests/kit/setup/run-tests.sh"))
         .arg(runner)
-        .envs([("MAKE", make), ("REQUIRE_ALL", require_all)])
+        .envs([("MAKE", make.as_str()), ("REQUIRE_ALL", require_all)])
         .env("DOCKER_HOST", no_daemon)
         .env_remove("DOCKER_CONTEXT")
+        .env_remove("MAKEFLAGS")
         .output()?;
     Ok((output.status.success(), String::from_utf8(output.stdout)?))
 }
 
 #[test]
 fn missing_docker_is_named_first_and_last_and_other_tests_run() -> Result<()> {
-    let (succeeded, text) = run_without_docker("echo", "echo", "0")?;
+    let (succeeded, text) = run_without_docker("none", "echo", "0")?;
     ensure!(
         succeeded && text.starts_with("This machine lacks:"),
         "{text}"
@@ -43,16 +51,16 @@ fn missing_docker_is_named_first_and_last_and_other_tests_run() -> Result<()> {
 
 #[test]
 fn leaving_out_fails_where_all_tests_are_required() -> Result<()> {
-    let (succeeded, text) = run_without_docker("echo", "echo", "1")?;
+    let (succeeded, text) = run_without_docker("none", "echo", "1")?;
     ensure!(!succeeded && text.contains("Docker"), "{text}");
     Ok(())
 }
 
 #[test]
 fn failed_lint_or_test_fails_the_run() -> Result<()> {
-    for (make, runner) in [("false", "true"), ("true", "false")] {
-        let (succeeded, text) = run_without_docker(make, runner, "0")?;
-        ensure!(!succeeded, "make is {make}: {text}");
+    for (target, runner) in [("lint", "true"), ("packages", "true"), ("none", "false")] {
+        let (succeeded, text) = run_without_docker(target, runner, "0")?;
+        ensure!(!succeeded, "{target}: {text}");
     }
     Ok(())
 }

@@ -1,11 +1,12 @@
 //! TCP ports for programs that cannot report a port of their own choice.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::Range;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
 use anyhow::{Result, bail};
+use socket2::{Domain, Socket, Type};
 
 /// The ports. They are above OVN's, and below those of test clusters and those that Linux gives to outgoing connections
 /// and to listeners on port 0.
@@ -22,11 +23,20 @@ pub fn free_port() -> Result<u16> {
         // Like a port, an abstract name belongs to a network namespace, and the kernel releases it with the process.
         let name = SocketAddr::from_abstract_name(format!("ovn-ic-db-test-port-{port}"))?;
         if let Ok(reservation) = UnixDatagram::bind_addr(&name)
-            && TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).is_ok()
+            && is_unbound(port)?
         {
             std::mem::forget(reservation);
             return Ok(port);
         }
     }
     bail!("no free port in {PORTS:?}")
+}
+
+/// Returns whether a server could listen on this port at all addresses. Does not listen itself.
+fn is_unbound(port: u16) -> Result<bool> {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.set_reuse_address(true)?;
+    Ok(socket
+        .bind(&SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port).into())
+        .is_ok())
 }

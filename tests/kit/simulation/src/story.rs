@@ -10,7 +10,7 @@ use crate::guarded::GuardStep;
 use crate::legacy::PreVotes;
 use crate::sessions::ToolOptions;
 
-/// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/stories`.
+/// A cluster, and the steps that happen to it. The JSON form is the file format of `tests/quick/stories`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Story {
     /// Decides everything that the steps do not: delays, ids, and the writes that survive a power cut.

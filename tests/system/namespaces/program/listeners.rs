@@ -145,8 +145,11 @@ fn port_is_served_as_its_rows_ask() -> Result<()> {
 
     // The other database has no rows.
     ensure!(serves_plain("sb", connect(&network, "127.0.0.1", sb)));
-    ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.1", sb, "ts-list").is_err());
-    program.wait_for_output("a TLS hello, but this port is served without TLS")?;
+    let hint = "a TLS hello, but this port is served without TLS";
+    program.wait(hint, |program| {
+        ensure!(ctl_with_tls(&network.enter(), &keys, "127.0.0.1", sb, "ts-list").is_err());
+        Ok(program.said().contains(hint).then_some(()))
+    })?;
 
     let (tls, plain) = (format!("pssl:{nb}"), format!("ptcp:{nb}:127.0.0.2"));
     program.ctl("nb", &["set-connection", &tls, &plain])?;

@@ -10,7 +10,6 @@ use test_harness::client::{Client, Received};
 use test_harness::cluster::contents::contents;
 use test_harness::cluster::history::Rows;
 use test_harness::cluster::rows::Tables;
-use test_harness::cluster::status::error_in;
 use test_harness::cluster::stranger::memory;
 use test_harness::cluster::{Cluster, Kind, Options, Plan, Wiring, Workload, run, under_workload};
 use test_harness::wait::{DEADLINE, eventually, wait_for};
@@ -32,23 +31,11 @@ const IN_FLIGHT: usize = 250;
 pub const NO_ID: &str = "00000000-0000-0000-0000-000000000000";
 
 /// Inserts `ENTRIES` rows with `bytes` bytes of values, each in its own transaction.
-fn fill(cluster: &Cluster, leader: usize, bytes: usize) -> Result<()> {
-    let mut client = cluster.client(leader, SIDE)?;
-    let value = "0123456789abcdef".repeat(8);
-    let values = (0..bytes / value.len()).map(|n| json!([format!("key-{n}"), value]));
-    let values = json!(["map", values.collect::<Vec<_>>()]);
+fn fill(cluster: &Cluster, bytes: usize) -> Result<()> {
+    let values = json!(["map", [["key", "x".repeat(bytes)]]]);
     for first in (0..ENTRIES).step_by(IN_FLIGHT) {
-        let sent = (first..first + IN_FLIGHT).map(|n| {
-            let insert = json!({"op": "insert", "table": TABLE, "row": {"transit_switch": MARK,
-                "tunnel_key": FIRST_KEY + n, "external_ids": values}});
-            client.request("transact", json!([SIDE.database(), insert]))
-        });
-        let sent: Vec<Value> = sent.collect::<Result<_, _>>()?;
-        for id in sent {
-            let reply = client.reply(&id)?;
-            let results = reply["result"].as_array().context("results")?;
-            ensure!(error_in(results).is_none(), "{reply}");
-        }
+        let rows = (first..first + IN_FLIGHT).map(|n| json!({"transit_switch": MARK, "tunnel_key": FIRST_KEY + n, "external_ids": values}));
+        cluster.insert_unique(SIDE, TABLE, &Vec::from_iter(rows))?;
     }
     Ok(())
 }
@@ -138,8 +125,8 @@ pub fn write_without(
     bytes: usize,
 ) -> Result<()> {
     workload.wait_until_all_write(cluster, &[follower])?;
-    let leader = cluster.wait_for_leader(SIDE, |node| node != follower)?;
-    fill(cluster, leader, bytes)?;
+    cluster.wait_for_leader(SIDE, |node| node != follower)?;
+    fill(cluster, bytes)?;
     for node in (0..cluster.size()).filter(|node| *node != follower) {
         // The command fails while the member compacts by itself.
         eventually(|| cluster.node(node).control(SIDE, &["ovsdb-server/compact"]))?;
@@ -203,7 +190,7 @@ pub fn with_workload(
     test: impl FnOnce(&mut Cluster, &Workload, usize) -> Result<()>,
 ) -> Result<()> {
     let options = Options::three(Kind::OvnIcDb, wiring);
-    under_workload(&options, &Plan::default(), |cluster, workload| {
+    under_workload(&options, &Plan::light(), |cluster, workload| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         test(cluster, workload, (leader + 1) % 3)
     })

@@ -7,9 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use test_harness::client::Client;
 use test_harness::cluster::contents::converged;
-use test_harness::cluster::status::error_in;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
 use test_harness::programs::{Program, executable};
 use test_harness::wait::{eventually, wait_for};
@@ -18,13 +16,9 @@ use test_harness::world::interconnect::Side;
 const SIDE: Side = Side::Southbound;
 
 fn insert(cluster: &Cluster, names: std::ops::Range<usize>) -> Result<()> {
-    let leader = cluster.wait_for_leader(SIDE, |_| true)?;
-    let mut client = Client::unix(&cluster.node(leader).socket(SIDE))?;
     for number in names {
-        let insert = json!({"op": "insert", "table": "Availability_Zone",
-            "row": {"name": format!("zone-{number}")}});
-        let results = client.transact(SIDE.database(), &[insert])?;
-        ensure!(error_in(&results).is_none(), "{results:?}");
+        let row = json!({"name": format!("zone-{number}")});
+        cluster.insert_unique(SIDE, "Availability_Zone", &[row])?;
     }
     Ok(())
 }

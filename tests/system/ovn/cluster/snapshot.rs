@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use test_harness::client::Client;
 use test_harness::cluster::large_rows::{ROW, fill, inserts};
 use test_harness::cluster::status::{announced, error_in};
-use test_harness::cluster::{Node, Options, run};
+use test_harness::cluster::{Cluster, Node, Options, run};
 use test_harness::wait::{wait_for, wait_until};
 use test_harness::world::interconnect::Side;
 
@@ -103,7 +103,6 @@ fn clients_are_served_during_large_snapshot() -> Result<()> {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let (follower, lost) = ((leader + 1) % 3, (leader + 2) % 3);
         cluster.node_mut(lost).kill9();
-        cluster.node_mut(lost).lose_disk()?;
         let started = Instant::now();
         let socket = |number: usize| cluster.node(number).socket(SIDE);
         let count = fill(&mut cluster.client(leader, SIDE)?, megabytes)?;
@@ -124,15 +123,24 @@ fn clients_are_served_during_large_snapshot() -> Result<()> {
         let returning = socket(lost);
         let has_data =
             || announced(&returning, SIDE).is_ok_and(|row| row.connected && row.index >= filled);
-        cluster.start(lost)?;
-        wait_for("the start of the transfer", || {
+        let is_adding = |cluster: &Cluster| -> Result<bool> {
             let status = cluster
                 .node(leader)
                 .control(SIDE, &["cluster/status", SIDE.database()])?;
-            Ok((status.contains("(adding: ") || has_data()).then_some(()))
+            Ok(status.contains("(adding: "))
+        };
+        // If the test stalls and misses the transfer, the node loses its disk again.
+        wait_for("a frozen node that lacks the snapshot", || {
+            cluster.node_mut(lost).kill9();
+            cluster.node_mut(lost).lose_disk()?;
+            cluster.start(lost)?;
+            wait_for("the start of the transfer", || {
+                Ok((is_adding(cluster)? || has_data()).then_some(()))
+            })?;
+            cluster.node_mut(lost).freeze()?;
+            Ok(is_adding(cluster)?.then_some(()))
         })?;
         // The transfer cannot end while its receiver is frozen, so these replies do not wait for it.
-        cluster.node_mut(lost).freeze()?;
         all_are_served()?;
         cluster.node_mut(lost).thaw()?;
         wait_until("the data at the node that has lost its disk", has_data);
@@ -191,12 +199,44 @@ fn follower_forwards_large_transaction() -> Result<()> {
     })
 }
 
+/// Sends a transaction with many scans to the follower. Returns whether both nodes answer a read in the middle of it.
+fn is_read_during_scans(
+    cluster: &Cluster,
+    leader: usize,
+    follower: usize,
+    scans: usize,
+) -> Result<bool> {
+    let mut readers = Vec::new();
+    for node in [leader, follower].map(|number| cluster.node(number)) {
+        let pid = node.pids()[0];
+        readers.push((RepeatingClient::start(node, read)?, pid, cpu_ticks(pid)?));
+    }
+    let wait = json!({"op": "wait", "table": "Datapath_Binding", "timeout": 60_000,
+        "where": [["transit_switch", "==", "none"]], "columns": ["tunnel_key"],
+        "until": "==", "rows": []});
+    let mut long = vec![wait; scans];
+    long.push(write());
+    transact(&mut cluster.client(follower, SIDE)?, &long)?;
+    for (reader, pid, start) in readers {
+        // The scans take most of a node's CPU time, so they cover its middle third.
+        let third = (cpu_ticks(pid)? - start) / 3;
+        let middle = start + third..=start + 2 * third;
+        let is_within =
+            |read: &Range<u64>| middle.contains(&read.start) && middle.contains(&read.end);
+        if third == 0 || !reader.wait_for_reply()?.iter().any(is_within) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 /// The transaction scans all rows thousands of times. The follower executes it first, because it may block in its
 /// `wait`, and then the leader does.
 #[test]
 fn long_transaction_does_not_block_readers() -> Result<()> {
     const MANY_ROWS: usize = 3000;
-    const TIMES: usize = 2000;
+    const MIN_SCANS: usize = 2000;
+    const MAX_SCANS: usize = 50_000;
     run(&Options::steady(), |cluster| {
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
         let follower = (leader + 1) % 3;
@@ -212,29 +252,11 @@ fn long_transaction_does_not_block_readers() -> Result<()> {
         cluster.wait_until_even()?;
         // The follower applies these writes while it executes the long transaction.
         let writer = RepeatingClient::start(cluster.node(leader), write)?;
-        let mut readers = Vec::new();
-        for node in [leader, follower].map(|number| cluster.node(number)) {
-            let pid = node.pids()[0];
-            readers.push((RepeatingClient::start(node, read)?, pid, cpu_ticks(pid)?));
-        }
-
-        let wait = json!({"op": "wait", "table": "Datapath_Binding", "timeout": 60_000,
-            "where": [["transit_switch", "==", "none"]], "columns": ["tunnel_key"],
-            "until": "==", "rows": []});
-        let mut long = vec![wait; TIMES];
-        long.push(json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "long"}}));
-        transact(&mut connect(&socket(follower))?, &long)?;
-        for (reader, pid, start) in readers {
-            // The scans take most of a node's CPU time, so they cover its middle third.
-            let third = (cpu_ticks(pid)? - start) / 3;
-            let middle = start + third..=start + 2 * third;
-            let reads = reader.wait_for_reply()?;
-            let is_within =
-                |read: &Range<u64>| middle.contains(&read.start) && middle.contains(&read.end);
-            ensure!(
-                reads.iter().any(is_within),
-                "no read in {middle:?}: {reads:?}"
-            );
+        // On a fast machine, the scans can fit between two reads. Then the transaction must be longer.
+        let mut scans = MIN_SCANS;
+        while !is_read_during_scans(cluster, leader, follower, scans)? {
+            ensure!(scans < MAX_SCANS, "no read during {scans} scans");
+            scans *= 3;
         }
         writer.wait_for_reply()?;
         ensure!(

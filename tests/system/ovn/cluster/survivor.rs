@@ -4,7 +4,6 @@ use std::process::{Command, Output};
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
-use test_harness::client::Client;
 use test_harness::cluster::contents::converged;
 use test_harness::cluster::status::announced;
 use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
@@ -36,16 +35,13 @@ fn cluster_is_recreated_from_one_surviving_node() -> Result<()> {
         &Options::three(Kind::OvnIcDb, Wiring::Loopback),
         |cluster| {
             for side in Side::BOTH {
-                let leader = cluster.wait_for_leader(side, |_| true)?;
-                let mut client = Client::unix(&cluster.node(leader).socket(side))?;
                 let table = match side {
                     Side::Northbound => "Transit_Switch",
                     Side::Southbound => "Availability_Zone",
                 };
                 for number in 0..20 {
                     let row = json!({"name": format!("n{number}")});
-                    let insert = json!({"op": "insert", "table": table, "row": row});
-                    client.transact(side.database(), &[insert])?;
+                    cluster.insert_unique(side, table, &[row])?;
                 }
             }
             cluster.wait_until_even()?;

@@ -46,7 +46,7 @@ fn ovsdb_server_3_5_cluster_migrates_both_ways() -> Result<()> {
 pub fn migrate_both_ways(old: Kind) -> Result<()> {
     let tested = Kind::under_test()?;
     run(&Options::three(old, Wiring::Loopback), |cluster| {
-        let workload = Workload::start(cluster, &Plan::default())?;
+        let workload = Workload::start(cluster, &Plan::light())?;
         let ids = |cluster: &Cluster| -> Result<Vec<String>> {
             let all = (0..cluster.size()).map(|node| cluster.status(node, Side::Southbound));
             all.map(|status| Ok(status?.server_id)).collect()
@@ -118,11 +118,8 @@ fn downgraded_node_votes_for_ovn_ic_db() -> Result<()> {
         cluster.wait_until_whole()?;
         // Node 2 lacks this write, so only the other node can be elected.
         cluster.node_mut(2).stop()?;
+        cluster.insert_unique(side, "Availability_Zone", &[json!({"name": "late"})])?;
         let leader = cluster.wait_for_leader(side, |_| true)?;
-        let insert = json!({"op": "insert", "table": "Availability_Zone", "row": {"name": "late"}});
-        let mut client = Client::unix(&cluster.node(leader).socket(side))?;
-        let results = client.transact(side.database(), &[insert])?;
-        ensure!(results[0]["uuid"].is_array(), "{results:?}");
         cluster.node_mut(leader).kill9();
         cluster.start(2)?;
         cluster.wait_for_leader(side, |next| next == 1 - leader)?;

@@ -13,7 +13,7 @@ use test_harness::wait::DEADLINE;
 use super::{MIB, allow_files, start};
 
 /// Sends requests in pieces, and nothing after them.
-fn send(server: &Server, pieces: &[&[u8]]) -> Result<UnixStream> {
+pub fn send(server: &Server, pieces: &[&[u8]]) -> Result<UnixStream> {
     let mut stream = UnixStream::connect(server.socket())?;
     stream.set_read_timeout(Some(DEADLINE))?;
     pieces
@@ -24,7 +24,7 @@ fn send(server: &Server, pieces: &[&[u8]]) -> Result<UnixStream> {
 }
 
 /// Reads all replies without parsing them. Returns their length and their beginning, which must not be an error.
-fn receive(mut stream: UnixStream) -> Result<(u64, String)> {
+pub fn receive(mut stream: UnixStream) -> Result<(u64, String)> {
     let mut beginning = String::new();
     let length = (&mut stream).take(200).read_to_string(&mut beginning)?;
     let is_error = beginning.contains(r#""result":null"#) || beginning.contains("exhausted");
@@ -49,31 +49,6 @@ fn message_of_the_maximum_size_is_handled_below_one_gibibyte() -> Result<()> {
     ensure!(reply.contains(r#""result":[{"uuid":"#), "{reply}");
     let (peak, _) = memory(server.pid().context("the server has exited")?)?;
     ensure!(peak < 1024 * MIB, "{} MiB were resident", peak / MIB);
-    Ok(())
-}
-
-/// The replies exceed the limit for results beside small databases, which is 320 MiB.
-#[test]
-fn database_of_a_million_rows_can_be_read() -> Result<()> {
-    const BATCH: usize = 10_000;
-    let server = start(&Options::default())?;
-    let insert = json!({"op": "insert", "table": "t", "row": {"s": "x".repeat(240)}});
-    let inserts = format!(",{insert}").repeat(BATCH);
-    let request = format!(r#"{{"id":0,"method":"transact","params":["d"{inserts}]}}"#);
-    for _ in 0..1_000_000 / BATCH {
-        receive(send(&server, &[request.as_bytes()])?)?;
-    }
-    for (method, params) in [
-        (
-            "transact",
-            json!(["d", {"op": "select", "table": "t", "where": []}]),
-        ),
-        ("monitor", json!(["d", 0, {"t": {}}])),
-    ] {
-        let request = json!({"id": 0, "method": method, "params": params}).to_string();
-        let (length, _) = receive(send(&server, &[request.as_bytes()])?)?;
-        ensure!(length > 320 * MIB, "{method}: {length} bytes");
-    }
     Ok(())
 }
 

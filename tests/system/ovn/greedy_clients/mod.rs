@@ -2,7 +2,7 @@
 //! stays bounded.
 
 mod connections;
-mod honest;
+pub mod honest;
 mod memory;
 
 use std::collections::BTreeMap;
@@ -17,10 +17,10 @@ use test_harness::server::{Options, Server, Source};
 use test_harness::wait::wait_for;
 use test_harness::witness::{SCHEMA, Witness};
 
-const MIB: u64 = 1 << 20;
+pub const MIB: u64 = 1 << 20;
 const ROWS: i64 = 20;
 
-fn start(options: &Options) -> Result<Server> {
+pub fn start(options: &Options) -> Result<Server> {
     Server::start(
         Program::OvnIcDb,
         &Source::SchemaText(SCHEMA.into()),

@@ -141,7 +141,7 @@ impl Member {
         database.submit(Job {
             read_only,
             role: role.map(Arc::new),
-            ..job(&database, &insert, answer)
+            ..job(database, &insert, answer)
         });
         Reply(receiver)
     }

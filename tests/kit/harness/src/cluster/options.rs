@@ -15,7 +15,7 @@ pub const STEADY_TIMER: u32 = 10_000;
 pub struct Options {
     /// The kind of each node at the start. The first node creates the cluster.
     pub kinds: Vec<Kind>,
-    /// Number of nodes that can be added later ([`Cluster::add_node`]).
+    /// Number of nodes that can be added later ([`super::Cluster::add_node`]).
     pub spare: usize,
     /// The network between the nodes.
     pub wiring: Wiring,

@@ -45,6 +45,16 @@ impl Default for Plan {
 }
 
 impl Plan {
+    /// Returns the default clients at a slower pace, for long tests. Each restart reads all that they have written.
+    #[must_use]
+    pub fn light() -> Self {
+        Self {
+            rest: Duration::from_millis(250),
+            ctl_rest: Duration::from_millis(500),
+            ..Self::default()
+        }
+    }
+
     /// Returns the default clients, whose raw writers wait for each reply however long it takes.
     #[must_use]
     pub fn patient() -> Self {

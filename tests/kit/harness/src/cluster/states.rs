@@ -3,9 +3,10 @@
 use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
+use serde_json::{Value, json};
 
 use super::Cluster;
-use super::status::announced;
+use super::status::{announced, error_in};
 use crate::wait::{eventually, wait_for};
 use crate::world::interconnect::Side;
 
@@ -36,6 +37,30 @@ impl Cluster {
             self.wait_until_whole()?;
         }
         bail!("node {node} does not become the leader")
+    }
+
+    /// Inserts rows at the leader, each in its own transaction and all at once. If an election interrupts that, inserts
+    /// them again, so the table needs a unique index that rejects the second copy.
+    ///
+    /// # Errors
+    /// If the rows cannot be written.
+    pub fn insert_unique(&self, side: Side, table: &str, rows: &[Value]) -> Result<()> {
+        let mut attempts = 0;
+        eventually(|| {
+            attempts += 1;
+            let mut client = self.client(self.wait_for_leader(side, |_| true)?, side)?;
+            let requests = rows.iter().map(|row| {
+                let insert = json!({"op": "insert", "table": table, "row": row});
+                client.request("transact", json!([side.database(), insert]))
+            });
+            for id in requests.collect::<Result<Vec<_>, _>>()? {
+                let reply = client.reply(&id)?;
+                let results = reply["result"].as_array().context("results")?;
+                let is_copy = attempts > 1 && reply["result"][1]["error"] == "constraint violation";
+                ensure!(error_in(results).is_none() || is_copy, "{reply}");
+            }
+            Ok(())
+        })
     }
 
     /// Sets the election timer of a database in milliseconds, and waits until all working members have it.

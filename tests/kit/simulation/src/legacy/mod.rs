@@ -1,6 +1,6 @@
 //! A model of members that run `ovsdb-server` (legacy peers), after the observed behavior of that program.
 //!
-//! `tests/legacy.rs` sends the same messages to the model and to the real program, and compares the replies.
+//! `tests/system/ovn/raft/legacy_model.rs` sends the same messages to the model and to the real program, and compares the replies.
 
 mod elections;
 mod log;

@@ -61,7 +61,7 @@ fn mixed_cluster_replaces_tls_keys() -> Result<()> {
             &options(&keys, &[shown]),
         )?;
     }
-    servers.wait_until_whole()?;
+    wait_for_tls_members(&servers)?;
     wait_for_line(
         &servers[2],
         &["successfully bootstrapped CA cert to", "2.pem"],
@@ -140,7 +140,7 @@ fn member_uses_keys_from_database() -> Result<()> {
     };
     let insert = json!({"op": "insert", "table": "SSL", "row": row("0")});
     first.client()?.transact("Keys", &[insert])?;
-    servers.wait_until_whole()?;
+    wait_for_tls_members(&servers)?;
     write(second, 2)?;
     wait_for_numbers(first, &[1, 2])?;
     let update = json!({"op": "update", "table": "SSL", "where": [], "row": row("newer")});
@@ -148,4 +148,19 @@ fn member_uses_keys_from_database() -> Result<()> {
     wait_for_certificate(port, "newer")?;
     write(first, 3)?;
     wait_for_numbers(second, &[1, 2, 3])
+}
+
+/// Waits until all members have joined, and checks that they know each other by `ssl:` addresses.
+fn wait_for_tls_members(members: &Members) -> Result<()> {
+    members.wait_until_whole()?;
+    for index in 0..members.len() {
+        let servers = members.status(index)?.servers;
+        anyhow::ensure!(
+            servers
+                .iter()
+                .all(|(_, address)| address.starts_with("ssl:")),
+            "{servers:?}"
+        );
+    }
+    Ok(())
 }
