@@ -119,7 +119,12 @@ impl State {
     /// Returns whether no write is in flight. Tasks that wait for a rewrite of the file do not count, as that
     /// may never end if the disk fails.
     pub(super) fn is_idle(&self) -> bool {
-        self.in_log == 0 && (self.overflow.is_empty() || self.replacing.is_some())
+        // A conversion blocks the retry of acknowledged transactions. It fails together with their write, but the
+        // log reports that a moment later. Closing the file in between would lose them.
+        let is_retry_blocked = self.is_converting() && !self.unwritten.is_empty();
+        self.in_log == 0
+            && !is_retry_blocked
+            && (self.overflow.is_empty() || self.replacing.is_some())
     }
 
     /// Returns whether there are tasks for the log.

@@ -1,15 +1,20 @@
 //! Disks that are full or fail temporarily.
 
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
 
-use ovsdb::Tag;
+use ovsdb::{Schema, Tag};
+use ovsdb_engine::Version;
 use ovsdb_file::SyncPolicy;
+use ovsdb_server::commit_log::CommitLog;
 use ovsdb_server::database::Database;
 use ovsdb_server::standalone::DatabaseFile;
 use ovsdb_testkit::wait::wait_until;
 
 use super::failing_disk::{FailingDisk, Switches};
-use super::writer::{POLICIES, Writer, data_in_file, insert, options, persistent_data, schema};
+use super::writer::{
+    POLICIES, SCHEMA, Writer, data_in_file, insert, options, persistent_data, schema,
+};
 use crate::jobs::{Callbacks, job};
 
 #[test]
@@ -140,6 +145,31 @@ fn close_writes_acknowledged_transactions_or_fails() {
         error.contains("cannot write 20 acknowledged transactions: No space left"),
         "{error}"
     );
+}
+
+#[test]
+fn close_during_failing_conversion_writes_acknowledged_transactions() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("a.db");
+    let disk = FailingDisk::default();
+    let writer = writer_with_unwritten(&path, &disk);
+    let newer = Schema::from_text(SCHEMA.replace("1.0.0", "2.0.0").as_bytes()).unwrap();
+    let (report, reported) = mpsc::channel();
+    // The callback runs on the log's thread, between the reports of the failed retry and of the conversion. The pause
+    // lets `close` run in that gap; the result must be the same if it comes later.
+    let done = move |result| {
+        report.send(result).unwrap();
+        std::thread::sleep(Duration::from_millis(200));
+    };
+    disk.0.hold();
+    (writer.log).replace(0, Version::empty(Arc::new(newer)), Box::new(done));
+    disk.0.release();
+    assert!(matches!(reported.recv(), Ok(Err(_))));
+    Switches::set(&disk.0.full, false);
+    let expected = persistent_data(&writer.head);
+    writer.log.close().unwrap();
+    drop(writer);
+    assert_eq!(data_in_file(&path), expected);
 }
 
 #[test]
