@@ -17,6 +17,12 @@ has_namespaces() {
     unshare $user --net --mount --pid --fork --mount-proc true 2>/dev/null
 }
 
+# Whether /dev/shm has 6 GiB free, and allows the scripts that tests write.
+has_memory_for_files() {
+    free=$(findmnt --noheadings --first-only --bytes --output AVAIL --options +rw /dev/shm) &&
+        [ "$free" -ge $((6 << 30)) ] && ! findmnt --options +noexec /dev/shm >/dev/null
+}
+
 # Records a need that is not met, and the directories of tests/system that depend on it. Each directory includes the
 # needs of those before it, so the first call names the most.
 lacking=
@@ -73,6 +79,10 @@ filter='all()'
 for directory in $left_out; do
     filter="$filter - (binary(system) & test(/^$directory::/))"
 done
+if [ -z "${TMPDIR:-}" ] && has_memory_for_files; then
+    # While one test writes an image or a snapshot, a disk delays the fsync of all others, and their clusters lose leaders.
+    export TMPDIR=/dev/shm
+fi
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))
 [ $threads -le 24 ] || threads=24
