@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable};
 use test_harness::wait::wait_for;
@@ -184,7 +184,8 @@ fn ovn_ctl_manages_server_as_ovsdb_server() -> Result<()> {
 
 /// Checks that both programs produce the same lines. Reports the first lines that differ.
 pub fn compare(scenario: impl Fn(Program) -> Result<String>) -> Result<()> {
-    let (expected, found) = (scenario(Program::OvsdbServer)?, scenario(Program::OvnIcDb)?);
+    let expected = scenario(Program::OvsdbServer).context("with ovsdb-server")?;
+    let found = scenario(Program::OvnIcDb).context("with ovn-ic-db")?;
     for (expected, found) in expected.lines().zip(found.lines()) {
         ensure!(
             expected == found,
