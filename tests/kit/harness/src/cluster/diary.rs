@@ -15,6 +15,8 @@ pub struct Diary {
     operations: Mutex<Vec<Operation>>,
     violations: Mutex<Vec<Violation>>,
     done: AtomicU64,
+    /// A writer, and the time from which the other writers pause for it.
+    priority: Mutex<Option<(String, Duration)>>,
 }
 
 impl Default for Diary {
@@ -25,6 +27,7 @@ impl Default for Diary {
             operations: Mutex::default(),
             violations: Mutex::default(),
             done: AtomicU64::new(0),
+            priority: Mutex::default(),
         }
     }
 }
@@ -45,6 +48,18 @@ impl Diary {
     /// Makes the clients stop.
     pub fn close(&self) {
         self.open.store(false, Ordering::Relaxed);
+    }
+
+    /// Makes all writers but the named one pause from the given time on. `None` ends the pause.
+    pub fn set_priority(&self, priority: Option<(String, Duration)>) {
+        *lock(&self.priority) = priority;
+    }
+
+    /// Returns whether a writer must pause for another one.
+    #[must_use]
+    pub fn must_pause(&self, client: &str) -> bool {
+        let priority = lock(&self.priority);
+        (priority.as_ref()).is_some_and(|(name, from)| name != client && self.now() >= *from)
     }
 
     /// Records an operation whose outcome has just become known.

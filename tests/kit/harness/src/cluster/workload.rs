@@ -24,6 +24,9 @@ use crate::world::interconnect::Side;
 /// The counter that all raw writers change by steps.
 const SHARED: &str = "shared";
 
+/// Time that a test waits for one writer of a mixed cluster before the others pause.
+const STARVATION_TIME: Duration = Duration::from_secs(3);
+
 /// Running clients. [`Workload::finish`] checks their history.
 #[derive(Debug)]
 pub struct Workload {
@@ -201,14 +204,22 @@ impl Workload {
     /// If a writer has none in time. The error names the writer.
     pub fn wait_until_all_write(&self, cluster: &Cluster, except: &[usize]) -> Result<()> {
         let now = self.now();
+        let has_ovsdb_server =
+            (0..cluster.size()).any(|it| cluster.node(it).kind().is_ovsdb_server());
         for (name, aim) in &self.clients {
             if let Some(Aim::Member(node)) = aim
                 && (except.contains(node) || !cluster.node(*node).works())
             {
                 continue;
             }
-            self.wait_for_done(now, |client| client == name)
-                .with_context(|| format!("writer {name} at {aim:?}"))?;
+            // With `ovsdb-server`, a follower's write fails if any other write reaches the leader first. On a slow
+            // machine that happens every time, unless the other writers pause.
+            let priority = (name.clone(), self.now() + STARVATION_TIME);
+            self.diary
+                .set_priority(has_ovsdb_server.then_some(priority));
+            let done = self.wait_for_done(now, |client| client == name);
+            self.diary.set_priority(None);
+            done.with_context(|| format!("writer {name} at {aim:?}"))?;
         }
         Ok(())
     }

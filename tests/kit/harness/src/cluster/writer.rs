@@ -94,6 +94,10 @@ impl Writer {
 
     fn session(&self, client: &mut Client, number: &mut u64, diary: &Diary) -> Result<()> {
         while diary.is_open() {
+            if diary.must_pause(&self.name) {
+                std::thread::sleep(Duration::from_millis(50));
+                continue;
+            }
             *number += 1;
             let (action, operations) = match *number % 8 {
                 3 => self.add(),
