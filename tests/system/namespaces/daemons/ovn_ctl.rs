@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use test_harness::ports::free_port;
 use test_harness::programs::{Program, executable};
-use test_harness::wait::wait_for;
+use test_harness::wait::{eventually, wait_for};
 use test_harness::world::ctl::Ctl;
 
 use super::DaemonHost;
@@ -210,14 +210,14 @@ fn run_cluster(program: Program) -> Result<String> {
     output += &nbctl.run("ts-add ts1 -- show")?;
     let to_first = "--db-ic-nb-cluster-remote-addr=127.0.0.1";
     output += &second.run(&[address, &local[1], to_first, &remote, start])?;
-    output += &second
-        .ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?
-        .run("--no-leader-only show")?;
+    // The tool exits if its member has no leader, and two members lose theirs whenever one stalls for a second.
+    let show = |nbctl: &Ctl| eventually(|| nbctl.run("--no-leader-only show"));
+    output += &show(&second.ctl("ovn-ic-nbctl", "ovn_ic_nb_db")?)?;
     let schemas = test_harness::repository().join("schemas");
     let schema = schemas.join("ovn-ic-nb.ovsschema").canonicalize()?;
     let schema = format!("--db-ic-nb-schema={}", schema.display());
     output += &first.run(&[address, &local[0], &schema, "restart_ic_nb_ovsdb"])?;
-    output += &nbctl.run("--no-leader-only show")?;
+    output += &show(&nbctl)?;
     output += &second.run(&["stop_ic_nb_ovsdb"])?;
     output += &first.run(&["stop_ic_nb_ovsdb"])?;
     Ok(output)
