@@ -81,7 +81,12 @@ for directory in $left_out; do
 done
 if [ -z "${TMPDIR:-}" ] && has_memory_for_files; then
     # While one test writes an image or a snapshot, a disk delays the fsync of all others, and their clusters lose leaders.
-    export TMPDIR=/dev/shm
+    TMPDIR=$(mktemp -d /dev/shm/XXXX)
+    trap 'rm -rf --one-file-system "$TMPDIR"' EXIT
+    trap 'exit 130' INT TERM
+    # Some tests run as other users.
+    chmod 1777 "$TMPDIR"
+    export TMPDIR
 fi
 # Most system tests wait for timers of real programs, so several share a CPU. The limit bounds their memory.
 threads=$(($(nproc) * 4))

@@ -67,6 +67,10 @@ fn wall_clock_jumps_do_not_interrupt_service() -> Result<()> {
                 maps.contains("libfaketime"),
                 "node {node} runs without libfaketime"
             );
+            // The library needs these names only for child processes, and leaves them behind when a node is killed.
+            for name in ["faketime_shm", "sem.faketime_sem"] {
+                let _ = fs::remove_file(format!("/dev/shm/{name}_{pid}"));
+            }
         }
         let status = |node: usize| cluster.status(node, SIDE);
         let leader = cluster.wait_for_leader(SIDE, |_| true)?;
