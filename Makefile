@@ -12,7 +12,7 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test soak lint advisories packages base-images test-runner \
-	simulate catalogue upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
+	simulate catalogue days upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
 
 ## Build and run
 
@@ -89,11 +89,12 @@ SOAK_SECONDS ?= 14400
 SOAK_SEED ?= $(TARGET)/soak-seed
 
 # First all of tests/soak. Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
-# ten minutes of random faults in a cluster with writers and monitors, a large snapshot, and pairs of the catalogue. The
-# first failure ends it. The next soak begins with the round that failed or was stopped.
+# ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
+# days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
 soak: kubernetes-test upgrade-test package-test release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
-	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|catalogue)::/))
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|catalogue|days)::/))
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
+	$(MAKE) days
 	@set -e; export $(WITH_RELEASE_BUILD); end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
 	while [ "$$(date +%s)" -lt "$$end" ]; do \
 		seed=$$(cat $(SOAK_SEED) 2>/dev/null || date +%s | tee $(SOAK_SEED)); \
@@ -103,6 +104,7 @@ soak: kubernetes-test upgrade-test package-test release ## for hours: Kubernetes
 		CLUSTER_SEED=$$seed CLUSTER_SOAK_SECONDS=600 $(call system_tests,\w+::cluster::random_faults::) --no-capture; \
 		CLUSTER_SNAPSHOT_MB=400 $(call system_tests,\w+::cluster::snapshot::) --no-capture; \
 		CATALOGUE_ONLY=pairs CATALOGUE_SEED=$$seed $(MAKE) catalogue; \
+		$(MAKE) days DAYS_SEED=$$seed DAYS_SETUPS=10; \
 		echo $$((seed + 100)) > $(SOAK_SEED); \
 	done
 
@@ -144,6 +146,9 @@ endif
 
 catalogue: packages test-runner release ## mistakes and unusual set-ups with real packets, against doctor and trace
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::catalogue::) --no-capture
+
+days: packages test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_JOBS)
+	$(WITH_RELEASE_BUILD) $(call system_tests,soak::days::) --no-capture
 
 # The commit or tag of the last release.
 EARLIER_RELEASE ?= 7117611

@@ -7,14 +7,14 @@ use crate::root::packets::catalogue::{Round, play};
 use crate::root::packets::entry::{Entry, Manager, catalogue};
 
 /// Returns the words of a variable, which are separated by commas or spaces.
-fn setting(name: &str, default: &str) -> Vec<String> {
+pub fn setting(name: &str, default: &str) -> Vec<String> {
     let value = std::env::var(name).ok().filter(|value| !value.is_empty());
     let words = value.as_deref().unwrap_or(default).split([',', ' ']);
     let words = words.filter(|word| !word.is_empty());
     words.map(str::to_owned).collect()
 }
 
-fn number(name: &str, default: u64) -> Result<u64> {
+pub fn number(name: &str, default: u64) -> Result<u64> {
     let text = setting(name, &default.to_string()).concat();
     text.parse().with_context(|| format!("{name}={text}"))
 }

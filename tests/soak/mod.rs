@@ -2,6 +2,7 @@
 
 mod before_guard;
 mod catalogue;
+mod days;
 mod differential;
 mod kubernetes;
 mod large_database;

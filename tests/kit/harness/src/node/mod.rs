@@ -67,7 +67,7 @@ impl Node {
     }
 
     /// Returns a node of the cluster that owns the directory `parent`.
-    pub(crate) fn of_cluster(parent: &Path, number: usize) -> Result<Node> {
+    pub fn of_cluster(parent: &Path, number: usize) -> Result<Node> {
         let name = number.to_string();
         let mut builder = tempfile::Builder::new();
         builder.prefix(&name).rand_bytes(0).disable_cleanup(true);

@@ -243,6 +243,11 @@ impl Zone {
         self.daemons.iter_mut().try_for_each(Daemon::check_alive)
     }
 
+    /// Kills `ovn-ic`, for a test that runs its own.
+    pub fn kill_ovn_ic(&mut self) {
+        self.daemons[1].kill9();
+    }
+
     /// Kills all programs of the zone.
     pub fn kill(&mut self) {
         self.daemons.iter_mut().rev().for_each(Daemon::kill9);

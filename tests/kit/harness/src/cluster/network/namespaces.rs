@@ -85,6 +85,21 @@ impl Namespaces {
         self.router.enter()
     }
 
+    /// Returns the namespace of the router.
+    #[must_use]
+    pub fn router(&self) -> &Namespace {
+        &self.router
+    }
+
+    /// Returns the namespace of a node.
+    ///
+    /// # Panics
+    /// If there is no such node.
+    #[must_use]
+    pub fn node(&self, node: usize) -> &Namespace {
+        &self.nodes[node]
+    }
+
     /// Drops all packets from one node to another from now on.
     ///
     /// # Errors

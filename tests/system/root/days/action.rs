@@ -1,0 +1,150 @@
+//! The faults and tasks, and what each one needs and disturbs. `steps.rs` carries them out.
+
+use super::setup::{Guard, Setup, Tls};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Crash,
+    Stop,
+    PowerCut,
+    Freeze,
+    FullDisk,
+    LoseDisk,
+    CrashAll,
+    Isolate,
+    Partition,
+    DropIncoming,
+    DropOutgoing,
+    DropOneLink,
+    CloseRaftPorts,
+    StopZone,
+    CutZone,
+    CutZoneNorthbound,
+    TransferLeader,
+    Compact,
+    Restore,
+    AddSwitch,
+    ChangeRules,
+    SuspendGuard,
+    RenewCertificates,
+    MoveAddress,
+    ReplaceNode,
+    RemoveRunningNode,
+    Recover,
+    Rebuild,
+    Grow,
+    StartEmpty,
+}
+
+/// What an action takes out of service between its beginning and its end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    Nothing,
+    Zone,
+    Node,
+    /// All nodes but one, which serves alone.
+    Cluster,
+}
+
+use Action::*;
+
+impl Action {
+    pub const ALL: [Self; 30] = [
+        Crash,
+        Stop,
+        PowerCut,
+        Freeze,
+        FullDisk,
+        LoseDisk,
+        CrashAll,
+        Isolate,
+        Partition,
+        DropIncoming,
+        DropOutgoing,
+        DropOneLink,
+        CloseRaftPorts,
+        StopZone,
+        CutZone,
+        CutZoneNorthbound,
+        TransferLeader,
+        Compact,
+        Restore,
+        AddSwitch,
+        ChangeRules,
+        SuspendGuard,
+        RenewCertificates,
+        MoveAddress,
+        ReplaceNode,
+        RemoveRunningNode,
+        Recover,
+        Rebuild,
+        Grow,
+        StartEmpty,
+    ];
+
+    pub fn scope(self) -> Scope {
+        match self {
+            Crash | Stop | PowerCut | Freeze | FullDisk | LoseDisk | Isolate | Partition
+            | DropIncoming | DropOutgoing | DropOneLink | CloseRaftPorts | ReplaceNode
+            | RemoveRunningNode => Scope::Node,
+            StopZone | CutZone | CutZoneNorthbound => Scope::Zone,
+            Recover | Rebuild | Grow | StartEmpty => Scope::Cluster,
+            CrashAll | TransferLeader | Compact | Restore | AddSwitch | ChangeRules
+            | SuspendGuard | RenewCertificates | MoveAddress => Scope::Nothing,
+        }
+    }
+
+    pub fn is_possible_in(self, setup: Setup) -> bool {
+        match self {
+            LoseDisk | CrashAll | Partition | DropIncoming | DropOutgoing | DropOneLink
+            | CloseRaftPorts | TransferLeader | ReplaceNode | RemoveRunningNode | Recover => {
+                setup.clustered
+            }
+            Grow | StartEmpty => !setup.clustered,
+            ChangeRules | SuspendGuard => setup.guard != Guard::Off,
+            RenewCertificates => setup.tls != Tls::Off,
+            MoveAddress => setup.clustered && setup.virtual_address,
+            _ => true,
+        }
+    }
+
+    /// Returns whether the action runs commands that need a working database.
+    pub fn needs_service(self) -> bool {
+        matches!(
+            self,
+            TransferLeader
+                | Compact
+                | Restore
+                | AddSwitch
+                | ChangeRules
+                | SuspendGuard
+                | ReplaceNode
+                | RemoveRunningNode
+        )
+    }
+
+    /// Returns whether the other members get nothing from the node, although it keeps its clients.
+    pub fn silences_node(self) -> bool {
+        matches!(self, Freeze | Isolate | Partition | DropOutgoing)
+    }
+
+    /// Returns whether `second` can begin during this action without a loss that the manual announces.
+    pub fn may_overlap(self, second: Self, setup: Setup) -> bool {
+        let discards_member = |it| matches!(it, LoseDisk | ReplaceNode | RemoveRunningNode);
+        match (self, second) {
+            // An `ovn-ic` that restarts at an empty server loses its ports.
+            (StartEmpty, _) | (_, StartEmpty) => false,
+            // The restore would undo the other step.
+            (Restore, AddSwitch) | (AddSwitch, Restore) => false,
+            _ if discards_member(self) && discards_member(second) => false,
+            _ => match (self.scope(), second.scope()) {
+                (Scope::Zone, _) | (_, Scope::Zone) => true,
+                (Scope::Cluster, Scope::Nothing) => second != TransferLeader,
+                (Scope::Cluster, _) | (_, Scope::Cluster) => false,
+                (Scope::Node, Scope::Node) => setup.clustered && !second.needs_service(),
+                (Scope::Node, Scope::Nothing) => setup.clustered || !second.needs_service(),
+                (Scope::Nothing, _) => self != second,
+            },
+        }
+    }
+}
