@@ -61,6 +61,9 @@ pub struct Session {
 #[serde(default)]
 pub struct HostFailure {
     pub host: String,
+    /// The host name by which this server shows the node at that address, or `None` if there is none.
+    #[serde(skip)]
+    pub node_name: Option<String>,
     pub port: u16,
     pub reason: String,
     /// Number of failures in the series.

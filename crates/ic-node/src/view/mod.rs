@@ -256,7 +256,7 @@ impl Driver {
             observer.client_changes(now, follower.take_client_changes());
         }
         observer.sessions(now, sessions);
-        observer.failures(sessions::failures(now));
+        observer.failures(sessions::failures(now, &self.spellings));
         observer.visits(visits);
         observer.counters(now, counters);
         if let Some(report) = report {

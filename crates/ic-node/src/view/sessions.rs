@@ -15,6 +15,7 @@ use ovsdb_server::service::{ClientSession, LOCAL_SOCKET};
 
 use super::follow::session_number;
 use super::milliseconds;
+use super::spellings::Spellings;
 use crate::observed_server::ObservedServer;
 
 /// The tables that each release of `ovn-ic` monitors.
@@ -84,9 +85,10 @@ impl SessionReader {
 }
 
 /// Returns the last failure of each host at any port.
-pub fn failures(now: Timestamp) -> Vec<HostFailure> {
+pub fn failures(now: Timestamp, spellings: &Spellings) -> Vec<HostFailure> {
     let failures = failed_hosts::all().into_iter();
     let failures = failures.map(|(host, failure)| HostFailure {
+        node_name: spellings.name_of(&host),
         host,
         port: failure.port,
         reason: failure.reason,

@@ -17,8 +17,18 @@ impl Spellings {
         first.map_or_else(|| text.to_owned(), Host::to_string)
     }
 
+    /// Returns the host name that is shown for the node with an IP address, or `None` if there is none.
+    pub fn name_of(&self, address: &str) -> Option<String> {
+        let address = address.parse().ok()?;
+        let node = self.0.iter().find(|it| names::has_address(it, address))?;
+        node.is_name().then(|| node.to_string())
+    }
+
     /// Changes the nodes in a report to the spellings that are shown.
     pub fn apply(&self, report: &mut MemberReport) {
+        for failure in report.clients.iter_mut().flat_map(|it| &mut it.failures) {
+            failure.node_name = self.name_of(&failure.host);
+        }
         let waits = report
             .databases
             .iter_mut()

@@ -62,7 +62,9 @@ impl<'a> Failures<'a> {
             failure.count >= MIN_COUNT
                 && failure.last.since(failure.first) >= MIN_DURATION
                 && now.since(failure.last) <= MAX_PAUSE
-                && !members.iter().any(|member| member.host == failure.host)
+                && !members
+                    .iter()
+                    .any(|member| is_of_node(failure, &member.host))
                 && !(sightings.iter()).any(|it| it.host == failure.host && is_back(it))
         });
         let issue = |failure: &HostFailure| {
@@ -101,11 +103,13 @@ impl<'a> Failures<'a> {
             let hosts = issue.subjects.iter().flat_map(|subject| {
                 let writers = subject.zone().and_then(|zone| zones.get(zone).copied());
                 let node = match subject {
-                    Subject::Member(host) => Some(host),
+                    Subject::Member(node) => self.0.values().find(|it| is_of_node(it, node)),
                     _ => None,
                 };
                 let writers = writers.into_iter().flatten();
-                writers.map(|writer| &writer.host).chain(node)
+                writers
+                    .map(|writer| &writer.host)
+                    .chain(node.map(|it| &it.host))
             });
             let failures = hosts.filter_map(|host| self.0.get_key_value(host.as_str()));
             let failures: BTreeMap<_, _> = failures.filter(|(_, it)| it.last >= start).collect();
@@ -114,6 +118,10 @@ impl<'a> Failures<'a> {
             }
         }
     }
+}
+
+fn is_of_node(failure: &HostFailure, node: &str) -> bool {
+    failure.host == node || failure.node_name.as_deref() == Some(node)
 }
 
 fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
@@ -135,5 +143,35 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
             port,
             reason
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_of_a_member_with_a_host_name_go_into_its_own_findings() {
+        let (now, zones, name) = (30_000, ZoneList::default(), "db1".to_owned());
+        let failure = HostFailure {
+            host: "10.0.0.1".to_owned(),
+            node_name: Some(name.clone()),
+            count: 3,
+            last: now,
+            ..HostFailure::default()
+        };
+        let failures = Failures::new(now, [&failure].into_iter());
+        let member = Member {
+            host: name.clone(),
+            ..Member::default()
+        };
+        assert!(failures.issues(now, &zones, &[member], &[]).is_empty());
+
+        let mut issues = failures.issues(now, &zones, &[], &[]);
+        issues[0].kind = FindingKind::MemberGone;
+        issues[0].subjects = vec![Subject::Member(name)];
+        issues[0].remedy = text!("Start it.");
+        failures.add_to(now, &zones, &mut issues);
+        assert!(format!("{:?}", issues[0].remedy).contains("10.0.0.1"));
     }
 }

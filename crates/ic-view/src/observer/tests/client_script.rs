@@ -61,6 +61,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             let former = server.failures.extract_if(.., |it| it.host == *host).next();
             server.failures.push(HostFailure {
                 host: (*host).to_owned(),
+                node_name: None,
                 port: 6646,
                 reason: reason.join(" "),
                 count: former.as_ref().map_or(1, |former| former.count + 1),
