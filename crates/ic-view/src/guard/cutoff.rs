@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use ic_guard::rules::Rules;
 
 use super::known_writers;
+use super::privileged_hosts::role_of;
 use crate::format::short_name;
 use crate::guard_report::GuardClient;
 use crate::view::{Connection, View, Zone};
@@ -92,6 +93,12 @@ pub fn cutoff(
     let others: Vec<_> = others
         .filter(|it| !located.contains(it.host.as_str()))
         .collect();
+    for client in others.iter().filter(|it| it.address().is_some()) {
+        cutoff.unconfined.extend(role_of(rules, client).map(|role| {
+            let (role, who) = (role.as_str(), describe(client));
+            format!("{role} {who} is connected like an ovn-ic: if it is one, its zone learns all withheld routes")
+        }));
+    }
     // A zone whose session is not known is safe if some client has its rights.
     let granted: BTreeSet<&String> = (connected.iter())
         .filter_map(|client| client.grant(rules))

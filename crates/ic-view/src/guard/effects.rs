@@ -135,6 +135,25 @@ pub fn effects(before: &Rows, after: &Rows) -> Effects {
     effects
 }
 
+/// Returns a sentence for each zone with routes that a backup has withheld, and that its restore brings back published.
+/// Routes in `before` are left to [`effects`].
+pub fn published_from_backup(backup: &Rows, before: &Rows, after: &Rows) -> Vec<String> {
+    let (old, new, none) = (offers(before), offers(after), Offer::default());
+    let sentences = offers(backup).into_iter().filter_map(|(zone, saved)| {
+        let (was, is) = (old.get(zone).unwrap_or(&none), new.get(zone)?);
+        let mut routes = Vec::from_iter(saved.withheld.difference(&saved.published));
+        routes.retain(|it| {
+            is.published.contains(it) && !was.published.contains(it) && !was.withheld.contains(it)
+        });
+        let (count, name) = (counted(routes.len(), "route"), short_name(zone));
+        let list = (!routes.is_empty()).then(|| listed(&routes))?;
+        Some(format!(
+            "this publishes {count} of {name} that the backup withheld: {list}"
+        ))
+    });
+    sentences.collect()
+}
+
 /// Returns a sentence for each group of zones that loses its paths to subnets of another one.
 fn lost_paths(
     before: &Rows,

@@ -26,8 +26,13 @@ const MAX_BROKEN: usize = 20;
 /// Maximum number of withheld prefixes that a finding names.
 const MAX_NAMED: usize = 3;
 
-/// Returns the finding that routes of a zone are withheld.
-pub fn withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
+/// Returns the finding that routes of a zone are withheld. `privileged` is a host whose `ovn-ic` sees them anyway.
+pub fn withheld(
+    zone: &GuardedZone,
+    rules: &Rules,
+    zones: &[Arc<Zone>],
+    privileged: Option<&str>,
+) -> Issue {
     let is_enforced = rules.mode() == Mode::Enforce;
     let verb = if is_enforced {
         "withholds"
@@ -66,6 +71,11 @@ pub fn withheld(zone: &GuardedZone, rules: &Rules, zones: &[Arc<Zone>]) -> Issue
         issue.effect = text!(
             "They are not withheld from {}, which the guard does not confine.",
             wording::names(&zone.seen_by)
+        );
+    } else if let Some(host) = privileged {
+        issue.effect = text!(
+            "They are not withheld from the ovn-ic at {:address}, which the guard does not confine.",
+            host
         );
     }
     issue.subjects = vec![Subject::Zone(zone.name.clone())];

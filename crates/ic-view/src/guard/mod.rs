@@ -4,6 +4,7 @@ mod cutoff;
 mod effects;
 mod issues;
 mod mend;
+mod privileged_hosts;
 mod refusals;
 mod routes;
 mod rule_changes;
@@ -22,16 +23,17 @@ use ic_guard::rules::{Mode, Role, Rules};
 use crate::contents::Contents;
 use crate::finding::Issue;
 use crate::hashes::digest;
-use crate::input::{MemberReport, RowChange};
+use crate::input::{MemberReport, RowChange, RowId, Sighting};
 use crate::text::Text;
 use crate::view::{Evidence, GuardView, RuleHosts, Timestamp, Writer, Zone};
+use privileged_hosts::PrivilegedHosts;
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 use unconfined::Unconfined;
 
 pub use crate::guard_report::{GuardClient, GuardClients, GuardReport};
 pub use cutoff::{Cutoff, cutoff};
-pub use effects::{Effects, Rows, effects};
+pub use effects::{Effects, Rows, effects, published_from_backup};
 pub use rule_changes::{RuleChange, rule_changes};
 pub use suggest::{Advertised, Suggestion, suggest};
 pub use unconfined::shared_hosts;
@@ -47,6 +49,7 @@ pub struct GuardObserver {
     /// The zones as of the last tick. Empty while the guard is off.
     zones: Vec<Arc<Zone>>,
     unconfined: Unconfined,
+    privileged: PrivilegedHosts,
     view: Option<GuardView>,
 }
 
@@ -93,6 +96,7 @@ impl GuardObserver {
         &mut self,
         now: Timestamp,
         contents: &Contents,
+        sightings: &[Sighting],
         zones: impl FnOnce() -> Vec<Arc<Zone>>,
     ) {
         if let (Some([_, rules]), Some(view)) = (&self.rules, &mut self.view) {
@@ -104,11 +108,14 @@ impl GuardObserver {
             } else {
                 zones()
             };
-            self.unconfined = match rules.mode() {
+            (self.unconfined, self.privileged) = match rules.mode() {
                 Mode::Enforce => {
-                    Unconfined::find(rules, &self.zones, &self.reports.clients(now, ""))
+                    let clients = self.reports.clients(now, "");
+                    let zones = Unconfined::find(rules, &self.zones, &clients);
+                    let hosts = PrivilegedHosts::find(rules, sightings, &clients, &zones.hosts());
+                    (zones, hosts)
                 }
-                Mode::Off | Mode::Report => Unconfined::default(),
+                Mode::Off | Mode::Report => Default::default(),
             };
             for zone in view.zones.iter_mut().filter(|it| it.withheld_count > 0) {
                 let seen_by = self.unconfined.seeing(&zone.name);
@@ -131,10 +138,11 @@ impl GuardObserver {
         all.extend(
             holding
                 .clone()
-                .map(|zone| issues::withheld(zone, rules, &self.zones)),
+                .map(|zone| issues::withheld(zone, rules, &self.zones, self.privileged.first())),
         );
         all.extend(holding.filter_map(|zone| unconfined::overlap(zone)));
-        all.extend(self.unconfined.issues());
+        all.extend(self.unconfined.issues(rules));
+        all.extend(self.privileged.issues(rules));
         all.extend(
             view.refusals
                 .iter()
@@ -146,6 +154,11 @@ impl GuardObserver {
             all.extend(members.map(|host| issues::unguarded(host)));
         }
         all
+    }
+
+    /// Returns the network and the switch of each withheld route of a zone.
+    pub fn withheld_routes(&self, zone: RowId) -> BTreeSet<(String, String)> {
+        self.routes.marked_routes(zone)
     }
 
     /// Returns the guard as of the last tick. `None` if the server has none.

@@ -147,6 +147,14 @@ impl GuardedRoutes {
         !was_valid || !names.is_empty()
     }
 
+    /// Returns the network and the switch of each marked route of a zone.
+    pub fn marked_routes(&self, zone: RowId) -> BTreeSet<(String, String)> {
+        let routes = self.marked.get(&zone).into_iter().flat_map(HashMap::values);
+        routes
+            .map(|it| (it.network.to_string(), it.switch.clone()))
+            .collect()
+    }
+
     pub fn withheld_ports(&self) -> usize {
         self.ports.len()
     }

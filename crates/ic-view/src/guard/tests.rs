@@ -149,6 +149,23 @@ Refused   10.0.7.3           in no rule; 4 connections (2 s ago)
 }
 
 #[test]
+fn events_tell_withheld_routes_from_withdrawn_ones() {
+    let rows = vec![route(1, "10.16.1.1/24"), route(1, "10.16.2.1/24")];
+    let mut observer = observer(&rules("enforce", &[AZ1]), rows);
+    observer.tick(0);
+    commit(
+        &mut observer,
+        vec![(3, None), (4, Some(withheld(1, "10.16.2.1/24")))],
+    );
+    let mut events = Vec::from_iter(observer.tick(3_000).iter().map(|it| it.what.to_string()));
+    events.retain(|it| it.contains("10.16.") && !it.starts_with("finding "));
+    assert_eq!(
+        events,
+        ["withdraws 10.16.1.0/24", "the guard withholds 10.16.2.0/24"]
+    );
+}
+
+#[test]
 fn report_shows_what_would_be_withheld() {
     let prefixes = [
         "10.16.1.0/24",

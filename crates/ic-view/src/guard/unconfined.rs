@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ic_guard::rules::{Rules, network_text};
+use ic_guard::rules::{Role, Rules, network_text};
 
 use super::mend::command;
+use super::privileged_hosts::removal;
 use super::{GuardClient, known_writers, wording};
 use crate::finding::{Issue, key_of};
 use crate::format::{sentence_list, short_name};
@@ -14,7 +15,7 @@ use crate::text::{Text, text};
 use crate::view::{FindingKind, GuardedZone, Severity, Subject, Zone};
 
 /// The members report their clients a moment after a change. A zone may seem unconfined for this long.
-const GRACE: Duration = Duration::from_secs(5);
+pub const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of zones that a text names.
 const MAX_NAMED: usize = 5;
 
@@ -74,7 +75,12 @@ impl Unconfined {
             .collect()
     }
 
-    pub fn issues(&self) -> impl Iterator<Item = Issue> {
+    /// Returns the hosts of the zones.
+    pub fn hosts(&self) -> BTreeSet<&str> {
+        self.0.values().map(|it| it.client.host.as_str()).collect()
+    }
+
+    pub fn issues(&self, rules: &Rules) -> impl Iterator<Item = Issue> {
         self.0.iter().map(|(zone, Opening { client, zones })| {
             let others = Vec::from_iter(zones.iter().filter(|it| *it != zone).cloned());
             let (why, remedy, line) = match (others.is_empty(), client.address()) {
@@ -87,10 +93,10 @@ impl Unconfined {
                     "Give each zone an address or a certificate of its own.",
                     "guard suggest".to_owned(),
                 ),
-                (true, Some(address)) => (
+                (true, Some(_)) => (
                     text!("connects from {:address}, an operator's host", client.host),
                     "Remove that operator, or give the zone a certificate that its rule names.",
-                    format!("guard remove operator --from {address}"),
+                    removal(rules, Role::Operator, client),
                 ),
                 (true, None) => (
                     Text::from("uses the Unix socket"),

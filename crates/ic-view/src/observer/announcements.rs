@@ -48,7 +48,9 @@ impl Observer {
 
     pub(super) fn add_zone_events(&mut self, now: Timestamp) {
         let is_contested = |zone: &str| self.contests.contains(zone);
-        let events = self.changes.finish(now, &self.contents, is_contested);
+        let events = self
+            .changes
+            .finish(now, &self.contents, &self.guard, is_contested);
         let mut counts: BTreeMap<String, usize> = BTreeMap::new();
         for event in &events {
             *counts.entry(event.what.to_string()).or_default() += 1;

@@ -345,7 +345,8 @@ impl Observer {
         }
         let starts = self.peers.finding_starts().chain(&self.former_findings);
         self.tracker.set_known_starts(starts);
-        self.guard.tick(now, &self.contents, || self.zones.to_vec());
+        self.guard
+            .tick(now, &self.contents, &sightings, || self.zones.to_vec());
         let issues = self.issues(now, &sightings);
         self.tracker.update(now, issues, &self.acceptances);
         self.add_finding_events(now, is_start);

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::gateway_changes::gateway_events;
 use super::wording;
 use crate::contents::Contents;
+use crate::guard::GuardObserver;
 use crate::input::RowId;
 use crate::text::{Text, text};
 use crate::time::Time;
@@ -64,6 +65,7 @@ impl ZoneChanges {
         &mut self,
         now: Timestamp,
         contents: &Contents,
+        guard: &GuardObserver,
         is_contested: impl Fn(&str) -> bool,
     ) -> Vec<ZoneEvent> {
         let mut events = Vec::new();
@@ -86,7 +88,13 @@ impl ZoneChanges {
                 (Some(before), None) => contents.zone(&before.name),
                 _ => find(contents, id),
             };
-            for (zone, what) in compare(changed.before.as_ref(), after.as_ref()) {
+            let present = after.as_ref().and_then(|zone| contents.zone_id(&zone.name));
+            let withheld = || {
+                present
+                    .map(|id| guard.withheld_routes(id))
+                    .unwrap_or_default()
+            };
+            for (zone, what) in compare(changed.before.as_ref(), after.as_ref(), withheld) {
                 let time = changed.last;
                 events.push(ZoneEvent {
                     zone,
@@ -105,8 +113,13 @@ fn find(contents: &Contents, id: RowId) -> Option<Zone> {
     contents.zone(contents.zone_of(id)?.1)
 }
 
-/// Returns the differences between two states of a zone, each with the zone's name.
-fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
+/// Returns the differences between two states of a zone, each with the zone's name. `withheld` returns the network
+/// and the switch of each route that the guard hides.
+fn compare(
+    before: Option<&Zone>,
+    after: Option<&Zone>,
+    withheld: impl FnOnce() -> BTreeSet<(String, String)>,
+) -> Vec<(String, Text)> {
     let Some(zone) = after else {
         let removed = before.map(|zone| (zone.name.clone(), Text::from("removed")));
         return removed.into_iter().collect();
@@ -123,7 +136,17 @@ fn compare(before: Option<&Zone>, after: Option<&Zone>) -> Vec<(String, Text)> {
     let before = before.unwrap_or(&nothing);
     events.extend(gateway_events(before, zone));
     events.extend(advertised(&before.subnets, &zone.subnets));
-    events.extend(withdrawn(&before.subnets, &zone.subnets));
+    if !added(&zone.subnets, &before.subnets).is_empty() {
+        let withheld = withheld();
+        for (verb, is_withheld) in [("withdraws ", false), ("the guard withholds ", true)] {
+            let mut subnets = before.subnets.clone();
+            for Subnet { network, switches } in &mut subnets {
+                switches
+                    .retain(|it| withheld.contains(&(network.clone(), it.clone())) == is_withheld);
+            }
+            events.extend(lost(verb, &subnets, &zone.subnets));
+        }
+    }
     let events = events.into_iter();
     events.map(|what| (zone.name.clone(), what)).collect()
 }
@@ -138,8 +161,8 @@ fn advertised(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     texts.collect()
 }
 
-/// Returns the subnets that are advertised over fewer switches than before.
-fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
+/// Returns the subnets that are offered over fewer switches than before, after `verb`.
+fn lost(verb: &str, before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
     let left: BTreeSet<&str> = after.iter().map(|subnet| &*subnet.network).collect();
     let mut whole = Vec::new();
     let mut texts = Vec::new();
@@ -148,12 +171,12 @@ fn withdrawn(before: &[Subnet], after: &[Subnet]) -> Vec<Text> {
             subnets.iter().partition(|subnet| left.contains(*subnet));
         whole.extend(wholly);
         if !partly.is_empty() {
-            let text = text!("{} from ", networks(Text::from("withdraws "), &partly));
+            let text = text!("{} from ", networks(Text::from(verb), &partly));
             texts.push(names(text, &switches));
         }
     }
     if !whole.is_empty() {
-        texts.insert(0, networks(Text::from("withdraws "), &whole));
+        texts.insert(0, networks(Text::from(verb), &whole));
     }
     texts
 }

@@ -4,11 +4,14 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use ic_guard::judge::{RulesCache, all_marks, registered_zones};
+use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zones};
 use ic_guard::rules::{Mode, Rules};
 use ic_node::guard::AccessReport;
 use ic_node::view::RowReader;
-use ic_view::guard::{Cutoff, Effects, GuardClient, Rows, cutoff, effects, revision, shared_hosts};
+use ic_view::guard::{
+    Cutoff, Effects, GuardClient, Rows, cutoff, effects, published_from_backup, revision,
+    shared_hosts,
+};
 use ovsdb_daemon::program;
 use ovsdb_engine::{Amendments, Version};
 use tokio::time::timeout;
@@ -125,6 +128,32 @@ impl Preview {
         preview.effects.harms.extend(found.harms);
         preview.effects.notes.extend(found.notes);
         Ok(preview)
+    }
+
+    /// Adds the protection that a backup had, and that is lost as it is restored under other rules.
+    pub fn add_backup(&mut self, backup: &Version, (before, after): (&Version, &Version)) {
+        let [saved, new] = [backup, after].map(|it| RulesCache::default().rules_of(it));
+        if saved.mode() != Mode::Enforce || saved == new {
+            return;
+        }
+        // Running zones may have written the routes into a lost database already, but no operator has decided that.
+        let is_lost = has_never_had_rules(before);
+        let known = match is_lost {
+            true => Rows::new(),
+            false => rows(before, &Amendments::new()),
+        };
+        let restored = rows(after, &all_marks(before, after, &new));
+        let harms = &mut self.effects.harms;
+        harms.extend(published_from_backup(
+            &rows(backup, &Amendments::new()),
+            &known,
+            &restored,
+        ));
+        if is_lost {
+            let text = "the backup's guard was enforcing, but this database has never had rules: it publishes all \
+                        routes and is open to all hosts, unless you restore with --with-rules";
+            harms.insert(0, text.to_owned());
+        }
     }
 
     fn add_cutoff(&mut self, known: &Cutoff, mut found: Cutoff) {

@@ -126,9 +126,10 @@ impl RestoreTarget {
             return Ok(None);
         }
         let preview = Preview::of_rows(query, &mut self.leader, versions, None).await;
-        Ok(Some(preview.unwrap_or_else(|error| {
-            Preview::of_rules(&old, &new).or_unknown(&error)
-        })))
+        let mut preview =
+            preview.unwrap_or_else(|error| Preview::of_rules(&old, &new).or_unknown(&error));
+        preview.add_backup(&self.backup.version, versions);
+        Ok(Some(preview))
     }
 
     /// Returns the connection to the server.
