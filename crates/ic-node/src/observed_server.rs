@@ -11,6 +11,7 @@ use ovsdb_server::remotes::ServedPort;
 use ovsdb_server::service::Service;
 
 use crate::guard::Guard;
+use crate::tls_rows::TlsCheck;
 
 /// The server of one database.
 pub struct ObservedServer {
@@ -24,6 +25,7 @@ pub struct ObservedServer {
     pub accepts: Arc<AtomicBool>,
     /// Its client port.
     pub port: Option<Arc<ServedPort>>,
+    pub tls_check: Arc<TlsCheck>,
     pub guard: Arc<Guard>,
 }
 

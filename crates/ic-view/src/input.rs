@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clients::ClientReport;
 use crate::guard_report::GuardReport;
+use crate::tls_report::TlsReport;
 use crate::view::{Platform, Role, Timestamp, Writer};
 
 /// A row's UUID.
@@ -220,6 +221,7 @@ pub struct DatabaseReport {
     pub schema_version: String,
     /// Transactions with changes, per second, in the last minute.
     pub changes: f64,
+    pub tls: TlsReport,
     /// Its part in the cluster. `None` if it is standalone.
     pub raft: Option<RaftReport>,
     /// What an operator has to decide, with the commands. `None` if there is nothing.

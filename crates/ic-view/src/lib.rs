@@ -42,5 +42,6 @@ mod renaming;
 pub mod terminal;
 pub mod text;
 mod time;
+pub mod tls_report;
 pub mod unseen;
 pub mod view;

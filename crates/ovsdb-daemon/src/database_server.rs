@@ -126,7 +126,7 @@ impl DatabaseServer {
         });
         let (databases, members) = (&context.databases, &context.members);
         let (databases, members) = (Arc::clone(databases), Arc::clone(members));
-        let reporter = reporter(&version, databases, members, log.clone());
+        let reporter = reporter(&version, databases, members, port.clone(), log.clone());
         context.service.set_context_provider(reporter);
         let mut pid_file = resources.pid_file;
         let renewal = resources.renew_files.then(|| {

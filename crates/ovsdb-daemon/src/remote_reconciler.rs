@@ -172,6 +172,18 @@ impl RemoteReconciler {
         if unchanged && state.tls_error.is_none() {
             return;
         }
+        let parameters = settings.parameters();
+        for warning in parameters.warnings.iter().filter(|_| !unchanged) {
+            tracing::warn!("{warning}");
+        }
+        if self.tls.only_restricts {
+            // The restriction that the server has started with stays until its database has data.
+            if self.service.has_data() {
+                self.remotes.keys().restrict(parameters);
+                state.tls_settings = Some(settings);
+            }
+            return;
+        }
         match self.tls.load(&settings) {
             Ok(Some(tls)) => {
                 state.tls_error = None;
@@ -189,6 +201,9 @@ impl RemoteReconciler {
                 }
                 state.tls_error = Some(error);
             }
+        }
+        if let Some(port) = self.remotes.served_port() {
+            port.set_key_error(state.tls_error.clone());
         }
         state.tls_settings = Some(settings);
     }

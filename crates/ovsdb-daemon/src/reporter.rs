@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use ovsdb_server::local_members::LocalMembers;
+use ovsdb_server::remotes::ServedPort;
 use ovsdb_server::report::milliseconds;
 use ovsdb_server::report::{
     ContextProvider, FileReport, ProblemReport, ProcessContext, ProcessReport,
@@ -19,6 +20,7 @@ pub fn reporter(
     version: &str,
     databases: Arc<Databases>,
     members: Arc<LocalMembers>,
+    port: Option<Arc<ServedPort>>,
     log: DatabaseLog,
 ) -> ContextProvider {
     let program = version.to_owned();
@@ -35,6 +37,7 @@ pub fn reporter(
             message: problem.message,
             age: u64::try_from(problem.at.elapsed().as_millis()).unwrap_or(u64::MAX),
         }),
+        port_failure: port.as_ref().and_then(|port| port.failure()),
         file: databases.get(name).and_then(|handle| file_report(&handle)),
         member: members.get(name).map(|member| member.status()),
     })

@@ -33,6 +33,8 @@ pub struct TlsSources {
     pub cipher_suites: Option<String>,
     /// Whether the column of `cipher_suites` may be missing, as it is in older schemas.
     pub may_lack_cipher_suites: bool,
+    /// Whether the keys come from elsewhere, so that only the versions and ciphers apply.
+    pub only_restricts: bool,
 }
 
 /// The TLS settings after the lookup of those in databases.
@@ -44,6 +46,15 @@ pub struct ResolvedTls {
     protocols: Option<String>,
     ciphers: Option<String>,
     cipher_suites: Option<String>,
+}
+
+impl ResolvedTls {
+    /// Returns the selected protocol versions and ciphers.
+    pub fn parameters(&self) -> TlsParameters {
+        let [protocols, ciphers, suites] = [&self.protocols, &self.ciphers, &self.cipher_suites]
+            .map(|text| text.as_deref().unwrap_or_default());
+        TlsParameters::parse(protocols, ciphers, suites)
+    }
 }
 
 impl TlsSources {
@@ -131,15 +142,7 @@ impl TlsSources {
                 .map(|path| self.base_dir.join(path)),
             bootstrap: self.bootstrap,
         };
-        let text = |text: &Option<String>| text.clone().unwrap_or_default();
-        let parameters = TlsParameters::parse(
-            &text(&settings.protocols),
-            &text(&settings.ciphers),
-            &text(&settings.cipher_suites),
-        );
-        for warning in &parameters.warnings {
-            tracing::warn!("{warning}");
-        }
+        let parameters = settings.parameters();
         let tls = Tls::load_with(files, parameters).map_err(|error| error.to_string())?;
         Ok(Some(tls))
     }

@@ -142,7 +142,11 @@ impl Admission {
             });
             return Err(ClientRejection::Handshake);
         };
-        match tls.accept(socket, HANDSHAKE_TIMEOUT).await {
+        let restriction = self.keys.restriction();
+        match tls
+            .accept_restricted(socket, HANDSHAKE_TIMEOUT, &restriction)
+            .await
+        {
             Ok(stream) => {
                 let stream = Stream::Tls(Box::new(stream.into()));
                 Ok(Connection { stream, peer })

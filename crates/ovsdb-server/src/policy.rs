@@ -91,8 +91,8 @@ pub trait Policy: PeerAdmission {
 
     /// Judges and amends a transaction. `sender` is `None` for a local client and for the program itself.
     ///
-    /// The result must depend on nothing but the arguments: a follower may execute the transaction again, and must
-    /// arrive at the leader's changes.
+    /// The amendments must depend on nothing but the arguments: a follower may execute the transaction again, and
+    /// must arrive at the leader's changes.
     ///
     /// # Errors
     /// The error for the client. A "permission error" is sent after a delay.

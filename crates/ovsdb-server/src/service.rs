@@ -282,7 +282,7 @@ impl Service {
     }
 
     /// Returns whether another database than `_Server` is served.
-    pub(crate) fn has_data(&self) -> bool {
+    pub fn has_data(&self) -> bool {
         self.databases.read().len() > 1
     }
 

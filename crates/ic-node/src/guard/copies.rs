@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_guard::judge::{global_table, has_never_had_rules, registered_zones};
-use ic_guard::rules::{Mode, Rules, zone_key};
+use ic_guard::rules::{Rules, zone_key};
 use ovsdb_engine::Version;
 use ovsdb_server::own_transaction;
 use serde_json::json;
@@ -30,15 +30,10 @@ impl Guard {
 
     /// Returns the rules of the other database if this one has never had any. `None` otherwise.
     fn missing_rules(&self, version: &Version) -> Option<Arc<Rules>> {
-        let rules = self.sibling.get()?.upgrade()?.rules();
+        let sibling = self.sibling.get()?.upgrade();
+        // A member that starts has the older rules of its snapshot first.
+        let rules = sibling.filter(|it| it.loading_rules().is_none())?.rules();
         (!rules.stored().is_empty() && has_never_had_rules(version)).then_some(rules)
-    }
-
-    /// Returns whether enforced rules are yet to be copied to this database. Until then it must not serve zones, which
-    /// would fill it with routes that nothing withholds.
-    pub(super) fn awaits_rules(&self, version: &Version) -> bool {
-        self.missing_rules(version)
-            .is_some_and(|rules| rules.mode() == Mode::Enforce)
     }
 
     /// Returns the rules that change because a renamed zone has its new name, and the old one is gone.

@@ -3,6 +3,7 @@
 //! `policy` answers the server's questions, `upkeep` follows the rules and the members, and `refusals` keeps what was
 //! refused.
 
+mod awaited_rules;
 mod copies;
 mod methods;
 mod policy;
@@ -31,6 +32,7 @@ use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::awaited_rules::expect_rules;
 pub use self::methods::{ACCESS, AccessReport};
 use self::refusals::Refusals;
 pub use self::refusals::{Refusal, RefusalKind};
@@ -71,6 +73,8 @@ pub struct Guard {
     /// Whether this member has known no leader for long, so that its rules and members may be out of date.
     is_left_behind: AtomicBool,
     rules: Mutex<RulesCache>,
+    /// See [`Guard::loading_rules`].
+    rules_in_file: Mutex<Option<Arc<Rules>>>,
     judge: Mutex<Judge>,
     refusals: Mutex<Refusals>,
     log_limit: LogRateLimiter,
@@ -113,6 +117,7 @@ impl Guard {
             members: Mutex::default(),
             is_left_behind: AtomicBool::new(false),
             rules: Mutex::default(),
+            rules_in_file: Mutex::default(),
             judge: Mutex::default(),
             refusals: Mutex::default(),
             log_limit: LogRateLimiter::new(),

@@ -19,6 +19,12 @@ fn grant_of<'a>(rules: &'a Rules, peer: &Peer) -> Option<&'a Grant> {
 }
 
 impl Guard {
+    /// Returns whether a client may change nothing, as the database has yet to get the rules of the other one.
+    fn must_await_rules(&self, version: &Version, peer: &Peer) -> bool {
+        let rules = self.awaited_rules(version);
+        rules.is_some_and(|rules| !grant_of(&rules, peer).is_some_and(|it| it.is_operator))
+    }
+
     /// Returns the access that a client has under `enforce`.
     fn enforced_access(&self, rules: &Rules, peer: &Peer) -> Access {
         match grant_of(rules, peer) {
@@ -131,7 +137,7 @@ impl Policy for Guard {
     }
 
     fn admit(&self, version: &Version, peer: &Peer) -> Access {
-        if self.awaits_rules(version) && !self.is_node(peer.address) {
+        if self.must_await_rules(version, peer) && !self.is_node(peer.address) {
             return Access::Denied;
         }
         let rules = self.rules_of(version);
@@ -142,7 +148,9 @@ impl Policy for Guard {
     }
 
     fn check(&self, version: &Version, peer: &Peer, privilege: Privilege) -> Result<(), Error> {
-        let rules = self.rules_of(version);
+        let rules = self
+            .awaited_rules(version)
+            .unwrap_or_else(|| self.rules_of(version));
         let what = match (privilege, grant_of(&rules, peer)) {
             _ if rules.mode() == Mode::Off => return Ok(()),
             (
@@ -170,6 +178,12 @@ impl Policy for Guard {
     }
 
     fn review(&self, proposed: Proposed<'_>, sender: Option<&Sender>) -> Result<Amendments, Error> {
+        // Admission does not cover the hosts of nodes, nor the clients of a follower that knows no rules.
+        if sender.is_some_and(|it| self.must_await_rules(proposed.before, &it.peer)) {
+            let details =
+                "guard: this database has yet to get the rules of the other one; try again";
+            return Err(Error::new(Tag::PermissionError, details));
+        }
         let rules = self.rules_of(proposed.before);
         let author = sender.map(|sender| Author {
             address: sender.peer.address,

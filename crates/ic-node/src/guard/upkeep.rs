@@ -45,6 +45,7 @@ impl Guard {
         let mut known = Arc::<Rules>::default();
         let (mut check, mut leader_known) = (None, Instant::now());
         loop {
+            self.check_loaded();
             self.follow_sibling().await;
             let (rules, has_other_members) = (self.rules(), self.update_members());
             // A client that has changed its own access gets the reply meanwhile.

@@ -54,6 +54,7 @@ pub fn check_database(database: IcDatabase, server: &ObservedServer) -> Readines
     let is_stalled = (server.databases.get(name)).is_some_and(|it| it.is_disk_stalled());
     let (ready, state) = match is_stalled {
         true => (false, "the disk hangs".to_owned()),
+        false if let Some(why) = server.port.as_ref().and_then(|it| it.failure()) => (false, why),
         false => describe(served, accepts, member.as_ref()),
     };
     Readiness {

@@ -86,6 +86,14 @@ pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
     Ok((replay.finish(), damage))
 }
 
+/// Returns whether the snapshot or an entry contains a text. That is much faster than parsing them. Blocks.
+pub(crate) fn mentions(replayed: &Replayed, text: &str) -> bool {
+    let has_text = |data: &[u8]| memchr::memmem::find(data, text.as_bytes()).is_some();
+    let mut payloads = replayed.entries.iter().map(|entry| &entry.payload);
+    matches!(&replayed.header.origin, LogStart::Snapshot(it) if has_text(&it.data))
+        || payloads.any(|it| matches!(it, Payload::Data { data, .. } if has_text(data)))
+}
+
 /// Returns the data after all entries, committed or not, or `None` if the file has no usable data. Blocks.
 pub(crate) fn latest_version(replayed: &Replayed) -> Option<Version> {
     apply_all(replayed).ok()?.version

@@ -14,8 +14,8 @@ use ovsdb_engine::Version;
 use ovsdb_file::{Disk, FileSystem, LogError, Magic, Reader, TornRecord};
 use ovsdb_raft::file::Replayed;
 
-pub(crate) use clustered::latest_version;
 pub use clustered::readable_log;
+pub(crate) use clustered::{latest_version, mentions};
 pub use recovery::{Recovered, recover};
 pub use transaction::TransactionFacts;
 

@@ -26,17 +26,11 @@ use crate::{hints, repair, standalone};
 /// told that the database is not available, and try other servers.
 const MAX_JOIN_WAIT: Duration = Duration::from_secs(3);
 
-/// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
-pub(super) async fn load(
+/// Opens the files of both databases, so that both are checked before either is changed.
+pub(super) async fn open_files(
     settings: &Settings,
     directories: &Directories,
-    tls: &Option<Arc<Tls>>,
-    servers: &mut [DatabaseServer],
-    decisions: &[Arc<Decisions>; 2],
-    schemas: &Arc<Schemas>,
-    failed: &mpsc::Sender<anyhow::Error>,
-) -> anyhow::Result<()> {
-    // Both files are checked before either is changed.
+) -> anyhow::Result<[LocalFile; 2]> {
     let cluster = settings.cluster.clone();
     let [northbound, southbound] = IcDatabase::BOTH
         .map(|database| open_file(database, directories.database(database), cluster.clone()));
@@ -57,12 +51,32 @@ pub(super) async fn load(
         let span = ovsdb_daemon::logging::of_database(IcDatabase::Southbound);
         span.in_scope(|| tracing::error!("{}", hints::text_with_hint(error)));
     }
-    let found = [northbound?, southbound?];
+    Ok([northbound?, southbound?])
+}
+
+/// Loads both databases and accepts clients. `failed` receives the error of a member that cannot continue.
+pub(super) async fn load(
+    settings: &Settings,
+    directories: &Directories,
+    tls: &Option<Arc<Tls>>,
+    (servers, found): (&mut [DatabaseServer], [LocalFile; 2]),
+    decisions: &[Arc<Decisions>; 2],
+    schemas: &Arc<Schemas>,
+    failed: &mpsc::Sender<anyhow::Error>,
+) -> anyhow::Result<()> {
+    let is_member = found.iter().any(|it| matches!(it, LocalFile::Clustered(_)));
     let mut tls_rows = Vec::new();
     for ((database, local_file), server) in IcDatabase::BOTH.into_iter().zip(&found).zip(&*servers)
     {
         let context = Arc::clone(server.context());
-        let rows = TlsRows::at_startup(database, settings, directories, context, local_file);
+        let rows = TlsRows::at_startup(
+            database,
+            settings,
+            directories,
+            context,
+            local_file,
+            is_member,
+        );
         tls_rows.push(rows.await?);
     }
     for (database, local_file) in IcDatabase::BOTH.into_iter().zip(&found) {

@@ -36,6 +36,7 @@ use crate::schemas::Schemas;
 use crate::settings::startup::StartupSettings;
 use crate::settings::{self, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
+use crate::tls_rows::TlsCheck;
 use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
 
 /// Reply to the control command `version`.
@@ -191,6 +192,7 @@ async fn serve(
     if let [(_, northbound), (_, southbound)] = databases.as_slice() {
         Guard::pair(&northbound.guard, &southbound.guard);
     }
+    let guards = Vec::from_iter(databases.iter().map(|(_, it)| Arc::clone(&it.guard)));
     let schemas = Arc::new(Schemas::new(settings.schemas));
     let services = databases.iter().map(|(_, server)| &server.service);
     schemas.set_services(services.cloned().collect());
@@ -230,11 +232,13 @@ async fn serve(
         return Ok(());
     }
     let (failed, mut failures) = mpsc::channel(1);
+    let files = loading::open_files(settings, directories).await?;
+    crate::guard::expect_rules(&guards, &files);
     loading::load(
         settings,
         directories,
         tls,
-        servers,
+        (servers, files),
         &decisions,
         &schemas,
         &failed,
@@ -275,8 +279,9 @@ fn open_resources(
         None => Listener::open_all(addresses, port),
     };
     let mut listeners = listeners.map_err(|error| hints::with_port_hint(error, database, port))?;
-    if let (Some(tls), Some(rules)) = (tls, &settings.tls) {
-        let admission = Arc::new(Admission::new(Arc::clone(tls).into(), rules.plaintext));
+    let keys = tls.clone().map(SharedTls::from).unwrap_or_default();
+    if let Some(rules) = &settings.tls {
+        let admission = Arc::new(Admission::new(keys.clone(), rules.plaintext));
         for listener in &mut listeners {
             listener.set_admission(Arc::clone(&admission));
         }
@@ -290,15 +295,15 @@ fn open_resources(
         remotes: remotes.collect(),
         listeners,
         run_dir: directories.run.clone(),
-        keys: tls.clone().map(SharedTls::from).unwrap_or_default(),
+        keys,
         tcp: match &settings.tls {
             Some(rules) => TcpAdmission::Both(rules.plaintext),
             None => TcpAdmission::Plain,
         },
-        // The settings take precedence over the TLS configuration in the database.
-        tls: match tls {
-            Some(_) => TlsSources::default(),
-            None => TlsSources::of_database(database),
+        // The settings take precedence over the keys that the database names.
+        tls: TlsSources {
+            only_restricts: tls.is_some(),
+            ..TlsSources::of_database(database)
         },
         // A server may have to join a cluster before it has a database.
         allow_missing_databases: true,
@@ -340,6 +345,7 @@ fn observe(
         members: Arc::clone(&context.members),
         accepts: Arc::clone(&context.accepts),
         port: context.remote_reconciler.remotes().served_port().cloned(),
+        tls_check: TlsCheck::start(database, settings, context),
         guard,
     })
 }

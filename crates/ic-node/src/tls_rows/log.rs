@@ -4,17 +4,15 @@
 use memchr::memmem;
 use ovsdb_engine::Version;
 use ovsdb_raft::entry::{Index, Payload};
-use ovsdb_raft::file::{LogStart, Replayed};
+use ovsdb_raft::file::Replayed;
 
 use crate::inspection;
 
-/// Returns the data after all entries, or `None` if it cannot have a `pssl:` row. Blocks.
+/// Returns the data after all entries, or `None` if it can have neither a `pssl:` row nor a TLS version. Blocks.
 pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
-    let LogStart::Snapshot(snapshot) = &file.header.origin else {
-        return None;
-    };
-    let is_possible =
-        memmem::find(&snapshot.data, b"pssl:").is_some() || last_entry_with(file, &["pssl:"]) > 0;
+    let is_possible = ["pssl:", "TLSv1"]
+        .iter()
+        .any(|it| inspection::mentions(file, it));
     is_possible.then(|| inspection::latest_version(file))?
 }
 

@@ -5,39 +5,42 @@
 //!
 //! The rows are examined in the file before the first client is accepted, and once more when a member has caught up with
 //! its cluster. A port that has begun to follow them does so until the program exits.
+//! `check` reports where the rows and the port differ meanwhile.
 
+mod check;
+mod config;
 mod demand;
 pub mod key_list;
+mod leadership;
 mod log;
+mod mismatch;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::logging;
-use ovsdb_daemon::tls_sources::TlsSources;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Host;
 use ovsdb_net::client::keys;
-use ovsdb_net::tls::Tls;
 use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::clustered::ClusteredDatabase;
-use ovsdb_server::remotes::{ColumnPath, DefaultOptions, RowAdmission, ServedPort};
-use ovsdb_server::service::DatabaseLookup;
+use ovsdb_server::remotes::{RowAdmission, ServedPort};
 use ovsdb_util::blocking::{run_blocking, spawn_blocking_work};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::Instrument as _;
 
+pub use self::check::TlsCheck;
+use self::config::TlsConfig;
 use self::demand::PlainClients;
 use crate::directories::Directories;
 use crate::member::file::LocalFile;
-use crate::run::connections_column;
 use crate::settings::{RowAuthority, Settings};
 
 /// Interval at which the list of keys is compared with the keys in use.
@@ -45,10 +48,20 @@ const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the progress of a member is checked while its port is held.
 const HOLD_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
+/// What a server does if its port must take only TLS, and the keys cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WithoutKeys {
+    Exit,
+    /// A member that exited could take the quorum with it. The port opens when the reconciler has loaded the keys.
+    ClosePort,
+}
+
 /// The client port of one database, and what its rows may decide.
 pub(crate) struct TlsRows {
     database: IcDatabase,
     authority: RowAuthority,
+    /// Whether the settings name the keys.
+    has_own_keys: bool,
     context: Arc<ServerContext>,
     port: Arc<ServedPort>,
     /// This node's address in its cluster, or `None` for a standalone server.
@@ -67,13 +80,14 @@ impl TlsRows {
     /// Examines the rows of the file that this node starts with, and changes nothing in it.
     ///
     /// # Errors
-    /// If they ask for TLS only, and the keys cannot be used.
+    /// If they ask for TLS only, and the keys cannot be used, unless the node `is_member` of a cluster.
     pub async fn at_startup(
         database: IcDatabase,
         settings: &Settings,
         directories: &Directories,
         context: Arc<ServerContext>,
         file: &LocalFile,
+        is_member: bool,
     ) -> anyhow::Result<Arc<TlsRows>> {
         let own = settings.cluster.as_ref().map(|it| it.nodes.own.clone());
         let member_address = file.host().or(own);
@@ -88,6 +102,7 @@ impl TlsRows {
         let rows = Arc::new(TlsRows {
             database,
             authority: settings.row_authority,
+            has_own_keys: settings.tls.is_some(),
             port: port.context("no client port is open")?,
             context,
             member_address,
@@ -97,7 +112,11 @@ impl TlsRows {
             warning: Once::new(),
         });
         if let Some(version) = version {
-            rows.examine(version).await?;
+            let without_keys = match is_member {
+                true => WithoutKeys::ClosePort,
+                false => WithoutKeys::Exit,
+            };
+            rows.examine(version, without_keys).await?;
         }
         Ok(rows)
     }
@@ -106,17 +125,18 @@ impl TlsRows {
     /// there may be out of date. A member begins with a snapshot, which can have a `ptcp:` row that was removed since.
     ///
     /// # Errors
-    /// If the rows ask for TLS only, and the keys cannot be used.
+    /// If the blocking task fails.
     pub async fn before_member_starts(self: &Arc<Self>, file: &Replayed) -> anyhow::Result<()> {
         // The file is another than at startup if it was repaired.
         if !*self.is_decided.borrow()
             && let Some(version) = run_blocking(|| log::version_with_tls_rows(file))
         {
-            self.examine(version).await?;
+            self.examine(version, WithoutKeys::ClosePort).await?;
         }
         let held_until = match file.membership() {
-            _ if self.authority != RowAuthority::Full => None,
+            // Whatever the settings are, the first snapshot may be older than the guard's rules.
             FileMembership::Joining | FileMembership::NotAMember => Some(Index::MAX),
+            _ if self.authority != RowAuthority::Full => None,
             FileMembership::Member if *self.is_decided.borrow() => {
                 Some(run_blocking(|| log::last_change_of_rows(file)))
             }
@@ -129,10 +149,10 @@ impl TlsRows {
     }
 
     /// Releases the port when the member's rows are those of its file. Then waits until the member has what its cluster
-    /// had committed, and examines those rows.
+    /// had committed, and examines those rows. If that closes the port, it keeps the member from leading.
     ///
     /// # Errors
-    /// If they ask for TLS only, and the keys cannot be used.
+    /// If the blocking task fails.
     pub async fn follow_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
         let mut leadership = member.leadership();
         let has_data = || member.database().is_some();
@@ -148,14 +168,16 @@ impl TlsRows {
         }
         // The member has the sender, so waiting cannot fail.
         drop(leadership.wait_for(|it| it.connected && has_data()).await);
-        self.examine_member(member).await
+        self.examine_member(member).await?;
+        leadership::avoid_while_closed(self.database, member, &self.port).await;
+        Ok(())
     }
 
     /// Examines the member's current rows, and applies them to the port.
     async fn examine_member(self: &Arc<Self>, member: &ClusteredDatabase) -> anyhow::Result<()> {
         if let Some(database) = member.database() {
             let version = database.committed().version.clone();
-            self.examine(version).await?;
+            self.examine(version, WithoutKeys::ClosePort).await?;
         }
         let span = logging::of_database(self.database);
         let reconciling = self.context.remote_reconciler.reconcile();
@@ -190,25 +212,30 @@ impl TlsRows {
         }
     }
 
-    async fn examine(self: &Arc<Self>, version: Version) -> anyhow::Result<()> {
+    async fn examine(
+        self: &Arc<Self>,
+        version: Version,
+        without_keys: WithoutKeys,
+    ) -> anyhow::Result<()> {
         if *self.is_decided.borrow() {
             return Ok(());
         }
         let (rows, span) = (Arc::clone(self), logging::of_database(self.database));
-        spawn_blocking_work(move || span.in_scope(|| rows.examine_blocking(version))).await?
+        spawn_blocking_work(move || span.in_scope(|| rows.examine_blocking(version, without_keys)))
+            .await?
     }
 
-    fn examine_blocking(&self, version: Version) -> anyhow::Result<()> {
+    fn examine_blocking(&self, version: Version, without_keys: WithoutKeys) -> anyhow::Result<()> {
         let (name, port) = (self.database.database(), self.port.port());
-        let ssl = version.schema().find("SSL");
-        let has_ssl_row = ssl.is_some_and(|table| !version.table(table).is_empty());
-        let source = DatabaseLookup::Available(version);
-        let targets = ColumnPath::parse(&connections_column(self.database))
-            .and_then(|column| column.remotes(&source, DefaultOptions::OVSDB_SERVER))
-            .unwrap_or_default();
-        let Some(plain_clients) = demand::of(targets.keys().map(String::as_str), port) else {
+        let rows = TlsConfig::read(self.database, version);
+        let shared = self.context.remote_reconciler.remotes().keys();
+        if self.has_own_keys {
+            shared.restrict(rows.parameters());
+        }
+        let Some(plain_clients) = demand::of(rows.targets(), port) else {
             return Ok(());
         };
+        let has_ssl_row = rows.has_ssl_row;
         let asks_for_tls_only = plain_clients != PlainClients::Everywhere;
         let plaintext = match self.authority {
             RowAuthority::Full if has_ssl_row && asks_for_tls_only => Plaintext::Refuse,
@@ -225,8 +252,7 @@ impl TlsRows {
             }
             _ => return Ok(()),
         };
-        let shared = self.context.remote_reconciler.remotes().keys();
-        match self.load_keys(&source) {
+        match rows.load_keys() {
             Ok(tls) => {
                 tracing::info!("TLS is on by the row SSL: {}", tls.current());
                 shared.set(Some(tls));
@@ -234,11 +260,15 @@ impl TlsRows {
             Err(error)
                 if plaintext == Plaintext::Refuse && plain_clients == PlainClients::Nowhere =>
             {
-                bail!(
+                let why = format!(
                     "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
                  To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
                  to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
-                )
+                );
+                match without_keys {
+                    WithoutKeys::Exit => bail!(why),
+                    WithoutKeys::ClosePort => tracing::error!("port {port} stays closed: {why}"),
+                }
             }
             // Clients without TLS can be served. The reconciler logs the error, and tries the keys again.
             Err(_) => {}
@@ -258,14 +288,5 @@ impl TlsRows {
         self.port.follow_rows(rules, &self.context.service);
         self.is_decided.send_replace(true);
         Ok(())
-    }
-
-    /// Loads the keys that the row `SSL` names. Blocks.
-    fn load_keys(&self, source: &DatabaseLookup) -> anyhow::Result<Arc<Tls>> {
-        let sources = TlsSources::of_database(self.database);
-        // The reconciler logs the columns that cannot be read.
-        let named = sources.resolve(&|_| source.clone(), &mut Vec::new());
-        let loaded = sources.load(&named).map_err(|error| anyhow!(error))?;
-        loaded.context("private_key, certificate or ca_cert is empty in the row SSL")
     }
 }

@@ -21,10 +21,10 @@ mod recent_durations;
 mod remembered;
 mod rows;
 mod schedule;
-mod sessions;
+pub(crate) mod sessions;
 mod spellings;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

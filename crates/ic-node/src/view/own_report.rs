@@ -180,6 +180,7 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
         repair: damage.as_ref().and_then(|damage| damage.command.clone()),
         damage: damage.map(|damage| damage.error),
         name: name.to_owned(),
+        tls: server.tls_check.report(&server.service),
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
         raft: member.as_ref().map(|member| raft_report(member, is_busy)),

@@ -33,6 +33,8 @@ const HIDES: &[Rule] = &[
     (&[SubnetWithdrawn], |_| true, &[NoSubnet]),
     // These name the failure themselves.
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
+    // The member runs, and removing it would not help.
+    (&[PortClosed], |_| true, &[MemberGone]),
     (&[RoutesWithheld], |_| true, &[NoSubnet]),
     (&[PortWithheld], |_| true, &[NoPort, NoSubnet, NoPath]),
     // These clients do reach the port.

@@ -358,6 +358,7 @@ impl Observer {
     fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
         let mut issues = members::issues(&self.members, now);
         issues.extend(self.elections.issue(now));
+        issues.extend(members::tls::issues(&self.members, now));
         for zone in self.zones.iter() {
             if let Some(contest) = self.contests.get(&zone.name) {
                 issues.push(twins_issue::twins(zone, contest));

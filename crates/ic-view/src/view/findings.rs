@@ -207,6 +207,10 @@ pub enum FindingKind {
     MixedVersions,
     /// A certificate ends soon or has ended.
     CertificateEnds,
+    /// The rows of a database ask for other TLS than is served.
+    TlsMismatch,
+    /// A member's client port admits no client, as the member lacks the keys.
+    PortClosed,
     /// A database could not be converted to the schema that the settings select.
     ConversionFailed,
     /// Members have different schema settings, so that nothing is converted.
@@ -230,7 +234,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 55] = [
+    pub const ALL: [FindingKind; 57] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -282,6 +286,8 @@ impl FindingKind {
         FindingKind::FileReplaced,
         FindingKind::MixedVersions,
         FindingKind::CertificateEnds,
+        FindingKind::TlsMismatch,
+        FindingKind::PortClosed,
         FindingKind::ConversionFailed,
         FindingKind::SchemaSettingsDiffer,
         FindingKind::ClocksDiffer,

@@ -166,3 +166,35 @@ fn unreadable_keys_fail_the_start_and_change_nothing() -> Result<()> {
     ensure!(program.said().contains("ask for TLS only, but port"));
     Ok(())
 }
+
+#[test]
+fn member_without_keys_keeps_its_port_closed_until_it_has_them() -> Result<()> {
+    let (program, nb, _) = with_tls_rows(r#"{"target":"pssl:PORT:[::]"}"#)?;
+    let is_open = || serves_plain("nb", Client::tcp(([127, 0, 0, 1], nb).into()));
+    let mut program = program.single_member()?.set("ENABLE_SSL", "false");
+    program.start()?;
+    program.cli().wait("health", 0, "healthy")?;
+    program
+        .cli()
+        .wait_shown("doctor --format json", "tls-overridden-northbound")?;
+    ensure!(is_open());
+    program.stop()?;
+
+    let mut program = program.unset("ENABLE_SSL");
+    program.start()?;
+    program
+        .cli()
+        .wait("health", 1, "the private key cannot be read")?;
+    for probe in ["health --may-wait", "health --alive"] {
+        program.cli().wait(probe, 0, "is closed")?;
+    }
+    program
+        .cli()
+        .wait_shown("doctor --format json", "port_closed")?;
+    program.add_switch("written")?;
+    ensure!(!is_open());
+    create_pki(&program.path("keys"))?;
+    program.cli().wait("health", 0, "healthy")?;
+    ensure!(!is_open());
+    program.stop()
+}

@@ -199,7 +199,21 @@ impl Tls {
         socket: TcpStream,
         timeout: Duration,
     ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
-        let (config, check) = server_config(&self.current()).map_err(config_error)?;
+        self.accept_restricted(socket, timeout, &TlsParameters::default())
+            .await
+    }
+
+    /// Does the same with only those protocol versions and ciphers that `restriction` allows too.
+    ///
+    /// # Errors
+    /// Like [`Tls::accept`].
+    pub async fn accept_restricted(
+        &self,
+        socket: TcpStream,
+        timeout: Duration,
+        restriction: &TlsParameters,
+    ) -> Result<server::TlsStream<TcpStream>, HandshakeError> {
+        let (config, check) = server_config(&self.current(), restriction).map_err(config_error)?;
         let caller = Caller::of(&socket);
         let accept = TlsAcceptor::from(Arc::new(config))
             .accept(socket)
@@ -335,12 +349,17 @@ async fn close_rejected(mut socket: TcpStream) {
     let _ = tokio::time::timeout(DISCARD_TIMEOUT, tokio::io::copy(&mut rest, &mut sink)).await;
 }
 
-fn server_config(keys: &KeySet) -> Result<(ServerConfig, Arc<PeerCheck>), Error> {
+fn server_config(
+    keys: &KeySet,
+    restriction: &TlsParameters,
+) -> Result<(ServerConfig, Arc<PeerCheck>), Error> {
     let check = Arc::new(PeerCheck::new(
         Arc::clone(&keys.trust),
         Arc::clone(&keys.hints),
     ));
-    let mut config = ServerConfig::builder_with_provider(Arc::clone(&keys.provider))
+    let mut provider = (*keys.provider).clone();
+    provider.cipher_suites.retain(|it| restriction.allows(it));
+    let mut config = ServerConfig::builder_with_provider(Arc::new(provider))
         .with_protocol_versions(VERSIONS)?
         .with_client_cert_verifier(Arc::clone(&check) as _)
         .with_cert_resolver(Arc::new(StaticCertificate(Arc::clone(&keys.certified))));

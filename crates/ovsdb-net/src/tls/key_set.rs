@@ -230,7 +230,7 @@ impl KeySet {
 
     /// Returns whether another set has the same certificates. The private key then is the same,
     /// too.
-    pub(crate) fn has_same_certificates(&self, other: &KeySet) -> bool {
+    pub fn has_same_certificates(&self, other: &KeySet) -> bool {
         self.certified.cert == other.certified.cert
             && self.trust.authorities() == other.trust.authorities()
     }

@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
 
 use crate::tls::endpoint::Tls;
+use crate::tls::parameters::TlsParameters;
 
 /// TLS keys that several parts of the program share.
 #[derive(Debug, Clone, Default)]
-pub struct SharedTls(Arc<ArcSwapOption<Tls>>);
+pub struct SharedTls {
+    keys: Arc<ArcSwapOption<Tls>>,
+    restriction: Arc<ArcSwap<TlsParameters>>,
+}
 
 impl SharedTls {
     /// Creates it without keys.
@@ -18,17 +22,29 @@ impl SharedTls {
 
     /// Returns the current keys; `None` if there are none.
     pub fn current(&self) -> Option<Arc<Tls>> {
-        self.0.load_full()
+        self.keys.load_full()
     }
 
     /// Sets the keys for new connections; `None` removes them.
     pub fn set(&self, tls: Option<Arc<Tls>>) {
-        self.0.store(tls);
+        self.keys.store(tls);
+    }
+
+    /// Limits the protocol versions and ciphers of new clients, but not those of other services with the same keys.
+    pub fn restrict(&self, parameters: TlsParameters) {
+        self.restriction.store(Arc::new(parameters));
+    }
+
+    pub fn restriction(&self) -> Arc<TlsParameters> {
+        self.restriction.load_full()
     }
 }
 
 impl From<Arc<Tls>> for SharedTls {
     fn from(tls: Arc<Tls>) -> SharedTls {
-        SharedTls(Arc::new(ArcSwapOption::from(Some(tls))))
+        SharedTls {
+            keys: Arc::new(ArcSwapOption::from(Some(tls))),
+            restriction: Arc::default(),
+        }
     }
 }

@@ -52,6 +52,7 @@ impl Service {
             load: served.map(load),
             problem: context.problem,
             file: context.file,
+            port_failure: context.port_failure,
             member: context.member,
             sessions: sessions.collect(),
             sessions_left_out: count(left_out),

@@ -47,6 +47,9 @@ pub struct DatabaseStatus {
     /// Maximum memory of one message from a client, in bytes. `None` if an earlier version reports.
     #[serde(default)]
     pub message_limit: Option<u64>,
+    /// Why the client port admits no client. `None` if it is open.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub port_failure: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,6 +144,8 @@ pub struct ProcessContext {
     pub problem: Option<ProblemReport>,
     pub file: Option<FileReport>,
     pub member: Option<MemberStatus>,
+    /// See [`DatabaseStatus::port_failure`].
+    pub port_failure: Option<String>,
 }
 
 /// Function that returns the context of the database with a name. It must not block, except for a lock.

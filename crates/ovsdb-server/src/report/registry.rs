@@ -39,6 +39,7 @@ impl SessionStats {
         ClientSession {
             id,
             host: client_host(&self.peer),
+            uses_tls: self.peer.starts_with("ssl:"),
             age: end.saturating_duration_since(self.since),
             behavior: Arc::clone(&self.behavior.lock()),
         }

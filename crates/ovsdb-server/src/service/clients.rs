@@ -17,6 +17,7 @@ pub struct ClientSession {
     pub id: SessionId,
     /// The client's host, see [`client_host`].
     pub host: String,
+    pub uses_tls: bool,
     /// Time since the start of the session, or its duration if it has ended.
     pub age: Duration,
     pub behavior: Arc<Behavior>,

@@ -16,17 +16,32 @@ pub(super) struct Supervised {
     pub(super) peer: Arc<Peer>,
     /// The access at the last check. It only shows a change: requests go by the rules of the moment.
     access: Access,
+    /// Whether the client has connected before the database had its rules, so that it must be admitted again.
+    is_provisional: bool,
 }
 
 impl Supervised {
-    /// Asks the policy about a new session. Returns `None` if the policy does not apply to it.
-    pub(super) fn admit(service: &Service, session: SessionId) -> Option<Supervised> {
+    /// Asks the policy about a new session. Returns `None` if the policy does not apply to it. `is_held` is whether its
+    /// remote waits for current rows, as that of a joining member does.
+    pub(super) fn admit(
+        service: &Service,
+        session: SessionId,
+        is_held: bool,
+    ) -> Option<Supervised> {
         let peer = service.peer_of(session).flatten()?;
-        let access = match service.policy_and_rules() {
+        // A member that starts has its snapshot before the later entries of its file.
+        let is_starting = service.is_starting();
+        let rules = service.policy_and_rules();
+        let is_provisional = is_starting || is_held || rules.is_none();
+        let access = match rules {
             Some((policy, now)) => policy.admit(&now.version, &peer),
             None => Access::Open,
         };
-        Some(Supervised { peer, access })
+        Some(Supervised {
+            peer,
+            access,
+            is_provisional,
+        })
     }
 
     pub(super) fn is_denied(&self) -> bool {
@@ -35,6 +50,27 @@ impl Supervised {
 }
 
 impl Session {
+    /// Returns whether the client must not reach the database, as the policy has yet to admit it.
+    pub(super) fn is_provisional(&self) -> bool {
+        self.supervised.as_ref().is_some_and(|it| it.is_provisional)
+    }
+
+    /// Asks the policy again about a client that has connected too early. Returns false, and lets the session end, if
+    /// the client is denied.
+    pub(super) fn confirm_admission(&mut self) -> bool {
+        // This is read first, so that the rules are at least as new as the release of the remote.
+        let is_too_early = self.is_early || self.remote.is_held();
+        if let Some(client) = self.supervised.as_mut().filter(|it| it.is_provisional)
+            && let Some((policy, now)) = self.service.policy_and_rules()
+        {
+            client.access = policy.admit(&now.version, &client.peer);
+            client.is_provisional = is_too_early;
+            self.is_closing |= client.is_denied();
+            return !client.is_denied();
+        }
+        true
+    }
+
     fn access(&self) -> Access {
         let access = self.supervised.as_ref().and_then(|client| {
             let (policy, now) = self.service.policy_and_rules()?;

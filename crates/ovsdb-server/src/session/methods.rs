@@ -30,6 +30,9 @@ impl Session {
             self.has_read_server = true;
             self.service.prepare_server().await;
         }
+        if !self.confirm_admission() {
+            return Handled::Later;
+        }
         let id = request.id.source();
         match request.method {
             _ if self.is_held() => return Handled::Later,
@@ -115,7 +118,8 @@ impl Session {
         };
         // Another thread may have added the database since the request was found not to be held.
         let served = self.service.served(&name);
-        let served = served.filter(|served| served.reserved || !self.remote.is_held());
+        let is_admitted = !self.remote.is_held() && !self.is_provisional();
+        let served = served.filter(|served| served.reserved || is_admitted);
         served.ok_or_else(|| {
             if self.service.is_announced(&name) || self.service.is_awaited(&name) {
                 let details = format!(

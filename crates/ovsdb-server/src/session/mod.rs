@@ -167,7 +167,7 @@ pub(crate) async fn run(
     mailbox: Arc<Mailbox>,
     remote: Arc<RemoteContext>,
 ) {
-    let supervised = Supervised::admit(&service, id);
+    let supervised = Supervised::admit(&service, id, remote.is_held());
     if supervised.as_ref().is_some_and(Supervised::is_denied) {
         service.counters.session_ends.count(SessionEnd::Server);
         return service.leave(id);

@@ -254,6 +254,18 @@ fn check_served_before_handshakes_end(server: &TlsNode) -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn protocols_of_the_row_hold_with_the_keys_of_the_settings() -> Result<()> {
+    let server = TlsNode::start(&[])?;
+    let echo = |version| Session::open(&server, Some(&server.keys), &[version])?.echo("served");
+    eventually(|| echo("-tls1_2"))?;
+    server.nbctl(&["set-ssl", "/no/key", "/no/cert", "/no/cacert", "TLSv1.3"])?;
+    wait_for("TLS 1.2 to be refused", || Ok(echo("-tls1_2").err()))?;
+    eventually(|| echo("-tls1_3"))?;
+    server.nbctl(&["del-ssl"])?;
+    eventually(|| echo("-tls1_2"))
+}
+
 /// Returns the subject of the server's certificate.
 fn certificate_subject(server: &TlsNode) -> Result<String> {
     let output = Command::new(require("openssl", "openssl")?)

@@ -46,7 +46,7 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     }
     for member in &list {
         let is_gone = members.is_gone(now, member);
-        if is_gone && unserved.is_none() {
+        if is_gone && unserved.is_none() && !members.cannot_ask(&member.host) {
             issues.push(gone(members, member, &databases));
         }
         issues.extend(super::damage::issues(
@@ -399,7 +399,10 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
     };
     let (report, address) = members.fresh_reports(now).find_map(|report| {
         let mut addresses = report.unreachable.iter();
-        Some((report, addresses.find(|address| answers(address))?))
+        Some((
+            report,
+            addresses.find(|it| answers(it) && !members.lacks_keys_for(now, report, it))?,
+        ))
     })?;
     let what = text!(
         "Member {:address} cannot connect to {:address}",

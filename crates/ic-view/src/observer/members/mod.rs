@@ -1,6 +1,7 @@
 //! The members of the cluster, from their reports and from what they know of each other.
 
 mod checks;
+mod closed_ports;
 mod commands;
 mod damage;
 mod database;
@@ -11,6 +12,7 @@ mod joining;
 mod membership;
 pub mod schemas;
 mod stalls;
+pub mod tls;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

@@ -9,6 +9,7 @@ use crate::input::{
     RowId,
 };
 use crate::observer::{History, Observer};
+use crate::tls_report::{TlsMismatch, TlsReport};
 use crate::view::{Role, Timestamp};
 
 /// Time between the reports of members, in milliseconds.
@@ -45,6 +46,8 @@ pub struct Server {
     /// The election that has made it the leader, if it was no transfer.
     pub election: Option<Election>,
     pub program: String,
+    /// The TLS of its southbound port.
+    pub tls: TlsReport,
     pub certificate_end: Option<Timestamp>,
     pub silent_since: Timestamp,
     pub failures: Vec<HostFailure>,
@@ -92,6 +95,7 @@ impl Scene {
             step: ClockStep::default(),
             election: None,
             program: "ovn-ic-db 0.1.0".to_owned(),
+            tls: TlsReport::default(),
             certificate_end: None,
             silent_since: 0,
             failures: Vec::new(),
@@ -295,6 +299,18 @@ impl Scene {
                 (0..self.servers.len()).map(|i| self.report(i)).collect();
             for i in 0..self.servers.len() {
                 for (j, report) in reports.iter().enumerate() {
+                    let is_closed =
+                        |at: usize| self.servers[at].tls.mismatch == Some(TlsMismatch::Closed);
+                    if i != j && (is_closed(i) || is_closed(j)) {
+                        let why = "it closed the connection during the TLS handshake";
+                        let why = if is_closed(i) {
+                            "connection closed"
+                        } else {
+                            why
+                        };
+                        self.servers[i].observer.member_lost(now, &report.host, why);
+                        continue;
+                    }
                     let is_up = self.servers[j].is_up;
                     let Server {
                         observer,
@@ -369,12 +385,13 @@ impl Scene {
             ("OVN_IC_Northbound", "1.4.0"),
             ("OVN_IC_Southbound", "2.7.0"),
         ];
-        let databases = databases.map(|(name, version)| DatabaseReport {
+        let mut databases = databases.map(|(name, version)| DatabaseReport {
             name: name.to_owned(),
             schema_version: version.to_owned(),
             raft: raft.clone(),
             ..DatabaseReport::default()
         });
+        databases[1].tls = server.tls.clone();
         let own = MemberReport {
             host: server.host.clone(),
             program: server.program.clone(),

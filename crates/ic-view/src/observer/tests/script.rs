@@ -220,6 +220,9 @@ fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
             server.is_disk_stalled = *state == "hangs";
             server.disk_failure = (server.is_disk_stalled).then(|| "a.db: no progress".to_owned());
         }
+        ["reports", "TLS", json @ ..] => {
+            scene.servers[server].tls = serde_json::from_str(&json.join(" ")).expect("a report");
+        }
         ["file", "is", "replaced"] => {
             scene.servers[server].displacement = Some("a.db: replaced".to_owned());
         }

@@ -39,6 +39,11 @@ impl HealthResult {
             });
             let mut text = format!("{}: {}", database.database, describe(database));
             let status = server.and_then(|server| server.status.as_ref());
+            if let Some(why) = status.and_then(|it| it.port_failure.as_ref()) {
+                // A restart brings no keys, and could cost the quorum.
+                let healthy = healthy && requirement != HealthRequirement::Serves;
+                return (healthy, format!("{}: {why}", database.database));
+            }
             if let Some(error) = status.and_then(|it| it.file.as_ref()?.failure.as_ref()) {
                 text.push_str(&format!(": {error}"));
             } else if let Some(error) = status.and_then(compaction_failure) {

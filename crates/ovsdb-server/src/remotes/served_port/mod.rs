@@ -122,6 +122,8 @@ struct State {
     is_held: bool,
     /// `None` unless the port follows the rows.
     by_rows: Option<(RowAdmission, Arc<Admission>)>,
+    /// Why the keys that the rows name could not be loaded. `None` if they could, or if the rows name none.
+    key_error: Option<String>,
 }
 
 impl State {
@@ -209,6 +211,25 @@ impl ServedPort {
     pub fn row_admission(&self) -> Option<RowAdmission> {
         let state = self.state.lock();
         state.by_rows.as_ref().map(|(rules, _)| rules.clone())
+    }
+
+    /// Records why the keys that the rows name could not be loaded, or with `None` that nothing has failed.
+    pub fn set_key_error(&self, error: Option<String>) {
+        self.state.lock().key_error = error;
+    }
+
+    /// Returns why the port admits no client at all, or `None` if it admits some.
+    pub fn failure(&self) -> Option<String> {
+        let state = self.state.lock();
+        let (rules, _) = state.by_rows.as_ref()?;
+        let is_closed = rules.plaintext == Plaintext::Refuse
+            && rules.keys.current().is_none()
+            && state.remotes.iter().all(|remote| remote.tls);
+        let why = state.key_error.as_deref().unwrap_or("none are loaded");
+        let port = self.port;
+        is_closed.then(|| {
+            format!("port {port} is closed, as it needs the TLS keys of the row SSL: {why}")
+        })
     }
 
     /// Replaces the remotes. `desired` also has those of other ports.

@@ -14,6 +14,7 @@ pub(crate) fn report(rows: u64) -> DatabaseStatus {
     DatabaseStatus {
         name: "D".to_owned(),
         message_limit: None,
+        port_failure: None,
         process: ProcessReport {
             program: "p 1".to_owned(),
             id: 1,

@@ -1,0 +1,117 @@
+//! Keeps comparing the rows and their key files with what the port serves, for the member's report.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ic_schemas::IcDatabase;
+use ic_view::tls_report::{TlsMismatch, TlsReport};
+use ovsdb_daemon::control::server_commands::ServerContext;
+use ovsdb_server::admission::Plaintext;
+use ovsdb_server::service::{LOCAL_SOCKET, Service};
+use ovsdb_util::blocking::spawn_blocking_work;
+use parking_lot::Mutex;
+
+use super::config::TlsConfig;
+use super::mismatch::{self, PortFacts, RowKeys};
+use crate::settings::{RowAuthority, Settings};
+use crate::view::sessions::is_ovn_ic;
+
+/// Pause between two comparisons.
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Maximum number of hosts with TLS, and of those without, in a report. Further ones are left out.
+const MAX_HOSTS: usize = 1_024;
+
+/// The comparison for one database.
+pub struct TlsCheck {
+    database: IcDatabase,
+    authority: RowAuthority,
+    /// Whether the settings name the keys.
+    has_own_keys: bool,
+    /// The last result, without the hosts.
+    last: Mutex<TlsReport>,
+}
+
+impl TlsCheck {
+    /// Starts a task that ends with the server.
+    pub(crate) fn start(
+        database: IcDatabase,
+        settings: &Settings,
+        context: &Arc<ServerContext>,
+    ) -> Arc<TlsCheck> {
+        let check = Arc::new(TlsCheck {
+            database,
+            authority: settings.row_authority,
+            has_own_keys: settings.tls.is_some(),
+            last: Mutex::default(),
+        });
+        tokio::spawn(Arc::clone(&check).run(Arc::downgrade(context)));
+        check
+    }
+
+    async fn run(self: Arc<Self>, context: Weak<ServerContext>) {
+        while let Some(context) = context.upgrade() {
+            let check = Arc::clone(&self);
+            let report = spawn_blocking_work(move || check.compare(&context)).await;
+            *self.last.lock() = report.ok().flatten().unwrap_or_default();
+            tokio::time::sleep(INTERVAL).await;
+        }
+    }
+
+    /// Returns `None` if the server has no data or no port yet. Blocks.
+    fn compare(&self, context: &ServerContext) -> Option<TlsReport> {
+        let remotes = context.remote_reconciler.remotes();
+        let (port, in_use) = (remotes.served_port()?, remotes.keys().current());
+        let database = context.service.database(self.database.database())?;
+        let rows = TlsConfig::read(self.database, database.committed().version.clone());
+        // The files are read again, as the next start will do: keys stay in use when their files are gone.
+        let is_used = rows.targets().any(|it| it.starts_with("pssl:"));
+        let loaded = is_used.then(|| rows.load_keys());
+        let keys = match (&loaded, &in_use) {
+            _ if !rows.has_ssl_row => RowKeys::Missing,
+            (Some(Err(_)), _) => RowKeys::Unusable,
+            (Some(Ok(named)), Some(used))
+                if !named.current().has_same_certificates(&used.current()) =>
+            {
+                RowKeys::Other
+            }
+            _ => RowKeys::Usable,
+        };
+        let mismatch = mismatch::find(&PortFacts {
+            port: port.port(),
+            targets: &Vec::from_iter(rows.targets()),
+            keys,
+            has_unknown_protocols: !rows.parameters().warnings.is_empty(),
+            authority: self.authority,
+            has_own_keys: self.has_own_keys,
+            by_rows: port.row_admission().map(|it| it.plaintext),
+            has_keys: in_use.is_some(),
+        });
+        let key_error = loaded.and_then(Result::err).filter(|_| !self.has_own_keys);
+        Some(TlsReport {
+            port: port.port(),
+            needs_tls: port
+                .row_admission()
+                .is_some_and(|it| it.plaintext == Plaintext::Refuse),
+            mismatch: port.failure().map(|_| TlsMismatch::Closed).or(mismatch),
+            key_error,
+            ..TlsReport::default()
+        })
+    }
+
+    /// Returns the last result, with the hosts from which an `ovn-ic` is connected now.
+    pub(crate) fn report(&self, service: &Service) -> TlsReport {
+        let mut sessions = service.open_sessions();
+        sessions.retain(|it| it.host != LOCAL_SOCKET && is_ovn_ic(self.database, &it.behavior));
+        let hosts = |uses_tls| {
+            let sessions = sessions.iter().filter(|it| it.uses_tls == uses_tls);
+            let hosts = BTreeSet::from_iter(sessions.map(|it| &it.host));
+            hosts.into_iter().take(MAX_HOSTS).cloned().collect()
+        };
+        TlsReport {
+            plain_hosts: hosts(false),
+            tls_hosts: hosts(true),
+            ..self.last.lock().clone()
+        }
+    }
+}
