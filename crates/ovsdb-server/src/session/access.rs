@@ -31,8 +31,9 @@ impl Supervised {
         let peer = service.peer_of(session).flatten()?;
         // A member that starts has its snapshot before the later entries of its file.
         let is_starting = service.is_starting();
-        let rules = service.policy_and_rules();
-        let is_provisional = is_starting || is_held || rules.is_none();
+        // The policy records refusals, which would be false before the port has current rules and its TLS.
+        let rules = service.policy_and_rules().filter(|_| !is_held);
+        let is_provisional = is_starting || rules.is_none();
         let access = match rules {
             Some((policy, now)) => policy.admit(&now.version, &peer),
             None => Access::Open,
@@ -55,9 +56,12 @@ impl Session {
         self.supervised.as_ref().is_some_and(|it| it.is_provisional)
     }
 
-    /// Asks the policy again about a client that has connected too early. Returns false, and lets the session end, if
-    /// the client is denied.
+    /// Asks the policy again about a client that has connected too early. Returns false if its request must wait, or
+    /// if it is denied, which ends the session.
     pub(super) fn confirm_admission(&mut self) -> bool {
+        if self.is_held() {
+            return false;
+        }
         // This is read first, so that the rules are at least as new as the release of the remote.
         let is_too_early = self.is_early || self.remote.is_held();
         if let Some(client) = self.supervised.as_mut().filter(|it| it.is_provisional)

@@ -35,7 +35,6 @@ impl Session {
         }
         let id = request.id.source();
         match request.method {
-            _ if self.is_held() => return Handled::Later,
             "transact" => return self.transact(request),
             // Earlier transactions may still depend on the lock or the schema.
             "unlock" | "convert" if !self.transactions.all_answered() => {
