@@ -282,7 +282,8 @@ impl Execution<'_, '_, '_> {
         let elapsed = self.context.elapsed;
         match timeout {
             Some(timeout) if elapsed >= timeout => {
-                let details = if elapsed > 0 {
+                // Time in a queue or on the way to the leader must not change the error of a mere test.
+                let details = if timeout > 0 {
                     format!("\"wait\" timed out after {elapsed} ms")
                 } else {
                     "\"where\" clause test failed".to_owned()
