@@ -1,12 +1,14 @@
 //! Carries out schema conversions in a cluster. `core::conversion` decides about each step.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use ovsdb::{Error, Schema, Tag, Uuid};
 use ovsdb_engine::{Version, convert};
 use ovsdb_raft::database_snapshot::now;
+use ovsdb_raft::entry::Index;
 use ovsdb_raft::file::create::{without_ephemeral, write_data};
 use ovsdb_raft::wire::Body;
 use ovsdb_raft::wire::message::{ExecuteCommandRequest, ExtensionMessage};
@@ -16,12 +18,15 @@ use tokio::sync::{oneshot, watch};
 
 use super::ClusteredDatabase;
 use super::conversion_protocol::{
-    CONVERT, CONVERTED, read_conversion_reply, read_conversion_request, write_conversion_reply,
-    write_conversion_request,
+    CONVERT, CONVERTED, ConversionReply, read_conversion_reply, read_conversion_request,
+    write_conversion_reply, write_conversion_request,
 };
 use super::core::conversion::{Conversion, ConversionEvent, ConversionStep, Converter};
 use crate::abandonment::AbandonmentCheck;
 use crate::commit_log::CommitCallback;
+
+/// Interval at which a committed conversion checks the applied index. Not each entry causes a notification.
+const INDEX_INTERVAL: Duration = Duration::from_millis(50);
 
 impl ClusteredDatabase {
     /// Returns whether all other members are ovn-ic-db members that are connected to this server.
@@ -140,16 +145,17 @@ impl ClusteredDatabase {
     }
 
     fn reply_to_conversion_request(&self, to: Uuid, id: Uuid, converted: bool) {
+        let index = self.applied.load(Ordering::Acquire);
         // If the reply is lost, the follower repeats its request.
-        let _ = self.send_extension(to, CONVERTED, write_conversion_reply(id, converted));
+        let _ = self.send_extension(to, CONVERTED, write_conversion_reply(id, converted, index));
     }
 
     /// Handles the leader's reply to a conversion request.
     pub(super) fn receive_converted(&self, data: &Bytes) {
-        if let Some((id, converted)) = read_conversion_reply(data)
+        if let Some((id, reply)) = read_conversion_reply(data)
             && self.core().conversions.own == Some(id)
         {
-            self.conversion_reply.send_replace(converted);
+            self.conversion_reply.send_replace(reply);
         }
     }
 
@@ -189,6 +195,13 @@ impl ClusteredDatabase {
             }
         };
         self.unless_stalled(timeout, wait).await;
+    }
+
+    /// Waits until this server has applied an entry. Never returns for `None`.
+    async fn wait_for_index(&self, index: Option<Index>) {
+        while index.is_none_or(|it| self.applied.load(Ordering::Acquire) < it) {
+            tokio::time::sleep(INDEX_INTERVAL).await;
+        }
     }
 
     /// Waits for a future. Returns false if `timeout` passes in which no long message from or to the leader makes
@@ -260,7 +273,7 @@ async fn run_step(
     step: ConversionStep,
     id: Uuid,
     schema: &Arc<Schema>,
-    replies: &mut watch::Receiver<bool>,
+    replies: &mut watch::Receiver<ConversionReply>,
 ) -> ConversionEvent {
     match step {
         ConversionStep::Attempt(Converter::ThisServer) => {
@@ -279,7 +292,9 @@ async fn run_step(
             }
         }
         ConversionStep::AwaitReply(timeout) => {
-            if clustered.unless_stalled(timeout, replies.changed()).await && *replies.borrow() {
+            if clustered.unless_stalled(timeout, replies.changed()).await
+                && replies.borrow().is_converted
+            {
                 return ConversionEvent::Committed;
             }
         }
@@ -291,7 +306,13 @@ async fn run_step(
                 previous.is_none_or(|it| !Arc::ptr_eq(&it, version.schema()))
                     && is_converted(version, schema)
             };
-            clustered.wait_for_data(timeout, has_arrived).await;
+            // The schema is never seen if the next conversion is applied together with it, or a snapshot replaces both.
+            let index = replies.borrow().index;
+            tokio::select! {
+                biased;
+                () = clustered.wait_for_data(timeout, has_arrived) => {}
+                () = clustered.wait_for_index(index) => return ConversionEvent::Applied,
+            }
         }
         ConversionStep::AwaitCommit(after, timeout) => {
             clustered

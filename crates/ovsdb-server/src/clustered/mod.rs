@@ -46,6 +46,7 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use self::conversion_protocol::ConversionReply;
 use self::core::Core;
 use self::event::Event;
 use self::forwarded_sessions::ForwardedSessions;
@@ -89,8 +90,8 @@ pub struct ClusteredDatabase {
     followers_account: Arc<Account>,
     /// A permit is held for each transaction of an `ovsdb-server` follower.
     commands: Arc<Semaphore>,
-    /// Whether the leader has converted the data, by its last reply to this server's request.
-    conversion_reply: watch::Sender<bool>,
+    /// The leader's last reply to this server's request for a conversion.
+    conversion_reply: watch::Sender<ConversionReply>,
     stop: CancellationToken,
 }
 

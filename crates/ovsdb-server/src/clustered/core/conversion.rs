@@ -33,7 +33,7 @@ pub enum ConversionStep {
     Attempt(Converter),
     /// Wait for the leader's reply.
     AwaitReply(Duration),
-    /// Wait until the data of this server has the schema.
+    /// Wait until the data of this server has the schema, or has had it.
     AwaitSchema(Duration),
     /// Wait for the transaction after the one with this ID.
     AwaitCommit(Uuid, Duration),
@@ -101,7 +101,7 @@ impl Conversion {
                 self.is_committed = true;
                 ConversionStep::AwaitSchema(ARRIVAL_TIMEOUT)
             }
-            // This server may never see the schema, if another conversion follows at once.
+            // A leader before 0.3.0 reports no index, so a schema that the next one replaces at once goes unnoticed.
             ConversionEvent::Inconclusive if self.is_committed => ConversionStep::Finish(Ok(())),
             _ if now >= self.deadline => ConversionStep::Finish(Err(Error::new(
                 Tag::TimedOut,

@@ -14,9 +14,6 @@ use crate::sessions::Tool;
 
 /// Time between two checks whether all members serve clients.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
-/// Maximum time for which a follower waits for a committed schema before it answers its client anyway: two periods of 30 s,
-/// if a message makes progress in the first one. It never sees that schema if the next conversion arrives together with it.
-const SCHEMA_ARRIVAL_TIME: Duration = Duration::from_secs(60);
 /// The first row that is written after the last fault.
 const FIRST_ROW: i64 = 1_000_000_000;
 
@@ -50,10 +47,6 @@ impl Cluster {
             self.maintain().await;
             let Some(missing) = self.missing_at_rest() else {
                 return;
-            };
-            let timeout = match self.conversions.pending() {
-                Some(_) => timeout + SCHEMA_ARRIVAL_TIME,
-                None => timeout,
             };
             if start.elapsed() > timeout {
                 let seconds = timeout.as_secs();
