@@ -46,10 +46,16 @@ pub(crate) struct ServedDatabase {
     pub(crate) monitors: Arc<MonitorRegistry>,
     /// Whether this is `_Server`, which clients may only read.
     pub(crate) reserved: bool,
-    /// Whether the database was removed from the service.
+    /// Whether the database was removed from the service, or withdrawn from its clients.
     pub(crate) removed: AtomicBool,
     /// Rate of the clients' transactions.
     pub(crate) transactions: Rate,
+}
+
+impl ServedDatabase {
+    pub(crate) fn is_offered(&self) -> bool {
+        !self.removed.load(AtomicOrdering::Acquire)
+    }
 }
 
 /// The result of looking up a database.
@@ -223,6 +229,16 @@ impl Service {
     /// transactions of it. All others are disconnected so that they reconnect.
     pub fn remove(&self, name: &str) {
         let served = self.databases.write().remove(name);
+        self.end_access(name, served);
+    }
+
+    /// Removes a database for clients, like [`Service::remove`]. The program can still read it, so its rules for clients
+    /// and its TLS settings stay in force.
+    pub(crate) fn withdraw(&self, name: &str) {
+        self.end_access(name, self.served(name));
+    }
+
+    fn end_access(&self, name: &str, served: Option<Arc<ServedDatabase>>) {
         self.announced.write().remove(name);
         self.refreshers.lock().remove(name);
         if let Some(served) = served {
@@ -270,10 +286,11 @@ impl Service {
         self.databases.read().values().cloned().collect()
     }
 
-    /// Returns the schemas of all databases, including `_Server`, sorted by database name.
+    /// Returns the schemas that clients can see, including `_Server`, sorted by database name.
     pub(crate) fn schemas(&self) -> Vec<Arc<Schema>> {
         let databases = self.databases.read();
-        let versions = databases.values().map(|it| it.database.committed());
+        let offered = databases.values().filter(|it| it.is_offered());
+        let versions = offered.map(|it| it.database.committed());
         versions.map(|it| it.version.schema().clone()).collect()
     }
 

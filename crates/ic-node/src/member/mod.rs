@@ -228,6 +228,7 @@ impl ClusterMember {
             let upgrader = SchemaUpgrader::new(self.database, &self.path, member, &self.schemas);
             tokio::select! {
                 () = switches => {}
+                () = withdraw_when_left(member) => {}
                 Err(error) = &mut following_rows => return Err(error),
                 result = upgrader.run() => result?,
                 outcome = conflicts.watch(member) => return Ok(outcome),
@@ -361,6 +362,16 @@ impl ClusterMember {
         let created = spawn_blocking_work(create).await?;
         created.map_err(|error| hints::with_file_hint(error, &self.path))
     }
+}
+
+/// Stops offering the database when its member has left the cluster. Never returns.
+async fn withdraw_when_left(member: &ClusteredDatabase) {
+    if let Some(node) = member.node()
+        && node.left().await
+    {
+        member.withdraw();
+    }
+    std::future::pending().await
 }
 
 /// The phase in which [`ClusterMember::run`] starts.

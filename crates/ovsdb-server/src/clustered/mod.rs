@@ -227,6 +227,18 @@ impl ClusteredDatabase {
         }
     }
 
+    /// Takes the database away from the clients of a server that is no longer a member, so that they go to another one.
+    /// The member still reports its status.
+    pub fn withdraw(&self) {
+        // An update that is under way would add the row to `_Server` again.
+        let _updating = self.updating_row.lock();
+        if !self.stop.is_cancelled() {
+            self.stop.cancel();
+            self.service.withdraw(&self.name);
+            self.service.set_leaderless(&self.name, false);
+        }
+    }
+
     fn cluster(&self) -> Option<Uuid> {
         self.node.get().and_then(|node| node.cluster_id())
     }

@@ -116,7 +116,7 @@ impl Session {
             return Err(Error::syntax(params, details));
         };
         // Another thread may have added the database since the request was found not to be held.
-        let served = self.service.served(&name);
+        let served = self.service.served(&name).filter(|it| it.is_offered());
         let is_admitted = !self.remote.is_held() && !self.is_provisional();
         let served = served.filter(|served| served.reserved || is_admitted);
         served.ok_or_else(|| {

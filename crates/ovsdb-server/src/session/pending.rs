@@ -300,10 +300,8 @@ impl PendingTransactions {
             return;
         }
         self.count_unanswered();
-        for name in service.names() {
-            if let Some(served) = service.served(&name) {
-                served.database.leave(session);
-            }
+        for served in service.all_served() {
+            served.database.leave(session);
         }
     }
 }

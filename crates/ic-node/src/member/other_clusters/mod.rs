@@ -107,9 +107,12 @@ impl ConflictContext {
             let Some(id) = node.cluster_id() else {
                 continue;
             };
-            // Without cluster settings, this node is not meant to join the cluster again.
-            if node.was_removed_offline() && self.cluster.is_some() {
-                return (BackupReason::Left, None);
+            if node.was_removed_offline() {
+                if self.cluster.is_some() {
+                    return (BackupReason::Left, None);
+                }
+                // Without cluster settings, this node is not meant to join the cluster again.
+                member.withdraw();
             }
             let version = &database.committed().version;
             let sequence = version.sequence();

@@ -60,16 +60,25 @@ fn lock_of_a_client_behind_a_follower_that_hangs_is_released() -> Result<()> {
 }
 
 #[test]
-fn removed_member_keeps_no_session() -> Result<()> {
+fn removed_member_keeps_no_session_and_offers_no_database() -> Result<()> {
     run(&Options::steady(), |cluster| {
         let [leader, follower, _] = roles(cluster)?;
         let id = monitor_server(&mut unix(cluster, follower)?, json!("own"))?["sid"][1].take();
         let mut client = at_leader(unix(cluster, follower)?)?;
         acquire(&mut client, "held")?;
+        let mut own = unix(cluster, follower)?;
+        zone_names(&mut own)?;
         let kick = ["cluster/kick", DATABASE, id.as_str().unwrap_or_default()];
         cluster.node(leader).control(SIDE, &kick)?;
         wait_until_closed(&mut client)?;
         acquire(&mut unix(cluster, leader)?, "held")?;
+        wait_until_closed(&mut own)?;
+        let mut later = unix(cluster, follower)?;
+        wait_for("the database to be withdrawn", || {
+            Ok((later.call("list_dbs", json!([]))? == json!(["_Server"])).then_some(()))
+        })?;
+        let id = later.request("get_schema", json!([DATABASE]))?;
+        assert_eq!(later.reply(&id)?["error"]["error"], "unknown database");
         cluster.node_mut(follower).kill9();
         Ok(())
     })
