@@ -26,8 +26,23 @@ struct Buffer {
     capacity: usize,
     /// Whether one of the ends was dropped, or the writer has shut down. What was written before can still be read.
     closed: bool,
+    /// Whether the writer wants its undelivered bytes discarded when it is gone.
+    resets_on_close: bool,
+    is_writer_dropped: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
+}
+
+/// Shows a simulated network whether an end has reset its connection.
+#[derive(Debug)]
+pub struct ResetWatch(Arc<Mutex<Buffer>>);
+
+impl ResetWatch {
+    /// Returns whether the end has reset the connection. `is_killed` is whether its process is gone.
+    pub fn is_reset(&self, is_killed: bool) -> bool {
+        let sent = self.0.lock();
+        sent.resets_on_close && (sent.is_writer_dropped || is_killed)
+    }
 }
 
 impl InMemoryStream {
@@ -53,6 +68,15 @@ impl InMemoryStream {
             outgoing: back,
         };
         (near, far)
+    }
+
+    pub(crate) fn reset_on_close(&self) {
+        self.outgoing.lock().resets_on_close = true;
+    }
+
+    /// Returns a watch of this end, which outlives it.
+    pub fn reset_watch(&self) -> ResetWatch {
+        ResetWatch(Arc::clone(&self.outgoing))
     }
 
     /// Closes the sending side.
@@ -155,6 +179,7 @@ fn close(buffer: &Mutex<Buffer>) {
 
 impl Drop for InMemoryStream {
     fn drop(&mut self) {
+        self.outgoing.lock().is_writer_dropped = true;
         close(&self.incoming);
         close(&self.outgoing);
     }

@@ -108,9 +108,12 @@ impl Stream {
         let _ = socket.shutdown(Shutdown::Write);
     }
 
-    /// Resets the connection. The kernel would otherwise keep trying to deliver what the peer has not acknowledged.
-    pub fn abort(self) {
-        if let Some(stream) = self.tcp() {
+    /// Makes the connection end with a reset when it is dropped, or when this process is killed. The kernel would
+    /// otherwise keep trying to deliver what the peer has not acknowledged.
+    pub fn reset_on_close(&self) {
+        if let Stream::InMemory(stream) = self {
+            stream.reset_on_close();
+        } else if let Some(stream) = self.tcp() {
             let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
         }
     }

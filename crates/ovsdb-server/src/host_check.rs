@@ -57,6 +57,15 @@ pub(crate) fn unanswered(stream: &TcpStream) -> Option<Duration> {
     (probes > 0 || unacknowledged > 0).then(|| Duration::from_millis(last_answer.into()))
 }
 
+/// Returns whether the kernel has data that the host did not acknowledge within the retransmission timeout.
+pub(crate) fn is_retransmitting(stream: &TcpStream) -> bool {
+    getsockopt(stream, TcpInfo).is_ok_and(|info| {
+        // Data that cannot even leave this host counts as probes. A single one may be a keepalive on its way.
+        let [_, _, timeouts, probes] = info[0].to_ne_bytes();
+        timeouts > 0 || probes > 1
+    })
+}
+
 /// The schedule and result of the checks of one connection, without a clock.
 #[derive(Debug)]
 pub(crate) struct HostCheck {

@@ -1,8 +1,10 @@
 //! The leader's part: it starts a session for each client that a member vouches for.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
+use ovsdb::Uuid;
 use ovsdb_net::stream::Connection;
+use ovsdb_raft::node::Node;
 use ovsdb_raft::replica::Leadership;
 use ovsdb_raft::wire::transport::HandOverRequest;
 use ovsdb_util::descriptors::ClientDescriptor;
@@ -15,6 +17,20 @@ use super::{HandOver, VouchedClient};
 use crate::remote_context::RemoteContext;
 use crate::service::{LEADER_TIMEOUT, Service, client_host};
 use crate::session::Introduction;
+
+/// The leader's link with the follower that has handed a session over.
+pub(crate) struct FollowerLink {
+    node: Weak<Node>,
+    follower: Uuid,
+}
+
+impl FollowerLink {
+    /// Returns whether what arrives now may have been held up by an outage.
+    pub(crate) fn is_interrupted(&self) -> bool {
+        let node = self.node.upgrade();
+        node.is_some_and(|it| it.is_silent(self.follower) || it.may_be_delayed(self.follower))
+    }
+}
 
 impl HandOver {
     /// Takes the sessions that members hand over, until this member stops.
@@ -92,6 +108,10 @@ impl HandOver {
             return;
         }
         let member = request.member.clone();
+        let link = FollowerLink {
+            node: self.node.clone(),
+            follower: request.from,
+        };
         let Ok(stream) = request.confirm().await else {
             return;
         };
@@ -104,6 +124,7 @@ impl HandOver {
             peer: client.peer(),
             certificate: client.certificate,
             via: Some(client_host(&member)),
+            link: Some(link),
         };
         drop(service.begin_introduced(connection, introduction, &remote, Some(descriptor)));
     }

@@ -12,6 +12,7 @@ pub(crate) mod copy;
 mod followers;
 mod leader;
 pub mod opening;
+pub(crate) mod requests;
 mod route;
 
 use std::io;
@@ -31,6 +32,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 pub use self::client::VouchedClient;
+pub(crate) use self::leader::FollowerLink;
 use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
 use crate::abandonment::SharedInterruptions;
 use crate::service::{LEADER_TIMEOUT, Service};
@@ -149,8 +151,11 @@ async fn open(node: &Node, leader: Uuid, client: &VouchedClient) -> io::Result<L
     let descriptor = descriptor.ok_or_else(|| {
         io::Error::other("limit of clients reached; raise the limit of open files")
     })?;
+    let stream = node.peers().hand_over(leader, client.to_json()).await?;
+    // The client repeats a write without a reply elsewhere, so it must not arrive when a broken link has healed.
+    stream.reset_on_close();
     Ok(LeaderConnection {
-        stream: node.peers().hand_over(leader, client.to_json()).await?,
+        stream,
         leader,
         _descriptor: descriptor,
     })

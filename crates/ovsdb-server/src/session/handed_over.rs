@@ -12,8 +12,9 @@ use super::Session;
 use super::exit::SessionExit;
 use crate::abandonment::AbandonmentCheck;
 use crate::counters::SessionEnd;
-use crate::hand_over::copy::{CopyEnd, Pipe, ReadState};
+use crate::hand_over::copy::{CopyEnd, Pipe};
 use crate::hand_over::opening::{Continuation, Opening, continuation};
+use crate::hand_over::requests::Requests;
 use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
 use crate::host_check::HostCheck;
 use crate::mailbox::{DISCONNECT, SHUTDOWN};
@@ -53,8 +54,7 @@ impl Session {
         };
         self.log_handed_over(leader.leader);
         let exit = self.copy(&member, &leader, &client).await;
-        // The client repeats a write without a reply elsewhere, so it must not arrive when a broken link has healed.
-        leader.stream.abort();
+        drop(leader);
         // Closing a socket with unread bytes resets the connection, and Open vSwitch's tools print a warning then.
         self.stream.shut_down();
         let _ = timeout(LINGER_TIME, discard_input(&self.stream)).await;
@@ -92,34 +92,17 @@ impl Session {
         let (stream, account) = (Arc::clone(&self.stream), Arc::clone(self.account()));
         let first = std::mem::take(&mut self.input).unhandled_bytes().to_vec();
         self.count_input(0);
-        let mut requests = Pipe::new(&stream, &leader.stream, first, account.reservation());
+        let upwards = Pipe::new(&stream, &leader.stream, first, account.reservation());
         let mut replies = Pipe::new(&leader.stream, &stream, Vec::new(), account.reservation());
-        // The leader cannot know that this member has held a request for long, for example while it was paused.
-        let mut check = AbandonmentCheck {
+        let check = AbandonmentCheck {
             mailbox: Arc::clone(&self.mailbox),
             interruptions: Arc::clone(&member.interruptions),
             sent_after: self.sent_after,
         };
-        let mut drained_at = self.drained_at;
-        let may_send = |state| {
-            let now = Instant::now();
-            if state != ReadState::Held {
-                check.sent_after = drained_at;
-            }
-            if state == ReadState::Drained {
-                drained_at = now;
-            }
-            match check.is_abandoned(now) {
-                true => Err(io::ErrorKind::ConnectionReset.into()),
-                false => Ok(()),
-            }
-        };
-        let mut has_input_ended = false;
-        let upwards = async {
-            requests.run(None, may_send).await?;
-            has_input_ended = true;
-            leader.stream.shut_down();
-            std::future::pending::<io::Result<()>>().await
+        let mut requests = Requests {
+            leader: &leader.stream,
+            check,
+            drained_at: self.drained_at,
         };
         // The leader drops a client that does not read after this time, but its end of file waits behind its replies.
         let patience = client.options().probe_interval.map(|it| it * 2);
@@ -131,15 +114,17 @@ impl Session {
             copied = replies.run(patience, |_| Ok(())) => {
                 return match copied {
                     Ok(CopyEnd::Stalled) => SessionExit::probe_timeout(),
-                    Ok(CopyEnd::EndOfInput) if has_input_ended => SessionExit::Closed(SessionEnd::Client),
+                    Ok(CopyEnd::EndOfInput) if stream.has_peer_closed() => SessionExit::Closed(SessionEnd::Client),
                     Ok(CopyEnd::EndOfInput) => closed,
                     Err(error) => error.into(),
                 };
             }
             // The leader may have sent its last replies before a write to it has failed.
-            Err(error) = upwards => error.into(),
+            Err(error) = requests.pass_on(upwards) => error.into(),
         };
-        let _ = timeout(GRACE_TIME, replies.run(None, |_| Ok(()))).await;
+        if !requests.is_abandoned() {
+            let _ = timeout(GRACE_TIME, replies.run(None, |_| Ok(()))).await;
+        }
         exit
     }
 

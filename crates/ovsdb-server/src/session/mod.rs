@@ -5,6 +5,7 @@ mod behavior;
 mod blocked;
 mod connection_log;
 mod deadlines;
+mod delayed_input;
 mod events;
 mod exit;
 mod handed_over;
@@ -35,6 +36,7 @@ use ovsdb_util::blocking::TimeSlice;
 use tokio::io::Interest;
 
 use crate::counters::{ErrorKind, SessionEnd};
+use crate::hand_over::FollowerLink;
 use crate::hand_over::opening::Opening;
 use crate::host_check::{self, HostCheck};
 use crate::locks::SessionId;
@@ -83,6 +85,8 @@ pub(crate) struct Introduction {
     pub(crate) certificate: Option<String>,
     /// The host of that member, or `None` if the client has connected to this server.
     pub(crate) via: Option<String>,
+    /// The link with that member.
+    pub(crate) link: Option<FollowerLink>,
 }
 
 impl Introduction {
@@ -91,6 +95,7 @@ impl Introduction {
             peer: Peer::of(connection),
             certificate: connection.stream.peer_name(),
             via: None,
+            link: None,
         }
     }
 }
@@ -105,6 +110,8 @@ struct Session {
     /// Whether the client is on a Unix socket, of this server or of the member that has handed it over.
     is_local: bool,
     opening: Opening,
+    /// `None` unless a follower has handed the session over to this server.
+    link: Option<FollowerLink>,
     input: Framer,
     /// Last time at which the connection had nothing to read.
     drained_at: Instant,
@@ -197,6 +204,7 @@ pub(crate) async fn run(
             Some(_) => Opening::Over,
             None => Opening::Start,
         },
+        link: introduction.link,
         stream,
         peer,
         input: Framer::default(),
@@ -272,6 +280,9 @@ impl Session {
         let time_slice = TimeSlice::begin();
         if readable && self.wants_input() && !self.end_of_input {
             self.read()?;
+        }
+        if self.may_input_be_delayed() {
+            Box::pin(self.wait_for_follower(events)).await?;
         }
         let more = loop {
             self.handle_mailbox(events)?;

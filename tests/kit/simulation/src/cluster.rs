@@ -72,7 +72,7 @@ pub struct Cluster {
 
 /// Plays a story, ends all faults, and checks that the cluster recovers.
 pub async fn play(story: &Story, trace: Trace) {
-    let mut cluster = Cluster::new(story.seed, story.has_guard(), trace);
+    let mut cluster = Cluster::new(story, trace);
     match story.bootstrap {
         Some(leader_ip) => cluster.bootstrap(story, leader_ip),
         None => cluster.create(story).await,
@@ -105,8 +105,10 @@ fn transfer_time(story: &Story) -> Duration {
 }
 
 impl Cluster {
-    fn new(seed: u64, has_guard: bool, trace: Trace) -> Cluster {
-        let promises = Arc::new(Promises::new(trace.clone()));
+    fn new(story: &Story, trace: Trace) -> Cluster {
+        let (seed, has_guard) = (story.seed, story.has_guard());
+        let election_timer = Duration::from_millis(story.election_timer);
+        let promises = Arc::new(Promises::new(trace.clone(), election_timer));
         let clients = Clients {
             known: Arc::default(),
             promises: promises.clone(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_net::address::Address;
-use ovsdb_net::in_memory_stream::InMemoryStream;
+use ovsdb_net::in_memory_stream::{InMemoryStream, ResetWatch};
 use ovsdb_net::stream::Stream;
 use ovsdb_raft::wire::transport::{Connecting, Incoming, ListenAddress, Network};
 use parking_lot::Mutex;
@@ -32,6 +32,9 @@ const HOST_CHECK_INTERVAL: Duration = Duration::from_millis(20);
 pub trait Observer: Send + Sync {
     /// Handles data that a member sent. Each direction of a connection has its own number.
     fn sent(&self, connection: u64, from: usize, to: usize, bytes: &[u8]);
+
+    /// Handles data that arrives now, after a blocked link has held it up for some time.
+    fn arrives_late(&self, _bytes: &[u8], _held: Duration) {}
 }
 
 /// The lifetime of one of a member's processes, and of its host. Clones share it.
@@ -114,6 +117,7 @@ struct Direction {
     to: usize,
     sender: ProcessLifetime,
     receiver: ProcessLifetime,
+    senders_end: ResetWatch,
 }
 
 impl SimulatedNetwork {
@@ -185,6 +189,11 @@ impl SimulatedNetwork {
         let state = self.state.lock();
         let lifetime = state.ports.get(address).map(|port| &port.lifetime);
         lifetime.is_some_and(|lifetime| lifetime.has_ended() && !lifetime.host_up.is_cancelled())
+    }
+
+    fn is_blocked(&self, from: usize, to: usize) -> bool {
+        let until = self.state.lock().blocked.get(&(from, to)).copied();
+        until.is_some_and(|it| it > Instant::now())
     }
 
     /// Waits while data from one member to another is blocked.
@@ -269,8 +278,20 @@ impl SimulatedNetwork {
             drop(sender);
         };
         let writing = async {
+            let mut unblocked_at = None;
             while let Some((at, bytes)) = receiver.recv().await {
                 sleep_until(at).await;
+                if self.is_blocked(from, to) {
+                    self.wait_unblocked(from, to).await;
+                    // The sender's kernel repeats lost data even after a close, but not after a reset.
+                    if direction.senders_end.is_reset(direction.sender.has_ended()) {
+                        break;
+                    }
+                    unblocked_at = Some(Instant::now());
+                }
+                if let Some(end) = unblocked_at.filter(|end| *end > at) {
+                    self.observer.arrives_late(&bytes, end - at);
+                }
                 if self.deliver((from, to), &bytes, write).await.is_err() {
                     return;
                 }
@@ -359,7 +380,8 @@ impl MemberNetwork {
         let port = state.ports.get(address);
         let port = port.ok_or(ErrorKind::ConnectionRefused)?;
         let (to, receiver, incoming) = (port.member, port.lifetime.clone(), port.incoming.clone());
-        let ((own_end, near), (peer_end, far)) = (stream_pair(), stream_pair());
+        let (own_end, near, own_reset) = stream_pair();
+        let (peer_end, far, peer_reset) = stream_pair();
         if self.lifetime.has_ended()
             || receiver.has_ended()
             || incoming.send((peer_end, self.address.clone())).is_err()
@@ -373,6 +395,7 @@ impl MemberNetwork {
             to,
             sender: self.lifetime.clone(),
             receiver,
+            senders_end: own_reset,
         };
         let back = Direction {
             number: state.directions + 1,
@@ -381,6 +404,7 @@ impl MemberNetwork {
             to: self.member,
             sender: there.receiver.clone(),
             receiver: there.sender.clone(),
+            senders_end: peer_reset,
         };
         state.directions += 2;
         let resets =
@@ -412,9 +436,11 @@ impl MemberNetwork {
     }
 }
 
-fn stream_pair() -> (Stream, Stream) {
+/// Returns a member's end of a connection, the network's end, and the watch of the first.
+fn stream_pair() -> (Stream, Stream, ResetWatch) {
     let (near, far) = InMemoryStream::pair_with_capacity(BUFFER_SIZE);
-    (Stream::InMemory(near), Stream::InMemory(far))
+    let reset = near.reset_watch();
+    (Stream::InMemory(near), Stream::InMemory(far), reset)
 }
 
 impl Network for MemberNetwork {

@@ -4,6 +4,9 @@
 //! sent later. For one without a reply, a member can only promise that in part: it cannot call back what it has
 //! forwarded, and cannot tell a client that gives up from one that only closes its sending side. So it must drop the
 //! transaction of a closed connection only if it had no leader, or another one, in the meantime.
+//!
+//! A session that is handed over has a connection of its own, which shows the leader the client's end. So its transaction
+//! must also be dropped if an outage has kept it from the leader until after that end.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +31,8 @@ struct Request {
     leader_changed: Option<Instant>,
     /// When the member last forwarded or proposed the transaction.
     passed_on: Option<Instant>,
+    /// When an outage ended that kept the transaction of a handed-over session from the leader.
+    outage_ended: Option<Instant>,
     /// The last term in which the member proposed the transaction, or 0.
     proposed_in: Term,
 }
@@ -52,6 +57,7 @@ impl History {
             closed: None,
             leader_changed: None,
             passed_on: None,
+            outage_ended: None,
             proposed_in: 0,
         };
         self.0.insert(row, request);
@@ -85,6 +91,11 @@ impl History {
                 request.passed_on = Some(Instant::now());
             }
         });
+    }
+
+    /// Records that the transaction of a handed-over session reaches the leader more than an election timer late.
+    pub fn arrived_after_outage(&mut self, row: i64) {
+        self.update(row, |request| request.outage_ended = Some(Instant::now()));
     }
 
     /// Records that a leader sends an entry of its own term. Only the first time counts: an entry cannot be dropped.
@@ -126,6 +137,12 @@ impl Request {
             "was acknowledged"
         } else if precedes_passing_on(self.closed) && precedes_passing_on(self.leader_changed) {
             "was given up by its client"
+        } else if self
+            .closed
+            .zip(self.outage_ended)
+            .is_some_and(|(closed, end)| closed < end)
+        {
+            "was given up during an outage"
         } else {
             return LateEffect::Permitted;
         };
@@ -153,6 +170,7 @@ mod tests {
                 "close" => history.abandoned(1, Instant::now()),
                 "election" => history.leader_changed(1),
                 "forward" => history.forwarded(1, 0),
+                "heal" => history.arrived_after_outage(1),
                 "propose" => history.proposed(1, 0, 7),
                 _ => history.sent(2, 1),
             }
@@ -172,6 +190,8 @@ mod tests {
             ("election other close forward", "in order"),
             ("election close other forward", "fault"),
             ("forward close election other propose", "fault"),
+            ("forward close other heal", "fault"),
+            ("forward heal close other", "permitted"),
             ("election forward close other", "permitted"),
             ("close other forward election", "permitted"),
         ] {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use ovsdb::jsonrpc::Framer;
 use ovsdb_file::testing::SimulatedDisk;
@@ -24,6 +25,7 @@ const MAX_TRACED_CHARS: usize = 4096;
 /// Checks all messages between members, and all acknowledgments to clients.
 pub struct Promises {
     trace: Trace,
+    election_timer: Duration,
     state: Mutex<State>,
     history: Mutex<History>,
 }
@@ -47,9 +49,10 @@ struct State {
 
 impl Promises {
     /// Creates the checker, which adds violated promises to the trace.
-    pub fn new(trace: Trace) -> Promises {
+    pub fn new(trace: Trace, election_timer: Duration) -> Promises {
         Promises {
             trace,
+            election_timer,
             state: Mutex::default(),
             history: Mutex::default(),
         }
@@ -265,6 +268,19 @@ impl Promises {
 }
 
 impl Observer for Promises {
+    fn arrives_late(&self, bytes: &[u8], held: Duration) {
+        // Members cannot tell a shorter outage from a slow link.
+        if held <= self.election_timer {
+            return;
+        }
+        let text = String::from_utf8_lossy(bytes);
+        if text.contains("\"transact\"") {
+            self.trace
+                .count("handed-over writes that arrive after an outage");
+            rows_in(&text).for_each(|row| self.history().arrived_after_outage(row));
+        }
+    }
+
     fn sent(&self, connection: u64, from: usize, to: usize, bytes: &[u8]) {
         let mut state = self.state.lock();
         let mut framer = state.streams.remove(&connection).unwrap_or_default();
