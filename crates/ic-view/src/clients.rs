@@ -113,6 +113,8 @@ pub struct Visit {
     pub time: Timestamp,
     /// Whether the client accepted the server, and went on to monitor the database.
     pub has_stayed: bool,
+    /// Whether the client does not use Open vSwitch's C library, and so is none of OVN's programs.
+    pub is_other_client: bool,
 }
 
 /// The counters of `ovn-ic-nbctl --wait=sb`.
@@ -192,6 +194,9 @@ pub struct HostVisits {
     pub is_at_leader: bool,
     /// Number of sessions in the latest series that left without reading rows.
     pub departures: u64,
+    /// The same for [other clients](Visit::is_other_client), which have an entry of their own. The leader counts those
+    /// that have stayed, too.
+    pub role_checks: u64,
     /// When the first of them ended.
     pub first: Timestamp,
     /// When the last of them ended.

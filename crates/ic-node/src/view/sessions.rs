@@ -1,7 +1,7 @@
 //! Finds the sessions of `ovn-ic` among those of all clients, and the clients that have left at once.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use ic_guard::judge::SHARED_WORK_LOCK;
 use ic_guard::rules::Mode;
@@ -24,6 +24,9 @@ const SOUTHBOUND_TABLES: &[&str] = &["Availability_Zone", "Gateway", "Port_Bindi
 
 /// Errors of a transaction that has only lost a race.
 const RACES: &[&str] = &["timed out", "aborted", "not owner"];
+
+/// Maximum duration of a session that only checks the role. A longer one has watched it.
+const MAX_ROLE_CHECK_TIME: Duration = Duration::from_secs(6);
 
 /// Reads the sessions of both databases.
 pub struct SessionReader {
@@ -70,10 +73,18 @@ impl SessionReader {
                 *read = end.max(*read);
                 // A tool on this node, such as a probe, cannot be given the address of the leader.
                 let is_remote = session.host != LOCAL_SOCKET;
-                if is_remote && session.behavior.monitor(server_database::NAME).is_some() {
+                let behavior = &session.behavior;
+                let is_other_client = behavior.monitor(server_database::NAME).is_none();
+                let has_stayed = match is_other_client {
+                    true => (behavior.has_accepted_role)
+                        .map(|it| it || session.age > MAX_ROLE_CHECK_TIME),
+                    false => Some(behavior.monitor(database.database()).is_some()),
+                };
+                if is_remote && let Some(has_stayed) = has_stayed {
                     visits.push(Visit {
                         side: side(*database),
-                        has_stayed: session.behavior.monitor(database.database()).is_some(),
+                        has_stayed,
+                        is_other_client,
                         host: session.host,
                         time: time_of(now, end),
                     });

@@ -3,6 +3,8 @@
 //! OVN's programs read a member's role and log index first. They leave a follower that cannot hand them over. They leave the
 //! leader if they have seen a higher index before, which means that its data is older than theirs, or if they look for
 //! the other database at this port. The server cannot tell these two apart.
+//!
+//! Other clients that read the role and leave may need the leader too, or may only monitor a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,7 +44,8 @@ const REPORT_DELAY: Duration = Duration::from_secs(5);
 pub struct Visits {
     /// Visits since the last tick.
     new: Vec<Visit>,
-    hosts: BTreeMap<(Side, String), HostVisits>,
+    /// The visits by database, host and [`Visit::is_other_client`].
+    hosts: BTreeMap<(Side, String, bool), HostVisits>,
     /// The leader of each database that has one, and since when.
     leaders: BTreeMap<Side, (String, Timestamp)>,
 }
@@ -52,6 +55,7 @@ pub struct Visits {
 enum Cause {
     StaleData,
     FollowerOnly,
+    OthersAtFollowers,
 }
 
 /// Returns the time in which a client has tried each member once, with some margin.
@@ -75,7 +79,7 @@ impl Visits {
             let database = database.filter(|database| database.served);
             let leader = database.and_then(|database| database.leader.as_ref());
             if self.leaders.get(&side).map(|(leader, _)| leader) != leader {
-                self.hosts.retain(|(other, _), _| *other != side);
+                self.hosts.retain(|(other, ..), _| *other != side);
                 self.leaders.remove(&side);
                 self.leaders
                     .extend(leader.map(|it| (side, (it.clone(), now))));
@@ -92,7 +96,7 @@ impl Visits {
             {
                 self.count(visit, own, is_at_leader, memory);
             }
-            self.hosts.retain(|(other, _), visits| {
+            self.hosts.retain(|(other, ..), visits| {
                 let last = visits.last.max(visits.stayed.unwrap_or(0));
                 *other != side || now.since(last) <= memory
             });
@@ -100,7 +104,11 @@ impl Visits {
     }
 
     fn count(&mut self, visit: &Visit, own: &str, is_at_leader: bool, memory: Duration) {
-        let key = (visit.side, visit.host.clone());
+        // A client that is content with a follower says nothing about the others on its host.
+        if visit.is_other_client && visit.has_stayed && !is_at_leader {
+            return;
+        }
+        let key = (visit.side, visit.host.clone(), visit.is_other_client);
         if self.hosts.len() >= MAX_HOSTS && !self.hosts.contains_key(&key) {
             return;
         }
@@ -111,14 +119,18 @@ impl Visits {
             is_at_leader,
             ..HostVisits::default()
         });
-        if visit.has_stayed {
+        if visit.has_stayed && !visit.is_other_client {
             visits.stayed = Some(visit.time);
             return;
         }
-        if visits.departures == 0 || visit.time.since(visits.last) > memory {
-            (visits.departures, visits.first) = (0, visit.time);
+        let count = match visit.is_other_client {
+            true => &mut visits.role_checks,
+            false => &mut visits.departures,
+        };
+        if *count == 0 || visit.time.since(visits.last) > memory {
+            (*count, visits.first) = (0, visit.time);
         }
-        visits.departures += 1;
+        *count += 1;
         visits.last = visit.time;
     }
 
@@ -148,11 +160,13 @@ pub fn issues<'a>(
     for ((side, host), visits) in hosts {
         if let Some((_, database)) = databases.iter().find(|(other, _)| *other == side)
             && let Some(cause) = cause(now, &visits, round(database))
+                .or_else(|| cause_of_others(now, &visits, round(database)))
         {
             let (hosts, sides) = causes.entry(cause).or_default();
             hosts.insert(host);
             sides.insert(side);
-            for visits in visits.iter().filter(|_| cause == Cause::FollowerOnly) {
+            let of_ovn = visits.iter().filter(|it| it.role_checks == 0);
+            for visits in of_ovn.filter(|_| cause == Cause::FollowerOnly) {
                 *reached.entry(&visits.member).or_default() += 1;
             }
         }
@@ -175,6 +189,8 @@ pub fn issues<'a>(
         };
         let platform = Platform::common(zones.iter().map(|zone| zone.platform));
         let mut issue = match cause {
+            // They are no zone's `ovn-ic`, so they explain nothing about a zone.
+            Cause::OthersAtFollowers => return others_at_followers(clients, &databases, members),
             Cause::StaleData => stale_data(clients, &databases, platform),
             Cause::FollowerOnly => follower_only(clients, &databases, platform, members, reached),
         };
@@ -212,6 +228,37 @@ fn cause(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Caus
             .then_some(Cause::StaleData),
         None => (in_vain >= round).then_some(Cause::FollowerOnly),
     }
+}
+
+/// Returns the same as [`cause`] for the clients of a host that are not OVN's programs.
+fn cause_of_others(now: Timestamp, visits: &[&HostVisits], round: Duration) -> Option<Cause> {
+    let checks = || visits.iter().filter(|it| it.role_checks > 0);
+    let first = checks().map(|it| it.first).min()?;
+    let last = checks().map(|it| it.last).max()?;
+    let count = checks().fold(0, |sum, it| it.role_checks.saturating_add(sum));
+    let keeps_trying =
+        count >= MIN_DEPARTURES && now.since(last) <= MAX_PAUSE && last.since(first) >= round;
+    (keeps_trying && !checks().any(|it| it.is_at_leader)).then_some(Cause::OthersAtFollowers)
+}
+
+fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Issue {
+    let what = text!("{} look for the leader only at followers", clients);
+    let remedy = text!(
+        "If they need the leader, give them the addresses of all members ({:code}), or turn \
+         their leader-only option off: followers forward writes. If they only monitor a \
+         member, accept this finding.",
+        members.join(",")
+    );
+    let (kind, key) = (FindingKind::FollowerOnly, "follower-only-others".to_owned());
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from("A client that works only with the leader cannot connect.");
+    issue.evidence = text!(
+        "They leave followers of {} as soon as they have read their role, again and again, and \
+         are not handed over to the leader. They are not OVN's own programs.",
+        databases
+    );
+    issue.grace = REPORT_DELAY;
+    issue
 }
 
 fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {

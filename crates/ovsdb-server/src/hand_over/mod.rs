@@ -1,6 +1,6 @@
-//! A follower hands the sessions of Open vSwitch's C library over to the leader.
+//! A follower hands the sessions of OVSDB's client libraries over to the leader.
 //!
-//! That library leaves a member that is not the leader. So the follower copies the session's bytes both ways, and the
+//! These libraries leave a member that is not the leader. So the follower copies the session's bytes both ways, and the
 //! leader serves it like any other: `_Server`, locks and reads are the leader's. Nothing else knows of this.
 //!
 //! `opening` recognizes such a session, `route` decides where it is served, `client` is what the leader learns of the
@@ -11,8 +11,10 @@ mod client;
 pub(crate) mod copy;
 mod followers;
 mod leader;
+mod leader_only;
 pub mod opening;
 pub(crate) mod requests;
+pub(crate) mod role_check;
 mod route;
 
 use std::io;
@@ -33,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use self::client::VouchedClient;
 pub(crate) use self::leader::FollowerLink;
+use self::leader_only::LeaderOnlyClients;
 use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
 use crate::abandonment::SharedInterruptions;
 use crate::service::{LEADER_TIMEOUT, Service};
@@ -40,6 +43,7 @@ use crate::service::{LEADER_TIMEOUT, Service};
 /// A member that takes part in the hand-over.
 pub(crate) struct HandOver {
     node: Weak<Node>,
+    pub(crate) leader_only: Mutex<LeaderOnlyClients>,
     leadership: watch::Receiver<Leadership>,
     pub(crate) interruptions: SharedInterruptions,
     /// Cancelled when the member stops.
@@ -67,6 +71,7 @@ impl HandOver {
     ) {
         let member = Arc::new(HandOver {
             node: Arc::downgrade(node),
+            leader_only: Mutex::default(),
             leadership,
             interruptions,
             stop,
@@ -136,6 +141,10 @@ impl HandOver {
             tracing::warn!(parent: &service.span, "{name}: cannot hand the session over to leader {leader}: {error}");
         }
         None
+    }
+
+    pub(crate) fn is_following(&self) -> bool {
+        followed_leader(&self.leadership.borrow()).is_some()
     }
 
     /// Waits until this member no longer follows a leader.

@@ -1,23 +1,84 @@
-//! Recognizes the first requests of Open vSwitch's C library.
+//! Recognizes the first requests of client libraries that leave a member which is not the leader.
 //!
-//! It asks for the schema of `_Server`, and for its lock if it has one. With the schema it monitors `_Server` under the
-//! ID `["monid","_Server"]`. Any member can answer the first request, but the lock must be the leader's.
+//! | Library | Any member answers | The library then reads the role with |
+//! |---|---|---|
+//! | C | `get_schema` of `_Server` | a monitor with the ID `["monid","_Server"]` |
+//! | Python | the same, with a UUID as a second parameter | a monitor whose ID is a UUID |
+//! | libovsdb | `list_dbs`, and `get_schema` of each database | a `select` of certain columns of all rows |
+//!
+//! The first two ask for their lock before the role, and the lock must be the leader's.
 
+use ovsdb::Uuid;
 use ovsdb::json::Json;
 use ovsdb::jsonrpc::{Framer, Message};
 
 use crate::report::behavior::LibraryMonitor;
 use crate::server_database;
 
-/// Maximum length of the requests up to the monitor, in bytes. Longer ones are not the library's.
+/// Maximum length of the requests up to that for the role, in bytes. Longer ones are not a library's.
 const MAX_OPENING: usize = 16 << 10;
+/// The columns that libovsdb selects. Early versions lack the last one.
+const LIBOVSDB_COLUMNS: [&str; 4] = ["name", "model", "leader", "sid"];
 
-/// How far a session's handled requests are those of the library.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Library {
+    /// Open vSwitch's C library.
+    C,
+    /// Open vSwitch's Python library, with the ID that the client has in all its sessions.
+    Python(Uuid),
+    Libovsdb,
+}
+
+impl Library {
+    /// Returns whether a request is the one by which this library reads the server's role.
+    pub(crate) fn reads_role(self, method: &str, params: Json<'_>) -> bool {
+        let second = params.element(1);
+        names_server(params)
+            && match self {
+                Library::C => is_monitor(method) && LibraryMonitor::parse(params).is_some(),
+                Library::Python(_) => is_monitor(method) && second.and_then(uuid).is_some(),
+                Library::Libovsdb => {
+                    method == "transact"
+                        && params.len() == 2
+                        && second.is_some_and(is_libovsdb_select)
+                }
+            }
+    }
+}
+
+pub(super) fn is_monitor(method: &str) -> bool {
+    matches!(method, "monitor" | "monitor_cond" | "monitor_cond_since")
+}
+
+pub(super) fn names_server(params: Json<'_>) -> bool {
+    let database = params.element(0);
+    database.is_some_and(|it| it.is_string(server_database::NAME))
+}
+
+fn uuid(json: Json<'_>) -> Option<Uuid> {
+    json.string()?.parse().ok()
+}
+
+fn is_libovsdb_select(operation: Json<'_>) -> bool {
+    let has_columns = |columns: Json<'_>| {
+        let has = |name: &&str| columns.elements().any(|it| it.is_string(name));
+        matches!(columns.len(), 3 | 4) && LIBOVSDB_COLUMNS.iter().take(columns.len()).all(has)
+    };
+    operation
+        .member("op")
+        .is_some_and(|it| it.is_string("select"))
+        && operation.member("where").is_some_and(Json::is_empty)
+        && operation.member("columns").is_some_and(has_columns)
+}
+
+/// How far a session's handled requests are those of a library.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Opening {
     Start,
+    /// The client has listed the databases, and has shown interest in none but `_Server`.
+    Listed,
     /// The next requests decide.
-    SchemaRead,
+    SchemaRead(Library),
     /// The session stays at this member.
     Over,
 }
@@ -25,17 +86,30 @@ pub(crate) enum Opening {
 impl Opening {
     /// Returns the state after a request that this member has handled.
     pub(crate) fn after(self, method: &str, params: Json<'_>) -> Opening {
-        let names_server = || {
-            params.len() == 1
-                && params
-                    .element(0)
-                    .is_some_and(|it| it.is_string(server_database::NAME))
-        };
         match (self, method) {
-            // The library probes a member that is slow to start.
+            // A library probes a member that is slow to start.
             (_, "echo") => self,
-            (Opening::Start, "get_schema") if names_server() => Opening::SchemaRead,
+            (Opening::Start, "get_schema") if names_server(params) => {
+                match (params.len(), params.element(1).and_then(uuid)) {
+                    (1, _) => Opening::SchemaRead(Library::C),
+                    (2, Some(id)) => Opening::SchemaRead(Library::Python(id)),
+                    _ => Opening::Over,
+                }
+            }
+            (Opening::Start, "list_dbs") => Opening::Listed,
+            (Opening::Listed, "get_schema") if names_server(params) => self,
+            (Opening::Listed | Opening::SchemaRead(Library::Libovsdb), "get_schema") => {
+                Opening::SchemaRead(Library::Libovsdb)
+            }
             _ => Opening::Over,
+        }
+    }
+
+    /// Returns the library whose request for the role may be next.
+    pub(crate) fn library(self) -> Option<Library> {
+        match self {
+            Opening::SchemaRead(library) => Some(library),
+            _ => None,
         }
     }
 }
@@ -43,16 +117,18 @@ impl Opening {
 /// What follows the request for the schema.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Continuation {
-    /// The library's monitor.
-    Library,
-    /// A request for a lock, behind which the monitor may yet arrive.
+    /// The library's request for the role.
+    Role,
+    /// The same, behind a request for a lock.
+    LockAndRole,
+    /// A request for a lock, behind which that for the role may yet arrive.
     Lock,
     /// Another message, or no complete one.
     Other,
 }
 
 /// Reads the bytes that a session has not handled, after the request for the schema.
-pub fn continuation(input: &[u8]) -> Continuation {
+pub fn continuation(library: Library, input: &[u8]) -> Continuation {
     let mut messages = Framer::default();
     messages.push(&input[..input.len().min(MAX_OPENING)]);
     let mut so_far = Continuation::Other;
@@ -65,16 +141,12 @@ pub fn continuation(input: &[u8]) -> Continuation {
         let Ok(Message::Request { method, params, .. }) = Message::parse(document.root()) else {
             return Continuation::Other;
         };
-        let is_server = |it: LibraryMonitor| it.database == server_database::NAME;
         match &*method {
-            "lock" => so_far = Continuation::Lock,
+            "lock" if library != Library::Libovsdb => so_far = Continuation::Lock,
             "echo" | "unlock" if so_far == Continuation::Lock => {}
-            "monitor" | "monitor_cond" | "monitor_cond_since"
-                if LibraryMonitor::parse(params).is_some_and(is_server) =>
-            {
-                return Continuation::Library;
-            }
-            _ => return Continuation::Other,
+            method if !library.reads_role(method, params) => return Continuation::Other,
+            _ if so_far == Continuation::Lock => return Continuation::LockAndRole,
+            _ => return Continuation::Role,
         }
         drop(method);
         drop(document);
@@ -89,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_first_request_for_the_server_schema_counts() {
+    fn first_requests_tell_the_library() {
         let after = |requests: &[(&str, &str)]| {
             requests
                 .iter()
@@ -101,11 +173,43 @@ mod tests {
                 })
         };
         let (schema, echo) = (("get_schema", r#"["_Server"]"#), ("echo", "[]"));
-        assert_eq!(after(&[echo, schema, echo]), Opening::SchemaRead);
+
+        assert_eq!(after(&[echo, schema, echo]).library(), Some(Library::C));
         assert_eq!(after(&[schema, schema]), Opening::Over);
-        assert_eq!(after(&[("list_dbs", "[]"), schema]), Opening::Over);
-        let python = ("get_schema", r#"["_Server","an ID"]"#);
-        assert_eq!(after(&[python]), Opening::Over);
+        let python = format!(r#"["_Server","{}"]"#, Uuid::max());
+        assert_eq!(
+            after(&[("get_schema", &python)]).library(),
+            Some(Library::Python(Uuid::max()))
+        );
+        assert_eq!(
+            after(&[("get_schema", r#"["_Server","x"]"#)]),
+            Opening::Over
+        );
+        let (list, data) = (("list_dbs", "[null]"), ("get_schema", r#"["D"]"#));
+        for requests in [[list, schema, data], [list, data, schema]] {
+            assert_eq!(after(&requests).library(), Some(Library::Libovsdb));
+        }
+        assert_eq!(after(&[list, schema]).library(), None);
+        assert_eq!(after(&[list, data, ("lock", "[]"), schema]), Opening::Over);
+    }
+
+    #[test]
+    fn only_the_select_of_libovsdb_counts() {
+        let (all, one) = (r#""name","model","leader","sid""#, r#"["name","==","D"]"#);
+        for (condition, columns, expected) in [
+            ("", all, true),
+            ("", r#""name","model","leader""#, true),
+            ("", r#""name","leader","sid""#, false),
+            (one, all, false),
+            (one, r#""leader""#, false),
+        ] {
+            let params = format!(
+                r#"["_Server",{{"op":"select","where":[{condition}],"columns":[{columns}]}}]"#
+            );
+            let document = Document::parse(params.as_bytes()).expect("JSON");
+            let found = Library::Libovsdb.reads_role("transact", document.root());
+            assert_eq!(found, expected, "{params}");
+        }
     }
 
     #[test]
@@ -118,9 +222,9 @@ mod tests {
         let (lock, echo) = (&request("lock", r#"["a"]"#), &request("echo", "[]"));
         let long = &" ".repeat(MAX_OPENING);
         for (input, expected) in [
-            (monitor.clone(), Continuation::Library),
-            (format!("{monitor}{long}]"), Continuation::Library),
-            (format!("{lock}{echo}{monitor}"), Continuation::Library),
+            (monitor.clone(), Continuation::Role),
+            (format!("{monitor}{long}]"), Continuation::Role),
+            (format!("{lock}{echo}{monitor}"), Continuation::LockAndRole),
             (format!("{lock}{}", &monitor[..20]), Continuation::Lock),
             (monitor[..20].to_owned(), Continuation::Other),
             (format!("{echo}{monitor}"), Continuation::Other),
@@ -129,7 +233,11 @@ mod tests {
             (format!("{lock}{long}{monitor}"), Continuation::Other),
             (format!("{lock}]"), Continuation::Other),
         ] {
-            assert_eq!(continuation(input.as_bytes()), expected, "{input:.200}");
+            assert_eq!(
+                continuation(Library::C, input.as_bytes()),
+                expected,
+                "{input:.200}"
+            );
         }
     }
 }

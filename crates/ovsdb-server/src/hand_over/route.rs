@@ -1,4 +1,4 @@
-//! Decides which member serves a session of Open vSwitch's C library.
+//! Decides which member serves a session that needs the leader.
 
 use std::time::Duration;
 

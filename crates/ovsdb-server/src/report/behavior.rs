@@ -24,6 +24,8 @@ pub struct Behavior {
     pub is_change_aware: bool,
     /// Whether the client has ever requested a lock.
     pub has_requested_lock: bool,
+    /// Whether it went on after it had begun by reading the server's role. `None` if it has not begun so, and until its end.
+    pub has_accepted_role: Option<bool>,
     /// The comment of its last writing transaction. Only kept for change-aware clients of that library.
     pub comment: String,
     /// The recent comments of any client, each with the sequence number after which its commits have it.

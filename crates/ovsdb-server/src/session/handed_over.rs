@@ -9,11 +9,12 @@ use tokio::io::Interest;
 use tokio::time::{sleep_until, timeout, timeout_at};
 
 use super::Session;
+use super::events::has_other_schemas;
 use super::exit::SessionExit;
 use crate::abandonment::AbandonmentCheck;
 use crate::counters::SessionEnd;
 use crate::hand_over::copy::{CopyEnd, Pipe};
-use crate::hand_over::opening::{Continuation, Opening, continuation};
+use crate::hand_over::opening::{Continuation, Library, Opening, continuation};
 use crate::hand_over::requests::Requests;
 use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
 use crate::host_check::HostCheck;
@@ -32,14 +33,13 @@ impl Session {
     ///
     /// # Errors
     /// When a session that was handed over has ended.
-    pub(super) async fn hand_over_if_due(&mut self) -> Result<(), SessionExit> {
-        debug_assert_eq!(self.opening, Opening::SchemaRead);
+    pub(super) async fn hand_over_if_due(&mut self, library: Library) -> Result<(), SessionExit> {
         let Some(member) = self.service.hand_over.lock().clone() else {
             self.opening = Opening::Over;
             return Ok(());
         };
         // The leader's first bytes must not follow half a message.
-        if !self.outbox.is_empty() || !self.is_library(&member).await? {
+        if !self.outbox.is_empty() || !self.needs_leader(library, &member).await? {
             return Ok(());
         }
         self.opening = Opening::Over;
@@ -65,12 +65,20 @@ impl Session {
         VouchedClient::of(&self.stream, &self.peer, &self.remote.options())
     }
 
-    /// Returns whether the next requests are the library's. Reads on if the first one asks for a lock.
-    async fn is_library(&mut self, member: &HandOver) -> Result<bool, SessionExit> {
+    /// Returns whether the next requests show that the client may need the leader. Reads on if the first one asks for a lock.
+    async fn needs_leader(
+        &mut self,
+        library: Library,
+        member: &HandOver,
+    ) -> Result<bool, SessionExit> {
         let deadline = tokio::time::Instant::now() + MONITOR_TIMEOUT;
         loop {
-            match continuation(self.input.unhandled_bytes()) {
-                Continuation::Library => return Ok(true),
+            match continuation(library, self.input.unhandled_bytes()) {
+                Continuation::Role if let Library::Python(id) = library => {
+                    return Ok(member.leader_only.lock().contains(id));
+                }
+                // A client with a lock is no mere watcher, and must not own this member's lock even for a moment.
+                Continuation::Role | Continuation::LockAndRole => return Ok(true),
                 Continuation::Lock if !member.is_leading() && !self.end_of_input => {}
                 _ => return Ok(false),
             }
@@ -138,8 +146,12 @@ impl Session {
                 () = sleep_until(deadline.unwrap_or_else(Instant::now).into()), if deadline.is_some() => {}
             }
             let flags = self.mailbox.take(&mut Vec::new());
+            // libovsdb has its schema from this member, which may have been behind the leader.
+            let has_old_schema = self.library == Some(Library::Libovsdb)
+                && has_other_schemas(&self.service, &self.schemas);
             // The leader goes by the options that it was told.
-            if flags & (DISCONNECT | SHUTDOWN) != 0
+            if has_old_schema
+                || flags & (DISCONNECT | SHUTDOWN) != 0
                 || flags != 0 && self.as_vouched().as_ref() != Some(client)
             {
                 return SessionExit::Closed(SessionEnd::Server);

@@ -18,6 +18,7 @@ mod pending;
 mod program_call;
 mod reading;
 mod report;
+mod role_check;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -37,7 +38,8 @@ use tokio::io::Interest;
 
 use crate::counters::{ErrorKind, SessionEnd};
 use crate::hand_over::FollowerLink;
-use crate::hand_over::opening::Opening;
+use crate::hand_over::opening::{Library, Opening};
+use crate::hand_over::role_check::RoleCheck;
 use crate::host_check::{self, HostCheck};
 use crate::locks::SessionId;
 use crate::mailbox::{Mailbox, SessionEvent};
@@ -110,6 +112,9 @@ struct Session {
     /// Whether the client is on a Unix socket, of this server or of the member that has handed it over.
     is_local: bool,
     opening: Opening,
+    /// The library that the first requests suggest, if any.
+    library: Option<Library>,
+    role_check: RoleCheck,
     /// `None` unless a follower has handed the session over to this server.
     link: Option<FollowerLink>,
     input: Framer,
@@ -204,6 +209,8 @@ pub(crate) async fn run(
             Some(_) => Opening::Over,
             None => Opening::Start,
         },
+        library: None,
+        role_check: RoleCheck::Start,
         link: introduction.link,
         stream,
         peer,
@@ -244,6 +251,7 @@ pub(crate) async fn run(
     let _guard = SessionGuard { service, id };
     let Err(exit) = task::serve(&mut session).await;
     session.service.counters.session_ends.count(exit.kind());
+    session.record_role_check(exit.kind());
     match exit {
         SessionExit::Because(end, why) => {
             session.record_failure(end, &why);
@@ -287,8 +295,10 @@ impl Session {
         let more = loop {
             self.handle_mailbox(events)?;
             let was_held = !self.can_handle_request();
-            if self.opening == Opening::SchemaRead && !was_held {
-                Box::pin(self.hand_over_if_due()).await?;
+            if let Some(library) = self.opening.library()
+                && !was_held
+            {
+                Box::pin(self.hand_over_if_due(library)).await?;
             }
             let handled = self.handle_input(time_slice).await;
             self.handle_mailbox(events)?;

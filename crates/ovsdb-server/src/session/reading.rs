@@ -65,7 +65,7 @@ impl Session {
         let mut input = std::mem::take(&mut self.input);
         let mut handled = 0;
         // The requests that may lead to a hand-over are looked at before they are handled.
-        let must_pause = |opening| opening == Opening::SchemaRead || time_slice.is_over();
+        let must_pause = |it: Opening| it.library().is_some() || time_slice.is_over();
         while self.wants_input() && (handled == 0 || !must_pause(self.opening)) {
             let available = input.unhandled();
             let next = match input.peek() {
@@ -120,7 +120,7 @@ impl Session {
                 };
                 let handled = self.request(request).await;
                 if handled == Handled::Yes {
-                    self.opening = self.opening.after(&method, params);
+                    self.follow_opening(&method, params);
                 }
                 return handled;
             }

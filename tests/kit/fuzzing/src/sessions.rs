@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ovsdb::jsonrpc::Framer;
 use ovsdb_server::commit_log::InMemoryLog;
-use ovsdb_server::hand_over::opening::{Continuation, continuation};
+use ovsdb_server::hand_over::opening::{Continuation, Library, continuation};
 use ovsdb_server::listener::Listener;
 use ovsdb_server::remote::Remote;
 use ovsdb_server::remote_context::{RemoteContext, SessionOptions};
@@ -41,9 +41,16 @@ pub fn run(data: &[u8]) {
         ..SessionOptions::default()
     };
     let input = &input[..input.len().min(MAX_INPUT)];
-    // A follower decides as soon as it has the library's monitor, so later bytes must not matter.
-    if continuation(&input[..input.len() / 2]) == Continuation::Library {
-        assert_eq!(continuation(input), Continuation::Library);
+    // A follower decides as soon as it has the library's request for the role, so later bytes must not matter.
+    for library in [
+        Library::C,
+        Library::Python(ovsdb::Uuid::nil()),
+        Library::Libovsdb,
+    ] {
+        let early = continuation(library, &input[..input.len() / 2]);
+        if matches!(early, Continuation::Role | Continuation::LockAndRole) {
+            assert_eq!(continuation(library, input), early);
+        }
     }
     let received = RUNTIME.block_on(async {
         tokio::time::timeout(SESSION_TIMEOUT, run_session(options, input))

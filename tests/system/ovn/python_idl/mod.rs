@@ -269,3 +269,18 @@ fn idl_follows_cluster_leader() -> Result<()> {
         },
     )
 }
+
+#[test]
+fn leader_only_idl_works_with_the_address_of_a_follower() -> Result<()> {
+    let (folder, side) = (tempfile::tempdir()?, Side::Northbound);
+    let schema = debian_schema(side.schema())?;
+    run(&ClusterOptions::steady(), |cluster| {
+        switches(cluster)?.run("--may-exist ts-add ask-1")?;
+        let member = (cluster.wait_for_leader(side, |_| true)? + 1) % 3;
+        let remote = format!("unix:{}", cluster.node(member).socket(side).display());
+        let mut clients = Follower::start_both(folder.path(), &remote, &schema, "Transit_Switch")?;
+        clients
+            .iter_mut()
+            .try_for_each(|it| it.wait_answered("ask-1"))
+    })
+}

@@ -105,13 +105,18 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 .client_changes(now, vec![change]);
         }
         [name, "succeeds"] => client(scene, name).session.rejection = None,
-        [host, verb @ ("leaves" | "stays_at"), server] => {
+        [
+            host,
+            verb @ ("leaves" | "stays_at" | "checks" | "uses"),
+            server,
+        ] => {
             let server = scene.server(server);
             scene.servers[server].observer.visits(vec![Visit {
                 side: Side::Southbound,
                 host: (*host).to_owned(),
                 time: now,
-                has_stayed: *verb == "stays_at",
+                has_stayed: matches!(*verb, "stays_at" | "uses"),
+                is_other_client: matches!(*verb, "checks" | "uses"),
             }]);
         }
         [

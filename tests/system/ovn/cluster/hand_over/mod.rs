@@ -1,7 +1,8 @@
-//! Followers hand the sessions of Open vSwitch's C library over to the leader.
+//! Followers hand the sessions of OVSDB's client libraries over to the leader.
 
 pub mod endings;
 mod identity;
+mod libraries;
 
 use std::net::SocketAddr;
 use std::process::Command;
