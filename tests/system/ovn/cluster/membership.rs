@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use test_harness::cluster::status::announced;
+use serde_json::json;
+use test_harness::client::Client;
 use test_harness::cluster::{
     Cluster, Kind, Options, Plan, Variables, Workload, run, under_workload,
 };
@@ -223,10 +224,12 @@ fn kicked_node_without_variables_stays_removed() -> Result<()> {
             })?;
             let status = cluster.status(victim, side)?;
             ensure!(status.role != "leader", "{status:?}");
-            ensure!(
-                !announced(&cluster.node(victim).socket(side), side)?.connected,
-                "clients are not sent to another server"
-            );
+            wait_for("the database to be withdrawn", || {
+                let mut client = Client::unix(&cluster.node(victim).socket(side))?;
+                // The withdrawal closes the sessions that are open.
+                let names = client.call("list_dbs", json!([])).ok();
+                Ok(names.filter(|it| *it == json!(["_Server"])))
+            })?;
         }
         ensure!(ids(cluster, victim)? == kicked, "the server ID has changed");
         ensure!(terms(cluster)? == before, "unexpected election");
