@@ -55,6 +55,13 @@ fn transactions_of_closed_connections_do_not_return() {
 }
 
 #[test]
+fn handed_over_transactions_do_not_return_after_an_outage() {
+    let tally = check_range("hand-over", 0..12);
+    let event = "handed-over writes that arrive after an outage";
+    assert!(tally.contains_key(event), "no {event}: {tally:?}");
+}
+
+#[test]
 fn cluster_recovers_without_new_writes() {
     let tally = check_range("quiet", 0..24);
     let event = "leaders replaced while their disk hangs";

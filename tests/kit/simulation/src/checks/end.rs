@@ -14,6 +14,9 @@ use crate::sessions::Tool;
 
 /// Time between two checks whether all members serve clients.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// Maximum time for which a conversion may lack its reply in a settled cluster. It is below the time after which a follower
+/// replies without having seen the schema, so that this fallback hides no fault.
+const CONVERSION_TIME: Duration = Duration::from_secs(20);
 /// The first row that is written after the last fault.
 const FIRST_ROW: i64 = 1_000_000_000;
 
@@ -43,13 +46,19 @@ impl Cluster {
     /// restart a replication that has stopped.
     pub(crate) async fn check_rest(&mut self, timeout: Duration) {
         let start = Instant::now();
+        let mut unsettled_at = start;
         loop {
             self.maintain().await;
             let Some(missing) = self.missing_at_rest() else {
                 return;
             };
-            if start.elapsed() > timeout {
-                let seconds = timeout.as_secs();
+            if self.settled().is_none() {
+                unsettled_at = Instant::now();
+            }
+            let is_conversion_late =
+                self.conversions.pending().is_some() && unsettled_at.elapsed() > CONVERSION_TIME;
+            if start.elapsed() > timeout || is_conversion_late {
+                let seconds = start.elapsed().as_secs();
                 let text = format!("{seconds} s without faults and writes: {missing}");
                 return self.trace.fault(text);
             }

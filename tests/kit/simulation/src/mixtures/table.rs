@@ -146,6 +146,27 @@ pub const MIXTURES: &[Mixture] = &[
         ],
         plot: None,
     },
+    // Tools at followers whose links fail, mostly in one direction, and return before the members give each other up.
+    Mixture {
+        name: "hand-over",
+        members: &[3],
+        legacy: &[&[]],
+        bootstrap: &[None],
+        election_timers: &[300, 1000],
+        networks: &[500, 2_000],
+        bandwidths: &[None],
+        disks: &[1_000],
+        length: 5_000,
+        pause: 60,
+        max_fault: 1_500,
+        kinds: &[
+            (Kind::AddAndDelete, 200),
+            (Kind::Block, 10),
+            (Kind::Isolate, 1),
+            (Kind::Crash, 1),
+        ],
+        plot: None,
+    },
     // Faults that seldom cause an election, and many rests, so that the next fault does not repair what one has left
     // stuck. With an election timer of 1 s, a leader repeats its request just when the follower has reopened its file.
     Mixture {
