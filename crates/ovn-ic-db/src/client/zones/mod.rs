@@ -192,6 +192,9 @@ async fn open(
                 .filter_map(|it| it["name"].as_str())
                 .filter(|it| *it != "_Server")
                 .collect();
+            if names.is_empty() {
+                return Err(format!("it does not serve {}", database.name));
+            }
             Err(format!(
                 "it does not serve {}, but: {}",
                 database.name,
