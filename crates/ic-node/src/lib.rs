@@ -8,6 +8,7 @@ pub mod backup;
 pub mod directories;
 pub mod guard;
 pub mod hints;
+pub mod hold;
 pub mod http;
 pub mod inspection;
 pub mod member;

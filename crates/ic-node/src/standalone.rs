@@ -9,6 +9,7 @@ use ovsdb_file::Disk;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
 use crate::backup::before_conversion;
+use crate::hold::mark;
 use crate::schemas::Schemas;
 use crate::schemas::conversion::{Conversion, selected_schema};
 use ic_schemas::IcDatabase;
@@ -55,13 +56,18 @@ pub fn prepare(
     path: &Path,
     found: ExistingFile,
     schemas: &Schemas,
+    protects_zones: bool,
 ) -> anyhow::Result<DatabaseFile> {
     let db = database.short();
     let policy = schemas.at_startup();
     let schema = selected_schema(policy, database)?;
     let mut file = match found {
         ExistingFile::Missing => {
-            let file = DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?;
+            let version = mark::new_database(Arc::clone(&schema), protects_zones)?;
+            let file = match version.row_count() {
+                0 => DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?,
+                _ => DatabaseFile::create_from(path, version.with_sequence(0))?,
+            };
             tracing::info!(db, "{}: new database", file.path().display());
             return Ok(file);
         }

@@ -1,10 +1,16 @@
 //! What the clients of a server show beside their commits: sessions, rejections, short visits, and the counters that
 //! `ovn-ic` answers.
 
+use std::time::Duration;
+
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use crate::time::Time;
 use crate::view::Timestamp;
+
+/// Time without an attempt after which a held host is forgotten.
+const HELD_HOST_LIFETIME: Duration = Duration::from_secs(600);
 
 /// One of the two databases.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -145,6 +151,35 @@ pub struct ClientReport {
     pub lock_owner: Option<String>,
     /// `None` if the member's version does not know them.
     pub withdrawals: Option<Vec<Withdrawal>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<HeldHost>,
+}
+
+/// A host whose `ovn-ic` is held back from a northbound database that was created empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct HeldHost {
+    pub host: String,
+    /// When its last session was closed.
+    pub last: Timestamp,
+    /// Part of the ID of its last transaction, which identifies its copy of the rows. `None` if it has sent several.
+    pub transaction: Option<u64>,
+    /// Whether it writes nothing without a northbound session, as releases from OVN 26.03 on.
+    pub is_silent: bool,
+}
+
+impl HeldHost {
+    /// Adds what another session of the same host has shown.
+    pub fn merge(&mut self, other: &HeldHost) {
+        self.last = self.last.max(other.last);
+        self.transaction
+            .take_if(|it| Some(*it) != other.transaction);
+        self.is_silent |= other.is_silent;
+    }
+
+    pub fn is_expired(&self, now: Timestamp) -> bool {
+        now.since(self.last) > HELD_HOST_LIFETIME
+    }
 }
 
 /// A subnet that its zone has withdrawn right after an overlap began. This form is stored data.

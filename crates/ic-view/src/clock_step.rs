@@ -128,6 +128,7 @@ impl HasTimes for ClientReport {
         rejections
             .chain(failures)
             .chain(changes)
+            .chain(self.held.iter_mut().map(|it| &mut it.last))
             .for_each(&mut *change);
         for visits in &mut self.visits {
             let times = [&mut visits.first, &mut visits.last].into_iter();

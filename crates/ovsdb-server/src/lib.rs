@@ -34,6 +34,7 @@ pub mod remote;
 pub mod remote_context;
 pub mod remotes;
 pub mod report;
+pub mod resume_check;
 pub mod server_database;
 pub mod service;
 mod session;

@@ -31,6 +31,7 @@ use crate::per_host_log_limit::PerHostLogLimit;
 use crate::policy::Policy;
 use crate::program_methods::{MethodHandler, ProgramMethods};
 use crate::report::{ContextProvider, Rate, SessionRegistry};
+use crate::resume_check::ResumeCheck;
 use crate::server_database::{self, Model, Rows, Status};
 use sessions::SessionHandle;
 
@@ -104,6 +105,7 @@ pub struct Service {
     pub(crate) context_provider: OnceLock<ContextProvider>,
     pub(crate) program_methods: ProgramMethods,
     policy: OnceLock<Arc<dyn Policy>>,
+    pub(crate) resume_check: OnceLock<ResumeCheck>,
     /// Whether clients may use conditional monitoring.
     conditional_monitoring: AtomicBool,
     /// Runtime for the sessions above [`MAX_LOCAL_SESSIONS`](sessions::MAX_LOCAL_SESSIONS), if set.
@@ -154,6 +156,7 @@ impl Service {
             context_provider: OnceLock::new(),
             program_methods: ProgramMethods::default(),
             policy: OnceLock::new(),
+            resume_check: OnceLock::new(),
             conditional_monitoring: AtomicBool::new(true),
             overflow_runtime: OnceLock::new(),
             database_changes,

@@ -29,6 +29,7 @@ fn open(path: &Path) -> Result<(FileBuilder, LocalFile)> {
     };
     let settings = Settings::resolve(&RunFlags::default(), &Environment::new(&variable));
     let builder = FileBuilder {
+        protects_zones: true,
         fs: Arc::new(Disk),
         database: DATABASE,
         cluster: settings.expect("settings").cluster.context("a cluster")?,

@@ -66,6 +66,7 @@ pub struct ClusterMember {
     schemas: Arc<Schemas>,
     switches: DesiredSwitches,
     switch_interval: Duration,
+    protects_zones: bool,
     tls: Option<Arc<Tls>>,
     /// The client port, which is the same on all nodes.
     client_port: u16,
@@ -103,6 +104,7 @@ impl ClusterMember {
             schemas: Arc::new(Schemas::new(settings.schemas)),
             switches: settings.transit_switches.clone(),
             switch_interval: settings.leader_probe_interval,
+            protects_zones: settings.protects_zones,
             client_port: settings.port(database),
             client_tls: tls.is_some(),
             run_directory: directories.run.clone(),
@@ -351,6 +353,7 @@ impl ClusterMember {
             cluster: self.cluster.clone().context("no cluster is set")?,
             schemas: Arc::clone(&self.schemas),
             now: SystemTime::now(),
+            protects_zones: self.protects_zones,
         })
     }
 

@@ -3,6 +3,7 @@
 use ic_bootstrap::ClusterData;
 use ovsdb_engine::{Row, Version};
 
+use crate::hold::mark;
 use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::read_switches;
 use ic_schemas::IcDatabase;
@@ -14,8 +15,11 @@ const SWITCH_TABLE: &str = "Transit_Switch";
 /// Classifies the data of a database.
 ///
 /// Generated are transit switches as `wanted` or any `TS_NUM` of another node describes them, and global rows with
-/// default values only. Everything else is [`ClusterData::Other`].
+/// default values or the [`mark`] only. Everything else is [`ClusterData::Other`].
 pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData {
+    let Ok(version) = &mark::removed_from(version) else {
+        return ClusterData::Other;
+    };
     let schema = version.schema();
     let only_defaults = version.tables().all(|(id, table)| {
         let table_schema = schema.table(id);
@@ -135,12 +139,13 @@ mod tests {
             number(3, Families::Dual),
         ] {
             let plan = plan(&wanted, &[]);
-            let empty = with(IcDatabase::Northbound, &[]);
+            let schema = Arc::clone(with(IcDatabase::Northbound, &[]).schema());
+            let empty = mark::new_database(schema, true).expect("a database");
             let version = match plan.operations.is_empty() {
                 true => empty,
                 false => after(&empty, plan.params()),
             };
-            assert_eq!(version.row_count(), plan.log_lines.len());
+            assert_eq!(version.row_count(), plan.log_lines.len() + 1);
             assert_eq!(
                 cluster_data(&version, &wanted),
                 ClusterData::GeneratedSwitches

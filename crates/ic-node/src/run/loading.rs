@@ -145,7 +145,8 @@ async fn serve_standalone(
     schemas: &Arc<Schemas>,
     server: &mut DatabaseServer,
 ) -> anyhow::Result<()> {
-    let file = prepare_standalone(database, path, Arc::clone(schemas)).await?;
+    let file =
+        prepare_standalone(database, path, Arc::clone(schemas), settings.protects_zones).await?;
     let path = file.path().to_owned();
     let span = ovsdb_daemon::logging::of_database(database);
     let opened = span.in_scope(|| server.add(file, settings.durability))?;
@@ -189,10 +190,11 @@ async fn prepare_standalone(
     database: IcDatabase,
     path: PathBuf,
     schemas: Arc<Schemas>,
+    protects_zones: bool,
 ) -> anyhow::Result<DatabaseFile> {
     let prepare = move || {
         let found = standalone::open_existing(database, &path)?;
-        standalone::prepare(database, Path::new(&path), found, &schemas)
+        standalone::prepare(database, Path::new(&path), found, &schemas, protects_zones)
     };
     tokio::task::spawn_blocking(move || {
         ovsdb_daemon::logging::of_database(database).in_scope(prepare)

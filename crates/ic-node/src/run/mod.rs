@@ -199,6 +199,7 @@ async fn serve(
     let started = Interconnection::start(InterconnectionConfig {
         schemas: Arc::clone(&schemas),
         program: VERSION,
+        protects_zones: settings.protects_zones,
         startup: startup.clone(),
         databases: databases.clone(),
         directory: directories.databases.clone(),

@@ -26,6 +26,9 @@ pub struct RunFlags {
     /// As a follower, hand the sessions of ovn-ic and OVN's tools over to the leader [default: true]
     #[arg(long, value_name = "true|false")]
     pub hand_over: Option<String>,
+    /// After starting empty, hold back zones that would delete their transit switches [default: true]
+    #[arg(long, value_name = "true|false")]
+    pub protect_zones: Option<String>,
     /// Addresses to listen on for clients [default: all addresses of this host]
     #[arg(long, value_name = "ADDRESS,...")]
     pub listen: Option<String>,
@@ -86,6 +89,7 @@ impl RunFlags {
             "--nb-raft-port" => text(&self.nb_raft_port),
             "--sb-raft-port" => text(&self.sb_raft_port),
             "--election-timer" => text(&self.election_timer),
+            "--protect-zones" => text(&self.protect_zones),
             "--hand-over" => text(&self.hand_over),
             "--listen" => text(&self.listen),
             "--durable" => text(&self.durable),

@@ -61,6 +61,8 @@ pub struct Settings {
     pub cluster: Option<ClusterSettings>,
     /// Whether a member hands sessions over to the leader, and takes those of followers.
     pub hand_over: bool,
+    /// Whether a northbound database that was created empty holds back the zones of an earlier one.
+    pub protects_zones: bool,
     /// The TLS settings, or `None` without `ENABLE_SSL=true`.
     pub tls: Option<TlsSettings>,
     /// What the rows of the databases decide about TLS.
@@ -160,6 +162,11 @@ impl Settings {
             },
         };
         let hand_over = sources.either("--hand-over", &flags.hand_over, "OVN_IC_DB_HAND_OVER")?;
+        let protect = sources.either(
+            "--protect-zones",
+            &flags.protect_zones,
+            "OVN_IC_DB_PROTECT_ZONES",
+        )?;
         let pod = PodSettings::resolve(&sources, &mut warnings)?;
         Ok(Settings {
             nb_port,
@@ -168,6 +175,7 @@ impl Settings {
             listen_name,
             listen_source,
             cluster,
+            protects_zones: protect.map_or(Ok(true), |given| given.boolean())?,
             hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,
             tls,
             row_authority: RowAuthority::resolve(flags, &sources)?,

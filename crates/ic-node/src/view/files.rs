@@ -9,6 +9,7 @@ use ic_view::view::Timestamp;
 use super::background::Background;
 use super::events_file::EventsFile;
 use super::remembered::{RememberedFile, warn};
+use crate::hold::Hold;
 
 /// Time after which a write that has not returned is logged, and the free space counts as unknown.
 const HANG_TIME: Duration = Duration::from_secs(10);
@@ -45,7 +46,7 @@ impl Files {
     }
 
     /// Starts to write what has changed, unless the last write is still in progress. `zones` says when to write those.
-    pub fn save(&mut self, now: Timestamp, observer: &mut Observer, zones: SaveZones) {
+    pub fn save(&mut self, now: Timestamp, observer: &mut Observer, hold: &Hold, zones: SaveZones) {
         let Some((_, file)) = self.files.idle() else {
             if self.files.busy_for() >= HANG_TIME && !self.has_logged_hang {
                 self.has_logged_hang = true;
@@ -58,7 +59,10 @@ impl Files {
         };
         self.has_logged_hang = false;
         let is_due = zones == SaveZones::Now || (zones == SaveZones::IfDue && file.is_due(now));
-        let remembered = is_due.then(|| observer.remembered());
+        let remembered = is_due.then(|| Remembered {
+            transactions: hold.known_transactions(),
+            ..observer.remembered()
+        });
         if is_due {
             self.remembered.clone_from(&remembered);
         }

@@ -44,18 +44,20 @@ use ovsdb_util::LogRateLimiter;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use self::clock::{milliseconds, timestamp};
+use self::clock::milliseconds;
 use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::sessions::SessionReader;
+use crate::hold::Hold;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
 use crate::settings::startup::StartupSettings;
 
 pub use self::clock::register_skip_time;
+pub(crate) use self::clock::timestamp;
 pub use self::counters::ROLL_CALL_KEY;
 pub use self::guard::GUARD;
 pub use self::handle::{InterconnectionHandle, STOPPED};
@@ -74,9 +76,11 @@ const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 pub struct InterconnectionConfig {
     /// Name and version of the program.
     pub program: &'static str,
+    /// See [`crate::settings::Settings::protects_zones`].
+    pub protects_zones: bool,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
-    /// The databases with their servers.
+    /// The databases with their servers, the northbound one first.
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
     /// The schema settings, and what became of conversions.
     pub schemas: Arc<Schemas>,
@@ -138,6 +142,7 @@ struct Driver {
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     sessions: SessionReader,
     guards: Guards,
+    hold: Arc<Hold>,
     reporter: OwnReporter,
     schemas: Arc<Schemas>,
     /// Time of the last report.
@@ -175,7 +180,10 @@ impl Driver {
         let databases = config.databases.iter();
         let mut observer = Observer::new(host.clone());
         let files = Files::open(&config.directory, &mut observer);
+        let known = files.remembered().and_then(|it| it.transactions);
+        let (_, server) = &config.databases[0];
         Driver {
+            hold: Hold::install(server, config.protects_zones, known.unwrap_or_default()),
             handle: InterconnectionHandle::new(observer),
             files,
             step: ClockStep::default(),
@@ -239,6 +247,7 @@ impl Driver {
         self.writers = writers;
         let (sessions, visits) = (self.sessions.open(now), self.sessions.visits(now));
         let counters = counters::read(&self.servers);
+        let unfilled = self.hold.report(now);
         let answers = self.peers.take_answers(now);
         let disk_free = self.files.disk_free();
         let report = self.due_report(now, disk_free);
@@ -258,6 +267,7 @@ impl Driver {
         observer.sessions(now, sessions);
         observer.failures(sessions::failures(now, &self.spellings));
         observer.visits(visits);
+        observer.set_unfilled(unfilled);
         observer.counters(now, counters);
         if let Some(report) = report {
             self.handle.set_report(report.clone());
@@ -274,8 +284,10 @@ impl Driver {
         }
         let events = observer.tick(now);
         let view = observer.view(now);
+        let hold_end = observer.hold_end();
         drop(observer);
 
+        self.hold.end_if_due(hold_end);
         self.handle.set_view(view);
         self.save(now, SaveZones::IfDue);
         self.log(&events);
@@ -373,7 +385,8 @@ impl Driver {
         self.has_started |= has_data;
         if self.has_started {
             let zones = if has_data { zones } else { SaveZones::Never };
-            self.files.save(now, &mut self.handle.observer(), zones);
+            self.files
+                .save(now, &mut self.handle.observer(), &self.hold, zones);
         }
     }
 }

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use claims::Claims;
-pub use issues::create_switch;
+pub use issues::{create_switch, recreate_switch};
 use name_order::OrderedName;
 pub use name_order::compare_names;
 use network::Address;
@@ -322,6 +322,16 @@ impl Contents {
     /// Returns whether the northbound database is known to have no transit switch or router.
     pub fn has_no_switch(&self) -> bool {
         !self.is_northbound_unknown && self.switches.is_empty()
+    }
+
+    /// Returns the switches that only the southbound database has, with the number of their ports.
+    pub fn missing_switches(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.switches.without_switch()
+    }
+
+    /// Returns whether any switch of the northbound database has a datapath.
+    pub fn has_datapaths(&self) -> bool {
+        (self.switches.wanted()).any(|it| self.switches.datapaths(it).next().is_some())
     }
 
     pub fn switches_without_datapath(&self) -> Vec<String> {

@@ -31,6 +31,9 @@ const HIDES: &[Rule] = &[
     (&[RegistrationLoop], |_| true, &[NoGateway, NoPort, NoSubnet, ZoneGone]),
     // Its remedy would turn on what is on.
     (&[SubnetWithdrawn], |_| true, &[NoSubnet]),
+    // The server closes their sessions itself, and these remedies can restart an ovn-ic.
+    (&[EmptyDatabase], |_| true,
+        &[NorthboundUnreached, SessionsMissing, ZoneSilent, NoGateway, NoPort, NoPath, NoSubnet, UnknownNextHop]),
     // These name the failure themselves.
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
     // The member runs, and removing it would not help.
@@ -41,6 +44,12 @@ const HIDES: &[Rule] = &[
     (&[StaleData, FollowerOnly], |_| true, &[NorthboundUnreached]),
 ];
 
+/// These symptoms are hidden whatever they are about. Zones that are held back work with another list of switches, and
+/// must not be restarted.
+#[rustfmt::skip]
+const HIDDEN_BY_EMPTY_DATABASE: &[FindingKind] =
+    &[SwitchMismatch, NoSwitch, LockOwnerStalls, WriteLoop, WaitHeldUp, StaleData];
+
 /// These symptoms stay, as their cause does not explain lost packets, but their remedy has to wait. The router of a zone
 /// that is gone may well have a port, which nothing registers, and a second one would make its `ovn-ic` rewrite the routes
 /// without end.
@@ -50,6 +59,9 @@ const DEFERS: &[Rule] = &[(&[ZoneGone, NorthboundUnreached], |it| it.subjects.le
 /// Returns the issues without those that only follow from others.
 pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
     let (hidden, deferred) = (explained(HIDES, &issues), explained(DEFERS, &issues));
+    if issues.iter().any(|it| it.kind == EmptyDatabase) {
+        issues.retain(|it| !HIDDEN_BY_EMPTY_DATABASE.contains(&it.kind));
+    }
     issues.retain_mut(|issue| {
         if let Some(first) = issue.subjects.first()
             && let Some(zone) = first.zone()

@@ -33,8 +33,10 @@ impl Observer {
         self.visits.tick(now, &self.host, &databases);
         self.write_loops.tick(now);
         let mut issues = self.rejection_issues(now);
+        issues.extend(self.update_hold(now, sightings));
 
-        let departures = self.departure_issues(now, databases);
+        let mut departures = self.departure_issues(now, databases);
+        self.warn_against_restart(&mut departures);
         // Clients that leave a member have reached its port.
         let subjects = departures.iter().flat_map(|issue| &issue.subjects);
         let departing: HashSet<&str> = subjects.filter_map(Subject::zone).collect();
@@ -84,7 +86,7 @@ impl Observer {
         hosts
     }
 
-    fn rejected_sessions(&self) -> Vec<RejectedSession> {
+    pub(super) fn rejected_sessions(&self) -> Vec<RejectedSession> {
         let others = self.peers.clients().flat_map(|report| &report.rejections);
         let own = self.writers.rejections().into_iter();
         own.chain(others.cloned()).collect()

@@ -45,6 +45,9 @@ impl Observer {
             failures: self.own_failures.clone(),
             changes: self.own_changes.clone(),
             withdrawals: Some(self.withdrawals.all.clone()),
+            held: (self.hold.own.iter())
+                .flat_map(|it| it.held.clone())
+                .collect(),
             lock_owner: self.writers.lock_owner().map(str::to_owned),
         }
     }

@@ -23,6 +23,7 @@ mod finding_events;
 mod gateway_changes;
 mod guard;
 mod history;
+mod hold;
 mod load;
 mod location;
 mod lock_owner;
@@ -82,7 +83,8 @@ use zone_changes::ZoneChanges;
 use zone_list::ZoneList;
 
 pub use history::{History, HistoryChange, OpenFinding};
-pub use remembered::{MAX_ZONES, Remembered, RememberedZone, VERSION};
+pub use hold::{HoldEnd, MAX_HELD_HOSTS, UnfilledDatabase};
+pub use remembered::{KnownTransactions, MAX_ZONES, Remembered, RememberedZone, VERSION};
 
 /// How long after the start the findings of before are taken for the same.
 const START_TIME: Duration = Duration::from_secs(60);
@@ -98,6 +100,7 @@ pub struct Observer {
     presence: Presence,
     shortages: Vec<connections::Shortage>,
     visits: visits::Visits,
+    hold: hold::HoldWatch,
     /// The failures at this server's ports, and the recent changes by its clients that are no `ovn-ic`.
     own_failures: Vec<HostFailure>,
     own_changes: Vec<ClientChange>,
@@ -162,6 +165,7 @@ impl Observer {
             return;
         }
         self.deleted_switches.commit(time, &self.contents, &rows);
+        self.hold.commit(&self.contents, &rows);
         self.registrations.commit(time, &self.contents, &rows);
         let added = self.withdrawals.before(time, &self.contents, &rows);
         let zones = self.changed_zones(&rows);

@@ -60,6 +60,7 @@ impl Peers {
                 clients.rejections.truncate(MAX_SIGHTINGS);
                 clients.visits.truncate(visits::MAX_HOSTS);
                 clients.failures.truncate(failures::MAX_HOSTS);
+                clients.held.truncate(super::MAX_HELD_HOSTS);
                 clients.changes.truncate(client_changes::MAX_CHANGES);
             }
             // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.

@@ -9,7 +9,8 @@ use std::collections::{HashMap, HashSet};
 use crate::view::{Finding, FindingKind, Severity, Subject};
 
 /// Kinds that stop a database, and so affect all zones although they name none.
-const OF_ALL_ZONES: [FindingKind; 3] = [
+const OF_ALL_ZONES: [FindingKind; 4] = [
+    FindingKind::EmptyDatabase,
     FindingKind::NoQuorum,
     FindingKind::MemberRemoved,
     FindingKind::MemberJoining,

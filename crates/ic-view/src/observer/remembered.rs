@@ -30,6 +30,19 @@ pub struct Remembered {
     pub deleted_switches: Vec<DeletedSwitch>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawals: Vec<Withdrawal>,
+    /// `None` unless the northbound database was created empty and has not been filled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<KnownTransactions>,
+}
+
+/// The transactions of a northbound database, by which it recognizes its own zones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownTransactions {
+    /// The value that identifies the database.
+    pub mark: String,
+    /// The last 64 bits of each ID, oldest first.
+    pub ids: Vec<u64>,
 }
 
 impl Default for Remembered {
@@ -40,6 +53,7 @@ impl Default for Remembered {
             findings: Vec::new(),
             deleted_switches: Vec::new(),
             withdrawals: Vec::new(),
+            transactions: None,
         }
     }
 }

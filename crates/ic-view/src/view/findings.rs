@@ -121,6 +121,8 @@ pub enum FindingKind {
     FollowerOnly,
     /// Clients keep leaving the leader, as they have seen newer data than it has.
     StaleData,
+    /// The northbound database was created empty, and holds back the zones of an earlier one.
+    EmptyDatabase,
     /// A zone writes the same row many times a second.
     WriteLoop,
     /// A zone does not confirm the counter of `--wait=sb`.
@@ -234,7 +236,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 57] = [
+    pub const ALL: [FindingKind; 58] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -243,6 +245,7 @@ impl FindingKind {
         FindingKind::NorthboundUnreached,
         FindingKind::FollowerOnly,
         FindingKind::StaleData,
+        FindingKind::EmptyDatabase,
         FindingKind::WriteLoop,
         FindingKind::WaitHeldUp,
         FindingKind::CountersRunAway,

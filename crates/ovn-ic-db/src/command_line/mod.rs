@@ -28,8 +28,8 @@ pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks,
 pub use pki::PkiFlags;
 pub use since::Since;
 pub use view::{
-    EventsFlags, QueryFlags, RemoveZoneFlags, ReportFlags, ShowZoneFlags, StatusFlags, TraceFlags,
-    ZoneCommand,
+    EventsFlags, QueryFlags, ReleaseZonesFlags, RemoveZoneFlags, ReportFlags, ShowZoneFlags,
+    StatusFlags, TraceFlags, ZoneCommand,
 };
 pub use zones::{PingFlags, ZoneFlags};
 
@@ -99,7 +99,7 @@ pub enum Command {
     Run(Box<RunFlags>),
     /// Show which zones are connected, what is wrong, and what to do
     Status(StatusFlags),
-    /// Show or remove zones
+    /// Show, remove or release zones
     #[command(subcommand)]
     Zone(ZoneCommand),
     /// Show what has happened recently

@@ -46,6 +46,25 @@ pub enum ZoneCommand {
     ///
     /// A zone whose ovn-ic still runs writes its rows again. So a zone that is connected is only removed with --force.
     Remove(RemoveZoneFlags),
+    /// Serve the zones that are held back because the server has started empty
+    ///
+    /// Each zone then deletes the transit switches that the server lacks, with its own ports on them. To keep those,
+    /// restore a backup or create the switches instead.
+    Release(ReleaseZonesFlags),
+}
+
+/// The flags of `zone release`.
+#[derive(Debug, Clone, Args)]
+pub struct ReleaseZonesFlags {
+    /// Show what the zones would lose without releasing them
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Do not ask first
+    #[arg(long, short = 'y')]
+    pub yes: bool,
+    /// The servers and the format.
+    #[command(flatten)]
+    pub query: QueryFlags,
 }
 
 /// The flags of `zone show`.

@@ -7,6 +7,7 @@ mod cluster_commands;
 mod console;
 mod control;
 mod copies;
+mod empty_server;
 mod ending;
 mod environment;
 mod guard;

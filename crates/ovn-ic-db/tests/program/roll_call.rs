@@ -41,8 +41,9 @@ fn roll_call_names_sessions_that_were_only_counted() -> Result<()> {
         let row = &results[0]["rows"][0];
         Ok((row["nb_ic_cfg"] == 1).then(|| row.clone()))
     })?;
-    let mark = json!(["map", [["ovn-ic-db-roll-call", "1"]]]);
-    ensure!(global["external_ids"] == mark, "{global}");
+    let mark = json!(["ovn-ic-db-roll-call", "1"]);
+    let pairs = global["external_ids"][1].as_array();
+    ensure!(pairs.is_some_and(|it| it.contains(&mark)), "{global}");
     for (daemon, name) in daemons.iter_mut().zip(names) {
         let answer = json!({"op": "update", "table": "Availability_Zone",
             "where": [["name", "==", name]], "row": {"nb_ic_cfg": 1}});

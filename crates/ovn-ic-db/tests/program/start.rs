@@ -34,7 +34,7 @@ fn first_start_creates_both_databases() -> Result<()> {
             .unwrap_or_default();
         for part in [
             ", schema ",
-            " 0 rows",
+            if db == "nb" { " 1 rows" } else { " 0 rows" },
             &file.display().to_string(),
             &format!("ptcp:{port}:"),
         ] {

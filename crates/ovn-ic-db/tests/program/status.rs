@@ -20,7 +20,8 @@ fn report(program: &Node, db: &str, database: &str) -> Result<Value> {
 
 #[test]
 fn report_contains_process_rows_file_and_sessions() -> Result<()> {
-    let mut program = Node::new()?;
+    // The end of the protection would be one more commit.
+    let mut program = Node::new()?.set("OVN_IC_DB_PROTECT_ZONES", "false");
     program.start()?;
     program.add_switch("one")?;
     let mut watcher = program.client("nb")?;

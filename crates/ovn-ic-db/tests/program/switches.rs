@@ -65,7 +65,7 @@ fn transit_switch_is_created_at_start() -> Result<()> {
         assert_eq!(switches(&program)?, of(&[expected]), "{set:?}");
         let said = program.startup_output()?;
         assert!(
-            said.contains("created transit switch") && said.contains("1 rows"),
+            said.contains("created transit switch") && said.contains("2 rows"),
             "{said}"
         );
     }

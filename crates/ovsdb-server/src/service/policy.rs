@@ -7,12 +7,18 @@ use crate::database::Committed;
 use crate::locks::SessionId;
 use crate::mailbox::ACCESS;
 use crate::policy::{Peer, Policy};
+use crate::resume_check::ResumeCheck;
 
 impl Service {
     /// Sets the policy. Must be called once, before its database is added and before clients are accepted.
     pub fn set_policy(&self, policy: Arc<dyn Policy>) {
         debug_assert!(self.served(policy.database()).is_none());
         let _ = self.policy.set(policy);
+    }
+
+    /// Sets the check of clients that resume a monitor. Must be called once, before clients are accepted.
+    pub fn set_resume_check(&self, check: ResumeCheck) {
+        let _ = self.resume_check.set(check);
     }
 
     pub fn policy(&self) -> Option<&Arc<dyn Policy>> {

@@ -18,6 +18,7 @@ mod pending;
 mod program_call;
 mod reading;
 mod report;
+mod resume;
 mod role_check;
 mod task;
 #[cfg(test)]

@@ -209,6 +209,11 @@ impl Session {
                 Ok(parsed) => parsed,
                 Err(error) => return self.error(request.id.source(), &error),
             };
+            if since.is_some_and(|it| !self.may_resume(&served.database, request.params, it)) {
+                self.is_closing = true;
+                // Otherwise the client would seem to have refused this server.
+                return self.record_monitor(request.params);
+            }
             let mut memory = self.account().reservation();
             if let Err(error) = memory.try_resize(monitor_size(&id, &monitor)) {
                 return self.error(request.id.source(), &error);

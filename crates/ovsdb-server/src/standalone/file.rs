@@ -147,6 +147,24 @@ impl DatabaseFile {
         })
     }
 
+    /// Creates a file with rows, whose transactions have IDs. The file appears with all of the rows or not at all.
+    pub fn create_from(path: &Path, version: Version) -> Result<DatabaseFile, OpenError> {
+        let (fs, lock) = (Arc::new(Disk), Lock::acquire(path)?);
+        let mut history = History::default();
+        let snapshot = Snapshot::new(version.with_id(Uuid::new_v4()), &mut history);
+        let made = Appender::create(fs.clone(), lock, Magic::Json, |writer| {
+            snapshot.write(writer, "new database")
+        })?;
+        let (lock, end) = made.into_parts();
+        Ok(DatabaseFile {
+            fs,
+            lock,
+            end,
+            version: snapshot.version,
+            history,
+        })
+    }
+
     pub fn version(&self) -> &Version {
         &self.version
     }

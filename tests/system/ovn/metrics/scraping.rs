@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::cluster::{Cluster, Kind, Options, Wiring, run};
+use test_harness::cluster::{Cluster, Kind, Options, Variables, Wiring, run};
 use test_harness::http::get;
 use test_harness::prometheus::{Prometheus, promtool};
 use test_harness::wait::{eventually, wait_for};
@@ -13,6 +13,8 @@ use test_harness::world::{Interconnect, Side};
 use super::{register_zone, rules};
 
 const NORTHBOUND: &str = "OVN_IC_Northbound";
+/// The protection of zones ends with a transaction, which would change the counts.
+const UNPROTECTED: (&str, &str) = ("OVN_IC_DB_PROTECT_ZONES", "false");
 
 fn insert(name: &str) -> Value {
     json!({"op": "insert", "table": "Transit_Switch", "row": {"name": name}})
@@ -26,7 +28,7 @@ fn transact(client: &mut Client, operations: &[Value]) -> Result<Value> {
 
 #[test]
 fn standalone_server_reports_metrics() -> Result<()> {
-    let server = Standalone::start_with(&[], &[])?;
+    let server = Standalone::start_with(&[], &[UNPROTECTED])?;
     let prometheus = Prometheus::start(&[server.http()], &rules("prometheus.yaml"))?;
     let mut client = server.node.client("nb")?;
     for number in 0..25 {
@@ -147,6 +149,7 @@ fn cluster_metrics_follow_node_failures() -> Result<()> {
     // The counts are those of one leader, so a busy machine must not cause an election.
     let options = Options {
         election_timer: Some(12_000),
+        variables: Variables::new(|_, _| vec![(UNPROTECTED.0.into(), UNPROTECTED.1.into())]),
         ..Options::three(Kind::OvnIcDb, Wiring::Loopback)
     };
     run(&options, |cluster| {

@@ -15,6 +15,7 @@ use ovsdb_server::standalone::DatabaseFile;
 
 use super::local_file::LocalFile;
 use crate::backup::before_conversion;
+use crate::hold::mark;
 use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::schemas::Schemas;
 use crate::schemas::conversion::{Conversion, selected_schema};
@@ -32,6 +33,8 @@ pub struct FileBuilder {
     pub schemas: Arc<Schemas>,
     /// The current time, for the names of backups and for the records.
     pub now: SystemTime,
+    /// Whether a new northbound database gets the [`mark`].
+    pub protects_zones: bool,
 }
 
 /// Creates the file of a new cluster's first member. It contains the rows of an existing standalone database, of which
@@ -132,7 +135,7 @@ impl FileBuilder {
         schema: Arc<Schema>,
         server_id: ServerId,
     ) -> anyhow::Result<NewLogFile> {
-        let version = Version::empty(schema);
+        let version = mark::new_database(schema, self.protects_zones)?;
         self.new_cluster(&version, server_id, "new database", Position::default())
     }
 

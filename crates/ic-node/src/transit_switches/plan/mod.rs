@@ -122,7 +122,7 @@ impl SwitchPlan {
     fn add(&mut self, name: &str, subnet: &str, present: &[TransitSwitch]) {
         // Kube-OVN rebuilds its zone if the switches come in another order, and that follows their UUIDs. So a server that
         // has lost its files makes the same ones. A switch that was renamed may have the UUID still.
-        let uuid = Uuid::new_v5(&UUID_NAMESPACE, name.as_bytes()).to_string();
+        let uuid = generated_uuid(name).to_string();
         let uuid = match present.iter().any(|switch| switch.uuid == uuid) {
             true => String::new(),
             false => format!(r#""uuid":"{uuid}","#),
@@ -259,6 +259,11 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
         }
     }
     plan
+}
+
+/// Returns the UUID of the switch that a plan creates under a name.
+pub fn generated_uuid(name: &str) -> Uuid {
+    Uuid::new_v5(&UUID_NAMESPACE, name.as_bytes())
 }
 
 /// Returns the name of switch number `i`: `ts`, `ts1`, `ts2`, ...

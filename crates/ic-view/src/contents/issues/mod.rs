@@ -16,6 +16,7 @@ mod withheld_ports;
 mod zones;
 
 pub use mend::create_switch;
+pub use switches::recreate_switch;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;

@@ -98,7 +98,7 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
     issue.effect = "Zones do not use it any more.".into();
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
-        creation(contents, name),
+        recreate_switch(contents, name),
         command(format!(
             "{IC_SBCTL} --columns=_uuid find Port_Binding {condition}"
         )),
@@ -107,7 +107,7 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
 }
 
 /// Returns the command that makes a switch again, as its remaining ports show it.
-fn creation(contents: &Contents, name: &str) -> Command {
+pub fn recreate_switch(contents: &Contents, name: &str) -> Command {
     let ports = contents.topology.switches.get(name).into_iter();
     let ports = ports.flat_map(|it| it.routed.values()).flatten();
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());

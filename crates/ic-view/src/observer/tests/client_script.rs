@@ -4,8 +4,9 @@ use std::fmt::Write as _;
 
 use super::scene::{Client, Scene};
 use super::script::{self, DAY, pass_time, read_time};
-use crate::clients::{ClientChange, HostFailure, Rejection, Side, Visit};
+use crate::clients::{ClientChange, HeldHost, HostFailure, Rejection, Side, Visit};
 use crate::input::Row;
+use crate::observer::UnfilledDatabase;
 
 /// Runs a command that [`script::execute`] does not know.
 pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
@@ -103,6 +104,31 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
             scene.servers[server]
                 .observer
                 .client_changes(now, vec![change]);
+        }
+        [name, "is", "held"] => {
+            client(scene, name).northbound = None;
+            let held = scene.clients.values().filter(|it| it.northbound.is_none());
+            let mut held = Vec::from_iter(held.map(|client| HeldHost {
+                host: client.session.host.clone(),
+                last: now,
+                transaction: Some(1),
+                is_silent: false,
+            }));
+            // Only the first server has closed the sessions.
+            for server in &mut scene.servers {
+                server.observer.set_unfilled(Some(UnfilledDatabase {
+                    held: std::mem::take(&mut held),
+                    last_addition: None,
+                }));
+            }
+        }
+        ["hold", "ends"] => {
+            for server in &mut scene.servers {
+                server.observer.set_unfilled(None);
+            }
+        }
+        ["show", "hold"] => {
+            writeln!(out, "  end: {:?}", scene.servers[0].observer.hold_end()).expect("a line");
         }
         [name, "succeeds"] => client(scene, name).session.rejection = None,
         [

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ic_node::backup::write::{OverwritePolicy, write};
+use ic_node::hold::mark;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 
@@ -22,6 +23,8 @@ pub fn write_for_user(
     comment: &str,
     policy: OverwritePolicy,
 ) -> anyhow::Result<u64> {
+    // A server that starts from this file has not started empty.
+    let version = &mark::removed_from(version)?;
     let progress = Progress::wait(format!("writing {}", path.display()));
     let is_new = !path.try_exists().unwrap_or(true);
     let written = write(path, version, comment, policy);

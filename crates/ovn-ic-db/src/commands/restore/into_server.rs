@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_node::hold::mark;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
@@ -40,6 +41,8 @@ pub struct RestoreTarget {
     /// The data after the restore.
     wanted: Version,
     difference: Difference,
+    /// The difference without the mark of a database that was created empty, which is not data. `None` if it has none.
+    shown: Option<Difference>,
     key_changes: Vec<KeyChange>,
     /// The parameters of `transact`, and the number of `wait` operations at their beginning.
     transaction: (String, usize),
@@ -74,6 +77,14 @@ impl RestoreTarget {
             .and_then(|wanted| live_values::keep(&present.version, wanted))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
+        let wanted = mark::removed_from(&wanted)?;
+        let shown = match mark::value(&present.version) {
+            Some(_) => Some(Difference::between(
+                &mark::removed_from(&present.version)?,
+                &wanted,
+            )),
+            None => None,
+        };
         let difference = Difference::between(&present.version, &wanted);
         let transaction = params(&present, &difference);
         if !difference.is_empty() {
@@ -87,6 +98,7 @@ impl RestoreTarget {
             present,
             wanted,
             difference,
+            shown,
             key_changes,
             transaction,
         })
@@ -99,7 +111,8 @@ impl RestoreTarget {
 
     /// Returns a text with the changes. `done` says whether they have been made.
     pub fn describe(&self, done: bool) -> String {
-        let rows = self.difference.describe(&self.present.version, done);
+        let shown = self.shown.as_ref().unwrap_or(&self.difference);
+        let rows = shown.describe(&self.present.version, done);
         let rules = live_rules::describe(
             &self.present.version,
             &self.backup.version,

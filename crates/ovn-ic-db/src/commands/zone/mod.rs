@@ -1,7 +1,8 @@
-//! `ovn-ic-db zone`: lists, shows and removes zones.
+//! `ovn-ic-db zone`: lists, shows, removes and releases zones.
 
 mod inventory;
 mod lookup;
+mod release;
 mod remove;
 mod transaction;
 
@@ -22,6 +23,7 @@ pub fn main(command: &ZoneCommand) -> ExitCode {
         ZoneCommand::List(flags) => list(flags),
         ZoneCommand::Show(flags) => show(flags),
         ZoneCommand::Remove(flags) => remove::main(flags),
+        ZoneCommand::Release(flags) => release::main(flags),
     };
     outcome.unwrap_or_else(|status| status)
 }

@@ -25,12 +25,14 @@ struct Column {
 pub struct Tables(BTreeMap<String, BTreeMap<String, Column>>);
 
 impl Tables {
-    /// Reads the schema from a server.
+    /// Reads the schema from a server, without `IC_NB_Global`: a new database writes that row by itself.
     ///
     /// # Errors
     /// If the server does not return a schema.
     pub fn ask(client: &mut Client, database: &str) -> Result<Self> {
-        Self::of(&client.call("get_schema", json!([database]))?)
+        let mut tables = Self::of(&client.call("get_schema", json!([database]))?)?;
+        tables.0.remove("IC_NB_Global");
+        Ok(tables)
     }
 
     /// Reads a schema in the format of `get_schema`.

@@ -69,6 +69,7 @@ impl Node {
 
     fn builder(&self) -> FileBuilder {
         FileBuilder {
+            protects_zones: true,
             fs: Arc::new(Disk),
             database: DATABASE,
             cluster: self.cluster.clone(),

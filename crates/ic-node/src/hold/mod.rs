@@ -1,0 +1,164 @@
+//! The hold: keeps the rows of a northbound database that was created empty from the zones of an earlier one.
+//!
+//! An `ovn-ic` deletes each transit switch that the database lacks, together with the zone's own ports on it, and no
+//! backup has those. While it gets no rows, it works with the copy that it has. It shows that it has one by asking for
+//! the changes since a transaction that this database never had.
+//!
+//! [`mark`] is the stored state. The observer decides when the hold ends.
+
+pub mod mark;
+mod unfilled;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use ic_schemas::IcDatabase;
+use ic_view::clients::HeldHost;
+use ic_view::observer::{HoldEnd, KnownTransactions, UnfilledDatabase};
+use ic_view::view::Timestamp;
+use ovsdb_engine::Version;
+use ovsdb_server::database::Database;
+use ovsdb_server::own_transaction;
+use ovsdb_server::resume_check::ResumeRequest;
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+
+use self::unfilled::{Unfilled, short_id};
+use crate::observed_server::ObservedServer;
+use crate::view::timestamp;
+
+const NORTHBOUND: IcDatabase = IcDatabase::Northbound;
+/// Pause after a failure to remove the mark.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The hold at this node.
+pub(crate) struct Hold {
+    /// The server's service owns the hold.
+    server: Weak<ObservedServer>,
+    is_enabled: bool,
+    unfilled: Mutex<Unfilled>,
+    /// Whether the mark is being removed.
+    is_ending: AtomicBool,
+}
+
+impl Hold {
+    /// Makes the northbound server hold zones. It must not have accepted clients yet.
+    pub(crate) fn install(
+        server: &Arc<ObservedServer>,
+        is_enabled: bool,
+        known: KnownTransactions,
+    ) -> Arc<Hold> {
+        let hold = Arc::new(Hold {
+            server: Arc::downgrade(server),
+            is_enabled,
+            unfilled: Mutex::new(Unfilled::new(known)),
+            is_ending: AtomicBool::new(false),
+        });
+        if is_enabled {
+            let hold = Arc::clone(&hold);
+            (server.service).set_resume_check(Box::new(move |request| hold.admits(request)));
+        }
+        hold
+    }
+
+    fn database(&self) -> Option<Arc<Database>> {
+        self.server
+            .upgrade()?
+            .service
+            .database(NORTHBOUND.database())
+    }
+
+    /// Calls `read` with the state of a marked database. Returns `None` if the database has no mark.
+    fn with_unfilled<T>(
+        &self,
+        database: &Database,
+        read: impl FnOnce(&mut Unfilled, &Version) -> T,
+    ) -> Option<T> {
+        let mut unfilled = self.unfilled.lock();
+        let version = &database.committed().version;
+        let mark = mark::value(version);
+        if unfilled.known.mark != mark.unwrap_or_default() {
+            *unfilled = Unfilled::new(KnownTransactions {
+                mark: mark.unwrap_or_default().to_owned(),
+                ids: Vec::new(),
+            });
+        }
+        mark?;
+        database.with_history(|history| unfilled.learn(history, version.id()));
+        Some(read(&mut unfilled, version))
+    }
+
+    fn admits(&self, request: ResumeRequest<'_>) -> bool {
+        let monitors = |table| request.monitor.tables.iter().any(|it| it == table);
+        if !monitors("Transit_Switch") {
+            return true;
+        }
+        // The guard hides no northbound row, so clients have the database's own IDs.
+        let transaction = short_id(request.since);
+        let attempt = HeldHost {
+            host: request.host.clone(),
+            last: timestamp(),
+            transaction: Some(transaction),
+            // The same release has introduced both.
+            is_silent: monitors("Transit_Router"),
+        };
+        let is_first = self.with_unfilled(request.database, |unfilled, _| {
+            (!unfilled.has_had(transaction)).then(|| unfilled.hold(attempt))
+        });
+        if is_first.flatten() == Some(true) {
+            tracing::warn!(
+                db = NORTHBOUND.short(),
+                "{}: ovn-ic held back: it has the transit switches of an earlier database, and this one was created \
+                 empty; do not restart it, and see `ovn-ic-db doctor`",
+                request.host
+            );
+        }
+        is_first.flatten().is_none()
+    }
+
+    /// Returns what the observer needs to know, or `None` if the database has no mark.
+    pub(crate) fn report(&self, now: Timestamp) -> Option<UnfilledDatabase> {
+        let database = self.database()?;
+        self.with_unfilled(&database, |unfilled, version| unfilled.report(now, version))
+    }
+
+    /// Returns what is kept over a restart, or `None` if the database has no mark.
+    pub(crate) fn known_transactions(&self) -> Option<KnownTransactions> {
+        let database = self.database()?;
+        self.with_unfilled(&database, |unfilled, _| unfilled.known.clone())
+    }
+
+    /// Starts to remove the mark if this server leads, and the observer or the settings call for it.
+    pub(crate) fn end_if_due(self: &Arc<Self>, end: Option<HoldEnd>) {
+        let why = match end {
+            _ if !self.is_enabled => "OVN_IC_DB_PROTECT_ZONES is false",
+            Some(HoldEnd::Filled) => "a client has added transit switches",
+            Some(HoldEnd::NothingMissing) => "the zones' transit switches exist",
+            None => return,
+        };
+        let name = NORTHBOUND.database();
+        if let Some((server, database)) = self.server.upgrade().zip(self.database())
+            && mark::value(&database.committed().version).is_some()
+            && server.databases.get(name).is_some_and(|it| it.leads())
+            && !self.is_ending.swap(true, Ordering::AcqRel)
+        {
+            tokio::spawn(Arc::clone(self).remove_mark(database, why));
+        }
+    }
+
+    async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: &str) {
+        let text = format!("zones of an earlier database are served from now on: {why}");
+        let name = std::iter::once(json!(NORTHBOUND.database()));
+        let params = Value::from_iter(name.chain(mark::removal(&text))).to_string();
+        let version = database.committed().version.clone();
+        let results = own_transaction::execute(&database, &version, params).await;
+        drop((database, version));
+        match results.and_then(|it| own_transaction::first_error(&it)) {
+            Ok(None) => tracing::info!(db = NORTHBOUND.short(), "{text}"),
+            // A full disk and a lost quorum have their own findings.
+            _ => tokio::time::sleep(RETRY_INTERVAL).await,
+        }
+        self.is_ending.store(false, Ordering::Release);
+    }
+}

@@ -1,0 +1,158 @@
+//! What a node knows of a marked database: its transactions, the switches of clients, and the hosts that are held.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ic_view::clients::HeldHost;
+use ic_view::observer::{KnownTransactions, MAX_HELD_HOSTS, UnfilledDatabase};
+use ic_view::view::Timestamp;
+use ovsdb::Uuid;
+use ovsdb_engine::{History, Row, Version};
+
+use crate::transit_switches::plan::generated_uuid;
+
+/// Maximum number of transaction IDs that are kept. The oldest ones are dropped.
+const MAX_TRANSACTIONS: usize = 2_048;
+
+/// The state for one mark.
+#[derive(Default)]
+pub(super) struct Unfilled {
+    /// The database's own history is not enough: it has 100 commits at most, and starts again at a conversion, at a
+    /// member's snapshot, and when a single node becomes a cluster.
+    pub(super) known: KnownTransactions,
+    held: BTreeMap<String, HeldHost>,
+    /// The version at the last report.
+    reported: Option<Version>,
+    last_addition: Option<Timestamp>,
+}
+
+/// Returns the part of a transaction's ID that is kept.
+pub(super) fn short_id(id: Uuid) -> u64 {
+    id.as_u64_pair().1
+}
+
+impl Unfilled {
+    pub(super) fn new(known: KnownTransactions) -> Unfilled {
+        Unfilled {
+            known,
+            ..Unfilled::default()
+        }
+    }
+
+    /// Adds the IDs of a history, and that of the committed version.
+    pub(super) fn learn(&mut self, history: &History, committed: Uuid) {
+        let ids = &mut self.known.ids;
+        if ids.last() == Some(&short_id(committed)) {
+            return;
+        }
+        let oldest = history.backwards().last().map(|(_, before)| before);
+        let all = oldest.into_iter().chain(history.iter().map(|it| it.id));
+        for id in all.chain([committed]).map(short_id) {
+            if !ids.contains(&id) {
+                ids.push(id);
+            }
+        }
+        ids.drain(..ids.len().saturating_sub(MAX_TRANSACTIONS));
+    }
+
+    pub(super) fn has_had(&self, transaction: u64) -> bool {
+        self.known.ids.contains(&transaction)
+    }
+
+    /// Records a closed session. Returns whether it is the first one of its host.
+    pub(super) fn hold(&mut self, attempt: HeldHost) -> bool {
+        if let Some(held) = self.held.get_mut(&attempt.host) {
+            held.merge(&attempt);
+            return false;
+        }
+        let has_room = self.held.len() < MAX_HELD_HOSTS;
+        if has_room {
+            self.held.insert(attempt.host.clone(), attempt);
+        }
+        has_room
+    }
+
+    /// Returns what the observer needs to know.
+    pub(super) fn report(&mut self, now: Timestamp, version: &Version) -> UnfilledDatabase {
+        // A member that was behind has taken a recent transaction for a foreign one.
+        let is_own = |id| self.known.ids.contains(&id);
+        (self.held).retain(|_, it| !it.transaction.is_some_and(is_own) && !it.is_expired(now));
+        self.follow_switches(now, version);
+        UnfilledDatabase {
+            held: self.held.values().cloned().collect(),
+            last_addition: self.last_addition,
+        }
+    }
+
+    /// Notes when a client has last added a switch or router. Those that are there at startup count as added then.
+    fn follow_switches(&mut self, now: Timestamp, version: &Version) {
+        let schema = version.schema();
+        let before = self.reported.replace(version.clone());
+        let before = before.filter(|it| Arc::ptr_eq(it.schema(), schema));
+        let (mut has_any, mut has_new) = (false, before.is_none());
+        for name in ["Transit_Switch", "Transit_Router"] {
+            let Some(id) = schema.find(name) else {
+                continue;
+            };
+            let column = schema.table(id).find("name");
+            let is_of_client = |row: &Arc<Row>| {
+                let name = column.and_then(|it| row.get(it).atoms().first()?.as_str());
+                name.is_none_or(|name| generated_uuid(name) != row.uuid())
+            };
+            let table = version.table(id);
+            has_any |= table.rows().any(is_of_client);
+            let mut changes = before.iter().flat_map(|it| it.table(id).changes_to(table));
+            has_new |= changes.any(|it| it.old.is_none() && it.new.iter().any(is_of_client));
+        }
+        let unchanged = self.last_addition.filter(|_| !has_new);
+        self.last_addition = has_any.then(|| unchanged.unwrap_or(now));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_schemas::IcDatabase;
+    use ovsdb::Schema;
+    use ovsdb::json::Document;
+    use ovsdb_engine::record::{Strictness, replay};
+    use serde_json::json;
+
+    use super::*;
+
+    fn empty() -> Version {
+        let schema = Schema::from_text(IcDatabase::Northbound.schema().as_bytes());
+        Version::empty(Arc::new(schema.expect("a schema")))
+    }
+
+    #[test]
+    fn only_switches_of_clients_count_as_additions() {
+        let (mut unfilled, mut version) = (Unfilled::default(), empty());
+        let [blue, red] = [1, 2].map(Uuid::from_u128);
+        for (now, uuid, row, expected) in [
+            (1, generated_uuid("ts"), json!({"name": "ts"}), None),
+            (2, blue, json!({"name": "blue"}), Some(2)),
+            (3, generated_uuid("ts1"), json!({"name": "ts1"}), Some(2)),
+            (4, red, json!({"name": "red"}), Some(4)),
+            (5, red, json!(null), Some(4)),
+            (6, blue, json!(null), None),
+        ] {
+            let record = json!({"Transit_Switch": {uuid.to_string(): row}});
+            let record = Document::parse(record.to_string()).expect("JSON");
+            let replayed = replay(version, record.root(), Strictness::Exact, &mut Uuid::new_v4);
+            version = replayed.expect("a record").0;
+            assert_eq!(unfilled.report(now, &version).last_addition, expected);
+        }
+    }
+
+    #[test]
+    fn host_is_no_longer_held_when_its_transaction_arrives() {
+        let (mut unfilled, id) = (Unfilled::default(), Uuid::from_u128(7));
+        unfilled.hold(HeldHost {
+            transaction: Some(short_id(id)),
+            ..HeldHost::default()
+        });
+        assert_eq!(unfilled.report(1, &empty()).held.len(), 1);
+        unfilled.learn(&History::default(), id);
+        assert_eq!(unfilled.report(2, &empty()).held, []);
+    }
+}

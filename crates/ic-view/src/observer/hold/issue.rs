@@ -1,0 +1,70 @@
+//! The finding about zones that are held back.
+
+use std::time::Duration;
+
+use crate::contents::{Contents, recreate_switch};
+use crate::finding::Issue;
+use crate::observer::zone_issues::listed;
+use crate::text::{Text, text};
+use crate::view::{Command, FindingKind, Severity, Subject};
+
+/// Time in which a hold ends by itself if nothing is missing.
+const GRACE: Duration = Duration::from_secs(10);
+/// Maximum number of switches that get a command. Further ones get theirs when these exist.
+const MAX_COMMANDS: usize = 20;
+
+/// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
+pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue {
+    let what = text!(
+        "The northbound database was created empty, so ovn-ic at {} is held back",
+        listed(hosts, |it| text!("{:address}", it), "and")
+    );
+    let names = listed(switches, |it| text!("{:name}", it), "and");
+    let missing = match switches.len() {
+        0 => text!("all transit switches that the zones had"),
+        1 => text!("the missing transit switch {}", names),
+        _ => text!("the missing transit switches {}", names),
+    };
+    let remedy = text!(
+        "Do not restart `ovn-ic`: its zone would lose this protection. If the server lacks its volume or its \
+         settings, such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup, or create {}: \
+         the protection ends 60 s after the last one that you add, at the latest. \
+         If you meant to start empty, run `ovn-ic-db zone release`.",
+        missing
+    );
+    let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from(
+        "The zones keep their ports for now. Once served, they delete each transit switch that is missing here, with \
+         their ports on it.",
+    );
+    issue.evidence = Text::from(
+        "These clients ask for the changes since a transaction that this database never had.",
+    );
+    let named = switches.iter().take(MAX_COMMANDS);
+    issue.commands = vec![Command::new("", "ovn-ic-db restore BACKUP-DIRECTORY")];
+    (issue.commands).extend(named.clone().map(|it| recreate_switch(contents, it)));
+    issue.commands.push(Command::new(
+        "",
+        "ovn-ic-db zone release  # only if no missing switch is needed",
+    ));
+    issue.subjects = named.cloned().map(Subject::Switch).collect();
+    if switches.is_empty() {
+        issue.grace = GRACE;
+    }
+    issue
+}
+
+/// Returns the issue about hosts that have not tried again since the hold ended. It stays pending, and only keeps their
+/// symptoms hidden.
+pub fn released(hosts: &[String]) -> Issue {
+    let what = text!(
+        "The ovn-ic at {} is no longer held back, and has yet to reconnect",
+        listed(hosts, |it| text!("{:address}", it), "and")
+    );
+    let (kind, key) = (FindingKind::EmptyDatabase, "zones-released".to_owned());
+    let remedy = Text::from("Wait for its next attempt.");
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.grace = Duration::MAX;
+    issue
+}

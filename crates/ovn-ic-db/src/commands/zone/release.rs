@@ -1,0 +1,103 @@
+//! `ovn-ic-db zone release`: serves the zones that a northbound database holds back because it was created empty.
+
+use std::process::ExitCode;
+
+use anyhow::{Context, bail};
+use ic_node::hold::mark;
+use ic_schemas::IcDatabase;
+use ic_view::view::{FindingKind, Subject, View};
+use ovsdb_daemon::program;
+use serde_json::json;
+
+use crate::client::view_query::{ViewQuery, record};
+use crate::client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
+use crate::command_line::{OutputFormat, ReleaseZonesFlags};
+use crate::commands::preview::Preview;
+use crate::screen_output::{print_json, print_screen};
+
+/// Runs the command. Returns its exit status.
+pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::for_change(&flags.query)?;
+    let preview = preview_of(&query.run(None)?.view);
+    let outcome = program::block_on(release(&query, flags, &preview));
+    let outcome = outcome.map_err(anyhow::Error::from).flatten();
+    let was_marked = outcome.map_err(|it| program::fail(&format!("{it:#}"), ExitCode::FAILURE))?;
+    if flags.query.format == OutputFormat::Json {
+        let released = was_marked && !flags.dry_run;
+        let warnings = if was_marked {
+            preview.warnings()
+        } else {
+            Vec::new()
+        };
+        return Ok(print_json(
+            &json!({"released": released, "warnings": warnings}),
+        ));
+    }
+    Ok(match (was_marked, flags.dry_run) {
+        (false, _) => print_screen("No zone is held back. Nothing was changed.\n"),
+        (true, true) => print_screen(&format!("All zones would be served.\n{}", preview.text())),
+        (true, false) => print_screen("All zones are served from their next attempt on.\n"),
+    })
+}
+
+/// Returns what the zones lose. A zone that has not connected yet can lose its ports too.
+fn preview_of(view: &View) -> Preview {
+    let accepted = view.accepted.iter().flat_map(|it| &it.finding);
+    let findings = view.findings.iter().chain(accepted);
+    let findings = findings.filter(|it| it.kind == FindingKind::EmptyDatabase);
+    let mut harms = vec![
+        "zones delete each transit switch that this database lacks, with their ports on it"
+            .to_owned(),
+    ];
+    for subject in findings.flat_map(|it| &it.subjects) {
+        if let Subject::Switch(name) = subject {
+            harms.push(format!("transit switch {name} is missing"));
+        }
+    }
+    let mut preview = Preview::default();
+    preview.effects.harms = harms;
+    preview
+}
+
+/// Removes the mark, unless this is a dry run. Returns whether the database had it.
+async fn release(
+    query: &ViewQuery,
+    flags: &ReleaseZonesFlags,
+    preview: &Preview,
+) -> anyhow::Result<bool> {
+    let is_marked = is_marked(query).await.context("nothing was changed")?;
+    if !is_marked || flags.dry_run {
+        return Ok(is_marked);
+    }
+    if flags.query.format == OutputFormat::Text {
+        preview.confirm(!flags.yes)?;
+    }
+    // A connection from before the question may have missed an inactivity probe.
+    let mut server = connect(query).await.context("nothing was changed")?;
+    let results = server.transact(mark::removal("ovn-ic-db zone release"), query.limit);
+    let results = results.await.context("outcome unknown: run it again")?;
+    if let TransactionOutcome::Rejected(why) = read_results(&results, 0) {
+        bail!("nothing was changed: {}: {why}", server.remote);
+    }
+    record(&query.servers, "released the zones of an earlier database").await;
+    Ok(true)
+}
+
+async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
+    let select =
+        json!({"op": "select", "table": mark::TABLE, "where": [], "columns": [mark::COLUMN]});
+    let results = connect(query)
+        .await?
+        .transact(vec![select], query.limit)
+        .await?;
+    let pairs = results
+        .first()
+        .and_then(|it| it["rows"][0][mark::COLUMN][1].as_array());
+    Ok(pairs.into_iter().flatten().any(|pair| pair[0] == mark::KEY))
+}
+
+async fn connect(query: &ViewQuery) -> anyhow::Result<ServerConnection> {
+    let database = IcDatabase::Northbound;
+    let (servers, requirement) = (query.servers.of(database), LeaderRequirement::Leader);
+    ServerConnection::find(servers, database.database(), requirement, query.limit).await
+}

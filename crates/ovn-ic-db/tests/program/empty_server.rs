@@ -1,0 +1,154 @@
+//! A server that starts empty holds back the zones of an earlier database.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use test_harness::client::Client;
+use test_harness::fixtures::resume::kill_and_start;
+use test_harness::fixtures::zones::wait_for_finding;
+use test_harness::node::Node;
+use test_harness::ovn_ic::monitor;
+use test_harness::wait::eventually;
+use test_harness::world::Side;
+
+use crate::cluster_commands::{LONG_TIMER, start_three};
+
+const NB: &str = "OVN_IC_Northbound";
+const ZERO: &str = "00000000-0000-0000-0000-000000000000";
+const FOREIGN: &str = "11111111-1111-4111-8111-111111111111";
+
+/// Asks for the changes since a transaction. Returns the ID of the last one, or `None` if the session is closed.
+fn resume_with(mut client: Client, monitor: &Value, since: &str) -> Result<Option<String>> {
+    let tables = json!({"Transit_Switch": [{"columns": ["name"]}]});
+    let id = client.request("monitor_cond_since", json!([NB, monitor, tables, since]))?;
+    while let Some(reply) = client.receive_or_end()? {
+        if reply["id"] == id {
+            let last = reply["result"][1].as_str().context("no transaction ID")?;
+            return Ok(Some(last.to_owned()));
+        }
+    }
+    Ok(None)
+}
+
+/// Does the same as an `ovn-ic`.
+fn resume(node: &Node, since: &str) -> Result<Option<String>> {
+    resume_with(node.client("nb")?, &json!(["monid", NB]), since)
+}
+
+fn wait_until_served(node: &mut Node, skipped_ms: &str) -> Result<String> {
+    node.wait("the end of the hold", |node| {
+        node.control("sb", &["ovn-ic-db/skip-time", skipped_ms])?;
+        resume(node, FOREIGN)
+    })
+}
+
+#[test]
+fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
+    let mut node = Node::started()?;
+    let last = resume(&node, ZERO)?.context("a new zone is held")?;
+    node.cli().expect("backup saved", 0, "")?;
+    node.stop()?;
+    // The file of zones stays, with the transactions of the lost database.
+    std::fs::remove_file(node.file("nb"))?;
+    node.start()?;
+    ensure!(resume(&node, &last)?.is_none());
+    ensure!(resume_with(node.client("nb")?, &json!("tool"), &last)?.is_some());
+    kill_and_start(&mut node)?;
+    node.cli().wait("health", 0, "healthy")?;
+    for line in ["restore --dry-run saved", "restore --only sb saved"] {
+        node.cli().expect(line, 0, "")?;
+        ensure!(resume(&node, &last)?.is_none(), "{line}");
+    }
+    node.cli().expect("restore saved", 0, "")?;
+    kill_and_start(&mut node)?;
+    ensure!(resume(&node, &last)?.is_some());
+
+    node.stop()?;
+    std::fs::copy(node.path("saved/ovn_ic_nb_db.db"), node.file("nb"))?;
+    node.start()?;
+    ensure!(resume(&node, FOREIGN)?.is_some(), "the backup has the mark");
+    Ok(())
+}
+
+#[test]
+fn own_zone_is_served_after_the_history_is_lost() -> Result<()> {
+    let mut node = Node::started()?;
+    let last = resume(&node, ZERO)?.context("a new zone is held")?;
+    node.wait("the file of zones", |node| {
+        let text = std::fs::read_to_string(node.path("db/ovn_ic_zones.json"));
+        Ok(text.ok().filter(|it| it.contains("transactions")))
+    })?;
+    node.stop()?;
+    let mut node = node.single_member()?;
+    node.start()?;
+    eventually(|| resume(&node, &last)?.context("held"))?;
+    ensure!(resume(&node, FOREIGN)?.is_none());
+    Ok(())
+}
+
+#[test]
+fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
+    let mut node = Node::started()?;
+    let connect = |node: &Node| -> Result<Client> {
+        let mut client = node.client("sb")?;
+        monitor(&mut client, Side::Southbound)?;
+        Ok(client)
+    };
+    let rows = [
+        json!({"op": "insert", "table": "Availability_Zone", "uuid-name": "z", "row": {"name": "az1"}}),
+        json!({"op": "insert", "table": "Port_Binding", "row": {"availability_zone": ["named-uuid", "z"],
+            "transit_switch": "blue", "logical_port": "blue-az1", "tunnel_key": 1}}),
+    ];
+    let mut zone = connect(&node)?;
+    zone.transact(Side::Southbound.database(), &rows)?;
+    let socket = node.socket("nb");
+    let finding = wait_for_finding(&mut node, "empty-database", || {
+        ensure!(resume_with(Client::unix(&socket)?, &json!(["monid", NB]), FOREIGN)?.is_none());
+        Ok(())
+    })?;
+    ensure!(finding["severity"] == "critical", "{finding}");
+    node.cli()
+        .wait("zone release --dry-run", 0, "switch blue is missing")?;
+    ensure!(resume(&node, FOREIGN)?.is_none());
+
+    node.stop()?;
+    node.set_variable("TS_NAME", "blue");
+    node.start()?;
+    let _zone = connect(&node)?;
+    wait_until_served(&mut node, "1000")?;
+    node.wait_for_log("nb", "the zones' transit switches exist")
+        .map(drop)
+}
+
+#[test]
+fn hold_ends_some_time_after_a_client_has_added_a_switch() -> Result<()> {
+    let mut node = Node::started()?;
+    ensure!(resume(&node, FOREIGN)?.is_none());
+    node.add_switch("blue")?;
+    wait_until_served(&mut node, "60000").map(drop)
+}
+
+#[test]
+fn setting_turns_the_hold_off() -> Result<()> {
+    let mut node = Node::started()?;
+    ensure!(resume(&node, FOREIGN)?.is_none());
+    node.set_variable("OVN_IC_DB_PROTECT_ZONES", "false");
+    kill_and_start(&mut node)?;
+    ensure!(resume(&node, FOREIGN)?.is_some());
+    node.cli()
+        .wait("zone release --dry-run", 0, "No zone is held back")?;
+    Ok(())
+}
+
+#[test]
+fn all_members_hold_zones_until_they_are_released() -> Result<()> {
+    let cluster = start_three(LONG_TIMER)?;
+    for node in (0..3).map(|it| cluster.node(it)) {
+        eventually(|| resume(node, ZERO)?.context("a new zone is held"))?;
+        ensure!(resume(node, FOREIGN)?.is_none());
+    }
+    cluster.wait(1, "zone release", 0, "")?;
+    for node in (0..3).map(|it| cluster.node(it)) {
+        eventually(|| resume(node, FOREIGN)?.context("still held"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,21 @@
+//! The hook by which the program around a service keeps a database's rows from a client that has a copy of another one.
+
+use ovsdb::Uuid;
+
+use crate::database::Database;
+use crate::report::behavior::LibraryMonitor;
+
+/// A request of Open vSwitch's C library for the changes since a transaction.
+pub struct ResumeRequest<'a> {
+    pub database: &'a Database,
+    /// See [`client_host`](crate::service::client_host).
+    pub host: String,
+    pub monitor: LibraryMonitor,
+    /// The transaction's ID as the client has sent it, which is never nil. It differs from the database's own ID if a
+    /// [policy](crate::policy) hides rows of the monitored tables.
+    pub since: Uuid,
+}
+
+/// Returns whether a request is answered. If not, the session is closed: after an error, the library would ask for all
+/// rows with an older method.
+pub type ResumeCheck = Box<dyn Fn(ResumeRequest<'_>) -> bool + Send + Sync>;
