@@ -88,6 +88,7 @@ impl RunningMember {
         }
         let is_legacy = self.wire.peers.announcement(from).is_none();
         let decision = self.decide(&instance, |core, raft, now| {
+            core.last_campaigns.heard(from, now);
             core.on_candidate(raft, from, &request);
             core.on_vote_request(raft, &request, is_legacy, now)
         });
@@ -97,7 +98,7 @@ impl RunningMember {
                 self.consider_pre_vote(&instance, from, &request).await
             }
             VoteDecision::RejectPreVote => self.reject_pre_vote(&instance, from).await,
-            VoteDecision::IgnoreOutdated => {}
+            VoteDecision::IgnoreOutdated | VoteDecision::Abstain => {}
             VoteDecision::IgnoreWhileLeaderIsAlive => {
                 self.counters.votes_refused.increment();
                 let term = request.term;

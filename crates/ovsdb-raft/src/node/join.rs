@@ -9,6 +9,9 @@
 //!
 //! After the snapshot the server is a follower that does not campaign until its log lists it. It repeats its request
 //! until then, as the leader may fail before it has added the server.
+//!
+//! A server can also be a member already, if its file was replaced by a joining one with the same server ID. The leader
+//! then replicates to it as to any follower, on the connection that the leader has opened.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,6 +50,7 @@ impl RunningMember {
             db = self.db(),
             "joining cluster: sending add_server_request to {remotes}"
         );
+        let mut confirmed_by = None;
         let mut retry = tokio::time::interval(RETRY);
         loop {
             tokio::select! {
@@ -55,7 +59,7 @@ impl RunningMember {
                 event = events.recv() => match event {
                     None => return Err(ExitReason::Stopped),
                     Some(ConnectionEvent::Received { link, message, held }) => {
-                        if self.on_message_while_joining(store, link, message, held).await? {
+                        if self.on_message_while_joining(store, link, message, held, &mut confirmed_by).await? {
                             return Ok(());
                         }
                     }
@@ -85,20 +89,28 @@ impl RunningMember {
     }
 
     /// Handles a message before the first snapshot is installed. Returns whether it was that snapshot.
+    ///
+    /// `confirmed_by` is the last leader that has replied that this server is a member already.
     async fn on_message_while_joining(
         &self,
         store: &Arc<Store>,
         link: ConnectionId,
         message: Message,
         memory: MessageMemory,
+        confirmed_by: &mut Option<ServerId>,
     ) -> Result<bool, ExitReason> {
         let from = message.head.from;
         // Any server can connect to this one and send data of another cluster. Snapshots, entries and addresses are
-        // therefore only accepted on connections that this server has opened.
+        // therefore only accepted on connections that this server has opened, or from a leader that has replied on one.
         let opened_here = self.wire.peers.is_dialled(link);
+        let is_trusted = opened_here || *confirmed_by == Some(from);
         match message.body {
             Body::InstallSnapshotRequest(request) => {
-                if !opened_here || !self.accept_cluster(store, message.head.cluster) {
+                if !is_trusted {
+                    // Otherwise a leader would wait for minutes before it sends the snapshot again.
+                    self.wire.peers.close(link);
+                }
+                if !is_trusted || !self.accept_cluster(store, message.head.cluster) {
                     return Ok(false);
                 }
                 let test = FailureTest::CrashBeforeSendingInstallSnapshotReply;
@@ -106,12 +118,16 @@ impl RunningMember {
                 self.install_first_snapshot(store, from, request).await
             }
             Body::AppendRequest(request) => {
-                if opened_here && self.accept_cluster(store, message.head.cluster) {
+                if is_trusted && self.accept_cluster(store, message.head.cluster) {
                     self.reject_append(link, &request);
                 }
                 Ok(false)
             }
             Body::AddServerReply(reply) if opened_here => {
+                if reply.success && self.accept_cluster(store, message.head.cluster) {
+                    *confirmed_by = Some(from);
+                    self.note_lost_log();
+                }
                 self.on_add_server_reply(reply, message.head.comment.as_deref());
                 Ok(false)
             }
@@ -120,6 +136,15 @@ impl RunningMember {
                 Ok(false)
             }
             _ => Ok(false),
+        }
+    }
+
+    fn note_lost_log(&self) {
+        if !std::mem::replace(&mut self.core.lock().has_lost_log, true) {
+            tracing::warn!(
+                db = self.db(),
+                "this server is a member already, but has no log; not voting until it has caught up"
+            );
         }
     }
 
@@ -184,6 +209,9 @@ impl RunningMember {
             tracing::error!(db = self.db(), "{issue}");
             self.report_issue("database", issue);
             return Ok(false);
+        }
+        if meta.servers.contains_key(&self.identity.server_id) {
+            self.note_lost_log();
         }
         let (sender, receiver) = oneshot::channel();
         let installed = store.install(

@@ -16,7 +16,8 @@
 //! once, and a cluster that needs it could commit nothing during the transfer.
 //!
 //! A server that has lost its disk has forgotten its votes and the entries that it confirmed. It must not act under its
-//! old ID again, so it joins with a new one, and the member at its address is removed.
+//! old ID again, so it joins with a new one, and the member at its address is removed. If an operator gives it
+//! the old ID anyway, it stays out of elections until it has caught up (`MemberCore::has_lost_log`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -121,6 +121,16 @@ impl Node {
         self.member.core.lock().is_silent(server, Instant::now())
     }
 
+    /// Returns the time since a member last started an election, or `None` if this server knows of none.
+    pub fn since_campaign(&self, server: ServerId) -> Option<Duration> {
+        let core = self.member.core.lock();
+        let started = match server == self.member.identity.server_id {
+            true => core.election.as_ref().map(|election| election.started),
+            false => core.last_campaigns.last(server),
+        };
+        started.map(|at| at.elapsed())
+    }
+
     /// Returns whether what this leader receives from a member now may have been held up by an outage, for any time.
     pub fn may_be_delayed(&self, server: ServerId) -> bool {
         let core = self.member.core.lock();

@@ -19,6 +19,7 @@ pub mod hand_over;
 mod lost_reply;
 mod membership;
 mod pod_labels;
+mod rejoin;
 mod schema;
 mod snapshot;
 mod status;

@@ -47,6 +47,8 @@ pub(in crate::node) enum VoteDecision {
     IgnoreWhileLeaderIsAlive,
     /// A pre-vote request of an earlier term gets no reply.
     IgnoreOutdated,
+    /// A request gets no reply, because this server has lost its log.
+    Abstain,
     /// A pre-vote request is rejected with this server's term, so that a candidate in an earlier term can adopt it.
     RejectPreVote,
 }
@@ -77,10 +79,10 @@ impl MemberCore {
         }
     }
 
-    /// Starts an election, unless this server is not a member.
+    /// Starts an election, unless this server is not a member or has lost its log.
     pub fn campaign(&mut self, raft: &RaftState, now: Instant, chance: f64) -> TimerAction {
         self.timer.campaign_started(now, chance);
-        if !raft.members.contains_key(&self.own_id) {
+        if !raft.members.contains_key(&self.own_id) || self.has_lost_log {
             return TimerAction::Wait;
         }
         self.election_started(ElectionReason::Timeout, now);
@@ -160,6 +162,7 @@ impl MemberCore {
         let has_leader = self.has_leader(raft, now);
         let is_outdated = request.term < raft.stored_term;
         match request.is_prevote {
+            _ if self.has_lost_log => VoteDecision::Abstain,
             false if has_leader && !request.leadership_transfer => {
                 VoteDecision::IgnoreWhileLeaderIsAlive
             }

@@ -86,6 +86,10 @@ impl MemberCore {
             CatchUp::Until(index) if raft.applied_index >= index => CatchUp::Done,
             unchanged => unchanged,
         };
+        // A new leader's commit index can be too low, but an entry of its term follows all committed ones.
+        if state.catch_up == CatchUp::Done && raft.applied_term == raft.term {
+            self.has_lost_log = false;
+        }
         let has_new_leader = raft
             .leader
             .is_some_and(|leader| state.last_leader.replace(leader) != Some(leader));

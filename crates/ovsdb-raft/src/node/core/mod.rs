@@ -75,6 +75,11 @@ pub(super) struct MemberCore {
     last_replies: LastSeen,
     /// Time at which this leader last heard each member again after an election timer of silence.
     last_returns: LastSeen,
+    /// Time at which each member last asked for a vote or a pre-vote.
+    pub last_campaigns: LastSeen,
+    /// Whether this member has started without its log, and has not caught up yet. It may lack entries that were
+    /// committed with its confirmation, so its vote could elect a leader that lacks them too.
+    pub has_lost_log: bool,
     pub first_snapshots: FirstSnapshots,
     pub leadership: LeadershipState,
     pub removal: RemovalState,
@@ -96,6 +101,8 @@ impl MemberCore {
             last_seen: LastSeen::default(),
             last_replies: LastSeen::default(),
             last_returns: LastSeen::default(),
+            last_campaigns: LastSeen::default(),
+            has_lost_log: false,
             first_snapshots: FirstSnapshots::default(),
             leadership: LeadershipState::default(),
             removal: RemovalState::default(),
@@ -115,6 +122,7 @@ impl MemberCore {
         self.last_seen.set_members(&raft.members);
         self.last_replies.set_members(&raft.members);
         self.last_returns.set_members(&raft.members);
+        self.last_campaigns.set_members(&raft.members);
         self.timer.set_timer(election_timer);
         if raft.members.keys().eq([&self.own_id]) && !raft.is_leader {
             self.timer.expire(now);

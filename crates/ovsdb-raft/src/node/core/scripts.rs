@@ -89,6 +89,7 @@ fn handle(
         }
         "process-ended" => core.on_process_ended(raft, server(), now, 0.0),
         "removal-reply" => core.on_removal_reply(raft, server(), now),
+        "lost-log" => core.has_lost_log = true,
         "leave" => core.removal.is_leaving = true,
         "suspend" => core.leadership.is_suspended = true,
         "transfer" => {
