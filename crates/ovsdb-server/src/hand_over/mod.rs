@@ -9,6 +9,7 @@
 
 mod client;
 pub(crate) mod copy;
+mod failures;
 mod followers;
 mod leader;
 mod leader_only;
@@ -34,6 +35,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 pub use self::client::VouchedClient;
+use self::failures::Failures;
 pub(crate) use self::leader::FollowerLink;
 use self::leader_only::LeaderOnlyClients;
 use self::route::{Failure, MAX_OPENING_TIME, Route, followed_leader, route};
@@ -48,8 +50,7 @@ pub(crate) struct HandOver {
     pub(crate) interruptions: SharedInterruptions,
     /// Cancelled when the member stops.
     stop: CancellationToken,
-    /// The leader that has stayed in office after it did not take a session, and has taken none since.
-    unreachable_leader: Mutex<Option<Uuid>>,
+    failures: Mutex<Failures>,
     failure_log_limit: LogRateLimiter,
 }
 
@@ -75,7 +76,7 @@ impl HandOver {
             leadership,
             interruptions,
             stop,
-            unreachable_leader: Mutex::default(),
+            failures: Mutex::default(),
             failure_log_limit: LogRateLimiter::with(3, Duration::from_secs(60)),
         });
         *service.hand_over.lock() = Some(Arc::clone(&member));
@@ -99,13 +100,14 @@ impl HandOver {
             let leadership = changes.borrow_and_update().clone();
             let node = self.node.upgrade().filter(|_| !self.stop.is_cancelled())?;
             let takes_sessions = |it| {
-                node.announcement(it)
-                    .is_some_and(|it| it.has_feature(HAND_OVER))
+                announces_hand_over(&node, it)
+                    && !node.peers().is_one_way(it)
+                    && !self.failures.lock().is_paused(it, Instant::now())
             };
             let failed = failure.as_ref().map(|(leader, _)| *leader);
             let failed = failed.map(|leader| Failure {
                 leader,
-                is_repeated: *self.unreachable_leader.lock() == Some(leader),
+                is_repeated: self.failures.lock().has_failed(leader),
             });
             match route(&leadership, takes_sessions, failed, start.elapsed()) {
                 Route::Here => break,
@@ -124,7 +126,7 @@ impl HandOver {
                     };
                     match opened {
                         Ok(connection) => {
-                            *self.unreachable_leader.lock() = None;
+                            self.failures.lock().clear();
                             return Some(connection);
                         }
                         Err(error) => failure = Some((leader, error)),
@@ -135,11 +137,11 @@ impl HandOver {
         let still_leads =
             |(leader, _): &(Uuid, _)| followed_leader(&self.leadership.borrow()) == Some(*leader);
         let (leader, error) = failure.filter(still_leads)?;
-        *self.unreachable_leader.lock() = Some(leader);
         if self.failure_log_limit.allow().is_some() {
             let name = client.name();
             tracing::warn!(parent: &service.span, "{name}: cannot hand the session over to leader {leader}: {error}");
         }
+        self.failures.lock().add(leader, error, Instant::now());
         None
     }
 
@@ -153,6 +155,24 @@ impl HandOver {
         let lost = changes.wait_for(|now| followed_leader(now) != Some(leader));
         self.stop.run_until_cancelled(lost).await;
     }
+}
+
+impl Service {
+    /// Returns why this follower cannot hand sessions over to a leader that takes them, or `None` if nothing shows that.
+    pub fn hand_over_failure(&self) -> Option<String> {
+        let member = self.hand_over.lock().clone()?;
+        let leader = followed_leader(&member.leadership.borrow())?;
+        let node = member.node.upgrade()?;
+        if announces_hand_over(&node, leader) && node.peers().is_one_way(leader) {
+            return Some("cannot connect to the leader's Raft port".to_owned());
+        }
+        member.failures.lock().report(leader, Instant::now())
+    }
+}
+
+fn announces_hand_over(node: &Node, member: Uuid) -> bool {
+    let announcement = node.announcement(member);
+    announcement.is_some_and(|it| it.has_feature(HAND_OVER))
 }
 
 async fn open(node: &Node, leader: Uuid, client: &VouchedClient) -> io::Result<LeaderConnection> {

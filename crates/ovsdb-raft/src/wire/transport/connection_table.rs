@@ -36,6 +36,8 @@ pub(super) struct DialTarget {
     pub(super) server: Mutex<Option<ServerId>>,
     /// Common name of the certificate that the server at this address has shown last. `None` without TLS.
     pub(super) certificate: Mutex<Option<String>>,
+    /// Number of consecutive attempts that have failed although the server was connected to this one.
+    pub(super) one_way_failures: Mutex<u32>,
     /// Wakes the task of this target before its retry delay ends, because the peer has connected and so is reachable.
     pub(super) retry_now: Notify,
     pub(super) stop: CancellationToken,

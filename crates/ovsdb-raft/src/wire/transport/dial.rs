@@ -14,11 +14,15 @@ use tokio::time::Instant;
 use super::connection_table::DialTarget;
 use super::connection_task::ConnectionTask;
 use super::event::{CloseReason, ConnectionEvent};
+use super::peer_connections::PeerConnections;
 use super::progress::limit_unsent_bytes;
 use super::shared::Shared;
+use crate::entry::ServerId;
 
 /// Duration after which a connection counts as a success, so that the retry delay is reset.
 const STABLE_CONNECTION_TIME: Duration = Duration::from_secs(2);
+/// Number of failed attempts from which a link is one-way. A single one may have begun before the peer was back.
+const MIN_ONE_WAY_FAILURES: u32 = 2;
 
 /// Connection that this server opened.
 pub(super) enum DialedConnection {
@@ -51,6 +55,7 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
             attempt = attempt => attempt,
             () = target.stop.cancelled() => return,
         };
+        count_attempt(&shared, &target, attempt.is_ok());
         let delay = match attempt {
             Ok(stream) => {
                 last_error = None;
@@ -80,6 +85,28 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
             () = target.retry_now.notified() => {}
             () = target.stop.cancelled() => return,
         }
+    }
+}
+
+fn count_attempt(shared: &Shared, target: &DialTarget, has_succeeded: bool) {
+    let is_connected = |server| shared.state.lock().connections_with(server).count() > 0;
+    let is_one_way = !has_succeeded && target.server().is_some_and(is_connected);
+    let mut failures = target.one_way_failures.lock();
+    *failures = match is_one_way {
+        true => failures.saturating_add(1),
+        false => 0,
+    };
+}
+
+impl PeerConnections {
+    /// Returns whether a member connects to this server, but does not accept its connections.
+    pub fn is_one_way(&self, server: ServerId) -> bool {
+        let state = self.shared.state.lock();
+        let mut targets = state.targets.values();
+        targets.any(|target| {
+            target.server() == Some(server)
+                && *target.one_way_failures.lock() >= MIN_ONE_WAY_FAILURES
+        })
     }
 }
 

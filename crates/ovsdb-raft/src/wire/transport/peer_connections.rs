@@ -141,6 +141,7 @@ impl PeerConnections {
                 address: address.clone(),
                 server: Mutex::new(server),
                 certificate: Mutex::default(),
+                one_way_failures: Mutex::default(),
                 retry_now: Notify::new(),
                 stop: self.shared.stop.child_token(),
             });
