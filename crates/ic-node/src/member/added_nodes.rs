@@ -10,9 +10,16 @@ use std::net::IpAddr;
 use ic_guard::judge::global_table;
 use ovsdb::Datum;
 use ovsdb_engine::Version;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
 
 /// The start of each key. The rest is the node's host, as `NODE_IPS` has it.
 pub const KEY_PREFIX: &str = "cluster.node.";
+
+/// Maximum number of nodes that are listed. Clients can write any keys.
+const MAX_LISTED: usize = 64;
+/// Maximum number of characters of a listed host, as in DNS.
+const MAX_HOST_LENGTH: usize = 253;
 
 /// The addresses of the added nodes, by host.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,6 +46,17 @@ impl AddedNodes {
             return AddedNodes::default();
         };
         AddedNodes::parse(pairs.iter().filter_map(|(k, v)| k.as_str().zip(v.as_str())))
+    }
+
+    /// Lists the nodes that are none of `members`, by name or by address.
+    pub fn other_than(&self, members: &[Host]) -> Vec<String> {
+        let known = Vec::from_iter(members.iter().flat_map(names::addresses));
+        let others = self.0.iter().filter(|(host, addresses)| {
+            !Host::parse(host).is_some_and(|host| members.contains(&host))
+                && !addresses.iter().any(|ip| known.contains(ip))
+        });
+        let hosts = others.map(|(host, _)| host.chars().take(MAX_HOST_LENGTH).collect());
+        hosts.take(MAX_LISTED).collect()
     }
 
     /// Returns the addresses of all nodes.
@@ -74,6 +92,11 @@ mod tests {
         ];
         let addresses = Vec::from_iter(AddedNodes::parse(pairs).addresses());
         assert_eq!(value(&addresses), "10.0.0.4,10.0.0.5,fd00::5");
+        let members = [Host::V4([10, 0, 0, 5].into())];
+        assert_eq!(
+            AddedNodes::parse(pairs).other_than(&members),
+            ["10.0.0.4", "wide"]
+        );
         assert_eq!(key("10.0.0.4"), pairs[0].0);
         assert_eq!(Rules::parse(pairs), Rules::default());
     }

@@ -5,7 +5,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use ic_node::inspection::{Recovered, TransactionFacts};
+use ic_node::member::added_nodes::AddedNodes;
 use ovsdb::Uuid;
+use ovsdb_net::address::Host;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 use ovsdb_raft::file::{FileMembership, NewClusterSpec, NewLogFile, Position, Replayed};
 
@@ -71,6 +73,15 @@ impl RecoveryPlan {
         let local_address = local_address.or(own_address).context(
             "a standalone file contains no Raft address: set it with --local-address=tcp:IP:PORT",
         )?;
+        let own = Host::of_address(local_address);
+        let added = AddedNodes::of(version).other_than(own.as_slice());
+        if !added.is_empty() {
+            let _ = write!(
+                description,
+                "\n  still allowed to join, by `cluster add`: {}\n  To revoke that, run `ovn-ic-db cluster remove HOST` after the start.",
+                ovsdb_util::text::line(&added.join(", "))
+            );
+        }
         let spec = NewClusterSpec {
             server_id: Uuid::new_v4(),
             cluster_id: Uuid::new_v4(),
