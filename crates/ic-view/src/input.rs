@@ -162,6 +162,8 @@ pub struct MemberReport {
     pub ports: Vec<u16>,
     /// The addresses in `NODE_IPS`. Empty if it has none.
     pub nodes: Vec<String>,
+    /// The loopback address that its own name resolves to, if other nodes have real addresses.
+    pub loopback_address: Option<String>,
     pub deployment: Deployment,
     /// The directory of its databases. Empty if it is unknown.
     pub directory: String,
@@ -292,6 +294,12 @@ pub struct RaftReport {
     pub last_index: u64,
     /// All members that it knows, itself included.
     pub members: Vec<RaftMember>,
+    /// Number of entries that its leader has announced as committed, and that it lacks. 0 from earlier versions.
+    pub missing_entries: u64,
+    /// Why it cannot hand sessions over to its leader. `None` if nothing shows that.
+    pub hand_over_failure: Option<String>,
+    /// The nodes that `cluster add` has allowed to join, and that are not members.
+    pub not_joined: Vec<String>,
 }
 
 /// A member as another one sees it.
@@ -305,6 +313,8 @@ pub struct RaftMember {
     pub matched: Option<u64>,
     /// Milliseconds since its last message.
     pub last_message: Option<u64>,
+    /// Milliseconds since it last started an election. `None` if none is known.
+    pub last_campaign: Option<u64>,
     /// Whether there is no Raft connection with it.
     pub disconnected: bool,
     /// Whether a long message to it makes progress, or it waits for a slow disk. Only the leader and the member itself

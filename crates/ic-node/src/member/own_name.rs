@@ -2,6 +2,7 @@
 //!
 //! The names of other nodes are not waited for: such a node is unreachable until its name resolves.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -81,6 +82,16 @@ fn check_local(host: &Host) -> Result<(), String> {
     }
 }
 
+/// Returns the address of a name that resolves only to loopback addresses, unless all `nodes` are on this machine.
+/// Debian's `/etc/hosts` has such a line for the machine's own name.
+pub fn loopback_address(host: &Host, nodes: &[Host]) -> Option<IpAddr> {
+    let own = names::addresses(host);
+    let mut all = nodes.iter().flat_map(names::addresses);
+    let is_hidden =
+        host.is_name() && own.iter().all(IpAddr::is_loopback) && all.any(|ip| !ip.is_loopback());
+    own.first().copied().filter(|_| is_hidden)
+}
+
 /// Returns the nodes with `LOCAL_IP` and `LEADER_IP` as `NODE_IPS` spells them, or why that is not possible yet.
 fn identify(nodes: &ClusterNodes, is_member: bool) -> Result<ClusterNodes, String> {
     let unresolved = |host: &Host| {
@@ -89,7 +100,13 @@ fn identify(nodes: &ClusterNodes, is_member: bool) -> Result<ClusterNodes, Strin
     };
     check_local(&nodes.own)?;
     let Some(own) = names::find_host(&nodes.own, nodes.all.iter()) else {
-        let cause = nodes.all.iter().find_map(unresolved);
+        let on_loopback = nodes.all.iter().chain([&nodes.own]).find_map(|host| {
+            let ip = loopback_address(host, &nodes.all)?;
+            Some(format!(
+                "{host} resolves to the loopback address {ip}; see /etc/hosts"
+            ))
+        });
+        let cause = on_loopback.or_else(|| nodes.all.iter().find_map(unresolved));
         let cause = cause.map_or_else(String::new, |cause| format!(", and {cause}"));
         return Err(format!("{} is not one of NODE_IPS{cause}", nodes.own));
     };

@@ -17,6 +17,7 @@ mod join_wait;
 mod methods;
 mod own_report;
 mod peers;
+mod raft_report;
 mod recent_durations;
 mod remembered;
 mod rows;
@@ -52,6 +53,7 @@ use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::sessions::SessionReader;
 use crate::hold::Hold;
+use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
 use crate::settings::startup::StartupSettings;
@@ -326,8 +328,11 @@ impl Driver {
             .members()
             .map(|member| member.leader.map(|id| id.to_string()));
         let leaders: Vec<_> = leaders.collect();
-        // The exit status of `status` depends on the report, so a change of leader does not wait.
-        let is_steady = leaders == self.leaders && self.handle.view().is_served();
+        // The exit status of `status` depends on the report, so a change of leader does not wait. Nor does the return
+        // of a member, which a rolling restart waits for.
+        let view = self.handle.view();
+        let all_count = view.members.iter().all(|it| it.impairment.is_none());
+        let is_steady = leaders == self.leaders && view.is_served() && all_count;
         if is_steady && now.abs_diff(self.reported) < REPORT_INTERVAL {
             return None;
         }
@@ -352,6 +357,10 @@ impl Driver {
         }
         let mut report = self.reporter.report(now);
         report.ports = ports;
+        // The name of a standalone server must not be looked up.
+        let own = Host::parse(&self.host).filter(|_| !hosts.is_empty());
+        let loopback = own.and_then(|own| own_name::loopback_address(&own, &self.spellings.0));
+        report.loopback_address = loopback.map(|ip| ip.to_string());
         report.disk_free = disk_free;
         report.guard = self.guards.report(&report);
         report.schemas = Some(self.schemas.report());

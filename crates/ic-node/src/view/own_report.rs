@@ -6,21 +6,19 @@ use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
 use ic_view::guard::GuardReport;
-use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftMember, RaftReport};
-use ic_view::view::{Role, Timestamp};
+use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftReport};
+use ic_view::view::Timestamp;
 use ovsdb::Tag;
 use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
-use ovsdb_raft::entry::ServerId;
-use ovsdb_raft::status::{
-    self as raft, ElectionReason, MemberState, MemberStatus, Phase, ServerStatus,
-};
+use ovsdb_raft::status::{self as raft, ElectionReason, MemberStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
-use ovsdb_server::service::client_host;
 use ovsdb_util::counters::HistogramValues;
 
+use super::raft_report::{not_joined, raft_report, unreachable};
 use super::recent_durations::RecentDurations;
+use crate::member::added_nodes::AddedNodes;
 use crate::observed_server::ObservedServer;
 use crate::open_files;
 
@@ -149,6 +147,7 @@ impl OwnReporter {
                 .collect(),
             violations: self.violations(),
             nodes: Vec::new(),
+            loopback_address: None,
             deployment: self.deployment,
             directory: absolute(&self.directory),
             certificate_file: (self.keys())
@@ -167,15 +166,23 @@ impl OwnReporter {
 fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseReport {
     let name = database.database();
     let served = server.service.database(name);
+    let added = served
+        .as_ref()
+        .map(|it| AddedNodes::of(&it.committed().version));
     let version = served.map(|served| served.committed().version.schema().version.clone());
     let changes = server.service.load(name).map(|load| load.changes.minute);
     let member = server.members.get(name).map(|member| member.status());
     let damage = member.as_ref().and_then(|member| member.damage.clone());
     let handle = server.databases.get(name);
-    let is_busy = |id| match &handle {
-        Some(DatabaseHandle::Member(member)) => member.node()?.is_busy(id),
+    let node = match &handle {
+        Some(DatabaseHandle::Member(member)) => member.node(),
         _ => None,
     };
+    let raft = member.as_ref().map(|member| RaftReport {
+        hand_over_failure: server.service.hand_over_failure(),
+        not_joined: not_joined(member, &added.unwrap_or_default()),
+        ..raft_report(member, node.map(Arc::as_ref))
+    });
     DatabaseReport {
         repair: damage.as_ref().and_then(|damage| damage.command.clone()),
         damage: damage.map(|damage| damage.error),
@@ -183,75 +190,10 @@ fn database_report(database: IcDatabase, server: &ObservedServer) -> DatabaseRep
         tls: server.tls_check.report(&server.service),
         schema_version: version.unwrap_or_default(),
         changes: per_second(changes.unwrap_or(0)),
-        raft: member.as_ref().map(|member| raft_report(member, is_busy)),
+        raft,
         waiting: member.as_ref().and_then(super::join_wait::join_wait),
         decision: member.and_then(|member| member.decision),
     }
-}
-
-fn raft_report(member: &MemberStatus, is_busy: impl Fn(ServerId) -> Option<bool>) -> RaftReport {
-    let role = match (member.state, member.role) {
-        (MemberState::Joining, _) => Role::Joining,
-        (_, raft::Role::Leader) => Role::Leader,
-        (_, raft::Role::Candidate) => Role::Candidate,
-        (_, raft::Role::Follower) => Role::Follower,
-    };
-    let known = || member.servers.iter().chain(&member.changes);
-    let leader = known().find(|server| Some(server.id) == member.leader);
-    let last_index = member.log.end.saturating_sub(1);
-    let mut members: Vec<RaftMember> = Vec::new();
-    for server in known() {
-        let host = client_host(&server.address);
-        if members.iter().any(|member| member.host == host) {
-            continue;
-        }
-        let is_own = server.id == member.server_id;
-        members.push(RaftMember {
-            host,
-            votes: has_vote(server),
-            matched: match is_own {
-                true => Some(last_index),
-                false => server.progress.map(|progress| progress.matched),
-            },
-            last_message: server.last_message,
-            disconnected: !is_own && !is_connected(member, server),
-            is_busy: is_busy(server.id),
-        });
-    }
-    RaftReport {
-        role,
-        has_left: member.state == MemberState::Left,
-        term: member.term,
-        leader: leader.map(|leader| client_host(&leader.address)),
-        last_index,
-        members,
-    }
-}
-
-/// Returns whether a server has a vote. It loses it as soon as its removal is in the log, committed or not.
-fn has_vote(server: &ServerStatus) -> bool {
-    server.phase == Phase::Stable
-}
-
-/// Returns whether a member has a Raft connection with a server.
-fn is_connected(member: &MemberStatus, server: &ServerStatus) -> bool {
-    let mut links = member.connections.iter();
-    links.any(|link| link.connected && link.server == Some(server.id))
-}
-
-/// Returns the Raft ports of other members without a connection, as [`MemberReport::unreachable`] has them.
-fn unreachable(member: &MemberStatus) -> Vec<String> {
-    let others = member
-        .servers
-        .iter()
-        .filter(|server| server.id != member.server_id);
-    let lost = others.filter(|server| !is_connected(member, server));
-    lost.map(|server| {
-        let address = server.address.split_once(':');
-        let address = address.map_or(&*server.address, |(_, address)| address);
-        format!("{address} (not connected)")
-    })
-    .collect()
 }
 
 /// Returns the election that has made this server the leader of a database. `None` if it is not the leader, got the
@@ -314,65 +256,4 @@ fn host_name() -> String {
 /// Returns the average rate of events in a minute.
 fn per_second(in_minute: u64) -> f64 {
     f64::from(u32::try_from(in_minute).unwrap_or(u32::MAX)) / 60.0
-}
-
-#[cfg(test)]
-mod tests {
-    use ovsdb_raft::status::{ConnectionStatus, PeerLogProgress};
-
-    use super::*;
-
-    fn server(id: u128, phase: Phase, matched: Option<u64>) -> ServerStatus {
-        ServerStatus {
-            id: ServerId::from_u128(id),
-            address: format!("tcp:10.0.0.{id}:6647"),
-            phase,
-            vote: None,
-            progress: matched.map(|matched| PeerLogProgress {
-                next: matched + 1,
-                matched,
-            }),
-            last_message: (id != 1).then_some(30),
-        }
-    }
-
-    #[test]
-    fn report_of_leader_has_its_members() {
-        let own = ServerId::from_u128(1);
-        let mut member = MemberStatus::joining("D", own, "tcp:10.0.0.1:6647".to_owned());
-        assert_eq!(raft_report(&member, |_| None).role, Role::Joining);
-        member.state = MemberState::Member;
-        member.role = raft::Role::Leader;
-        member.leader = Some(own);
-        member.log.end = 10;
-        member.servers = vec![
-            server(1, Phase::Stable, None),
-            server(2, Phase::Stable, Some(7)),
-        ];
-        member.changes = vec![server(3, Phase::CatchingUp, Some(2))];
-        let connection = |id| ConnectionStatus {
-            server: Some(ServerId::from_u128(id)),
-            address: String::new(),
-            dialled: true,
-            connected: id == 3,
-            waiting: 0,
-        };
-        member.connections = vec![connection(2), connection(3)];
-        let report = raft_report(&member, |_| None);
-        let leader = (report.role, report.leader.as_deref(), report.last_index);
-        assert_eq!(leader, (Role::Leader, Some("10.0.0.1"), 9));
-        let members = report.members.iter();
-        let members: Vec<_> = members
-            .map(|member| (&*member.host, member.votes, member.matched))
-            .collect();
-        assert_eq!(
-            members,
-            [
-                ("10.0.0.1", true, Some(9)),
-                ("10.0.0.2", true, Some(7)),
-                ("10.0.0.3", false, Some(2))
-            ]
-        );
-        assert_eq!(unreachable(&member), ["10.0.0.2:6647 (not connected)"]);
-    }
 }

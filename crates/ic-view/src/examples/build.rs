@@ -170,6 +170,8 @@ pub fn member(number: u8, role: Role, free_gib: u64) -> Member {
         northbound: Some(role),
         southbound: Some(role),
         votes: true,
+        impairment: None,
+        loopback_address: None,
         lag: Some(0),
         last_message: (role == Role::Follower).then_some(100),
         disk_free: Some(free_gib << 30),

@@ -403,6 +403,7 @@ impl Observer {
             accepted: self.acceptances.list(self.tracker.accepted()),
             databases: self.members.databases(now),
             members: self.members.members(now),
+            not_joined: self.members.not_joined(),
             switches: self.contents.switches(),
             zones: self.zones.to_vec(),
             findings: self.tracker.findings().to_vec(),
@@ -411,6 +412,7 @@ impl Observer {
             load: self.load.series(),
             guard: self.guard.view(),
         });
+        view.notes.extend(view.not_joined_note());
         view.verdict = verdict::verdict(
             view.time,
             &self.host,

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::tracker::Tracker;
 use super::{ranking, wording};
 use crate::contents::Reach;
-use crate::format;
 use crate::text::{Span, Text, text};
 use crate::view::{
     Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict,
@@ -41,8 +40,8 @@ pub fn verdict<'a>(
         .find(is_about_own);
     let lag = members.iter().find(|member| member.host == own);
     if let (Some(finding), Some(lag)) = (own_lag, lag.and_then(|member| member.lag)) {
-        let lag = format::count(lag);
-        let text = format!("This member is {lag} entries behind: what it shows may be old.");
+        let lag = wording::entries(lag);
+        let text = format!("This member is {lag} behind: what it shows may be old.");
         return sentence(Some(finding.severity), Text::from(text));
     }
     if databases.iter().any(|database| !database.served) {

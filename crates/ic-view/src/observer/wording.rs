@@ -1,6 +1,6 @@
 //! Times and lists in texts.
 
-use crate::format::utc;
+use crate::format::{count, utc};
 use crate::text::{Text, text};
 use crate::view::Timestamp;
 
@@ -13,6 +13,14 @@ pub fn clock_time(now: Timestamp, time: Timestamp) -> String {
         "%-d %b, %H:%M"
     };
     utc(time).strftime(format).to_string()
+}
+
+/// Returns `1 entry` or `5,000 entries`.
+pub fn entries(number: u64) -> String {
+    match number {
+        1 => "1 entry".to_owned(),
+        _ => format!("{} entries", count(number)),
+    }
 }
 
 /// Appends texts as a list, such as `a, b and c`.

@@ -1,9 +1,10 @@
 //! The screen of `cluster members`.
 
+use super::names::sentence;
 use super::status::has_quorum;
 use super::style::{BOLD, DIM};
 use super::table::{Cell, Table};
-use super::wrap::write_paragraph;
+use super::wrap::{write_item, write_paragraph};
 use crate::format::{count, counted, cut, duration, size};
 use crate::view::{Database, Member, Role, View};
 
@@ -32,6 +33,10 @@ pub fn members(view: &View) -> String {
     }
     out.push('\n');
     table.write(&mut out);
+    if let Some(note) = view.not_joined_note() {
+        out.push('\n');
+        write_item(&mut out, "", &sentence(&note, &[]));
+    }
     out
 }
 

@@ -201,6 +201,8 @@ pub enum FindingKind {
     MemberRemoved,
     /// A member is behind the leader.
     MemberBehind,
+    /// A follower cannot hand sessions over to its leader.
+    HandOverFails,
     /// A member's disk is full, or its file cannot be written.
     DiskFull,
     /// Another file was put in the place of a database file in use.
@@ -236,7 +238,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 58] = [
+    pub const ALL: [FindingKind; 59] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -285,6 +287,7 @@ impl FindingKind {
         FindingKind::MemberJoining,
         FindingKind::MemberRemoved,
         FindingKind::MemberBehind,
+        FindingKind::HandOverFails,
         FindingKind::DiskFull,
         FindingKind::FileReplaced,
         FindingKind::MixedVersions,

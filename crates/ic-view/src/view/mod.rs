@@ -6,6 +6,7 @@
 mod evidence;
 mod findings;
 mod guard;
+mod impairment;
 mod later_versions;
 mod platform;
 mod role;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::format::sentence_list;
 use crate::text::{Text, text};
 pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
@@ -23,6 +25,7 @@ pub use guard::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
     WithheldRoute,
 };
+pub use impairment::Impairment;
 pub use later_versions::KindName;
 pub use platform::Platform;
 pub use role::Role;
@@ -45,6 +48,8 @@ pub struct View {
     pub databases: Vec<Database>,
     /// The servers, by address. A standalone server is the only one.
     pub members: Vec<Member>,
+    /// The nodes that `cluster add` has allowed to join, and that are not members.
+    pub not_joined: Vec<String>,
     /// The transit switches and routers, by name.
     pub switches: Vec<Switch>,
     /// The zones, by name.
@@ -83,6 +88,14 @@ impl View {
             1 => Some("1 finding is pending.".into()),
             count => Some(text!("{} findings are pending.", count)),
         }
+    }
+
+    /// Returns the sentences about [`View::not_joined`], or `None` if there is no such node.
+    pub(crate) fn not_joined_note(&self) -> Option<Text> {
+        let hosts = sentence_list(&self.not_joined);
+        (!self.not_joined.is_empty()).then(|| {
+            text!("Allowed to join, but not a member: {}. To revoke that, run `ovn-ic-db cluster remove HOST`.", hosts)
+        })
     }
 
     /// Returns the findings that are accepted.
@@ -150,9 +163,9 @@ pub struct Database {
     pub clustered: bool,
     /// Whether this server was removed from the cluster, and so does not serve the database.
     pub removed: bool,
-    /// Members with a vote, and how many of them are connected to the leader.
+    /// Members with a vote.
     pub voters: u32,
-    /// Voters that are connected.
+    /// Voters that count for the quorum. See [`Impairment`].
     pub connected: u32,
     /// The address of the leader; none if there is none or it is standalone.
     pub leader: Option<String>,
@@ -182,6 +195,10 @@ pub struct Member {
     pub southbound: Option<Role>,
     /// Whether it has a vote yet.
     pub votes: bool,
+    /// Why it does not count for the quorum of one of the databases. `None` if it counts for both.
+    pub impairment: Option<Impairment>,
+    /// The loopback address that its own name resolves to, so that other nodes cannot connect to it.
+    pub loopback_address: Option<String>,
     /// Log entries that it does not have yet. The larger number of the two databases.
     pub lag: Option<u64>,
     /// Milliseconds since the leader has heard of it; none for the leader.

@@ -125,6 +125,30 @@ fn permission_is_taken_back_by_remove_and_not_by_restore() -> Result<()> {
 }
 
 #[test]
+fn permission_that_survives_recover_is_shown_until_it_is_revoked() -> Result<()> {
+    let (_keys, mut nodes) = start(&[1], LONG_TIMER)?;
+    nodes.wait(1, "cluster add @2", 0, "@2 may join")?;
+    nodes.node_mut(1).stop()?;
+    nodes.expect(
+        1,
+        "cluster recover --yes",
+        0,
+        "still allowed to join, by `cluster add`: @2",
+    )?;
+    nodes.node_mut(1).start()?;
+    for command in ["cluster members", "doctor"] {
+        nodes.wait_shown(1, command, "Allowed to join, but not a member: @2.")?;
+    }
+    nodes.wait(1, "health", 0, "")?;
+    nodes.expect(1, "cluster remove @2", 0, "taken back")?;
+    eventually(|| {
+        let said = nodes.expect(1, "cluster members", 0, "Quorum: ")?;
+        ensure!(!said.contains("Allowed"), "{said}");
+        Ok(())
+    })
+}
+
+#[test]
 fn node_that_waits_to_join_says_for_whom_and_why() -> Result<()> {
     let mut nodes = Cluster::new(&cluster::Options::three(Kind::OvnIcDb, Wiring::Loopback))?;
     let second = "NODE_IPS=@1,@2 LOCAL_IP=@2";

@@ -9,8 +9,8 @@ use super::raft_instance::RaftInstance;
 use super::{Node, RunningMember};
 use crate::entry::Servers;
 use crate::status::{
-    ConnectionStatus, Election, LogStatus, MemberState, MemberStatus, PeerLogProgress, Phase, Role,
-    ServerStatus,
+    CATCHING_UP, ConnectionStatus, Election, LogStatus, MemberState, MemberStatus, PeerLogProgress,
+    Phase, Role, ServerStatus,
 };
 
 /// What decides the state and the role that are shown.
@@ -128,8 +128,7 @@ impl Node {
                 member.add_changes(&mut status, &members, &instance.shared.progress().members);
             }
             if conditions.is_catching_up {
-                let text = "catching up with the leader; clients use other members until then";
-                status.troubles.push(text.to_owned());
+                status.troubles.push(CATCHING_UP.to_owned());
             }
         }
         status

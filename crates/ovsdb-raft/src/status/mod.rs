@@ -12,6 +12,9 @@ use crate::entry::{Index, ServerId, Term};
 use crate::file::replay::DEFAULT_ELECTION_TIMER;
 use crate::wire::ClusterId;
 
+/// The text in [`MemberStatus::troubles`] of a member that lacks what was committed when it found its leader.
+pub const CATCHING_UP: &str = "catching up with the leader; clients use other members until then";
+
 /// Status of a cluster's member at one moment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberStatus {

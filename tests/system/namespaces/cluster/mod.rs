@@ -4,5 +4,6 @@ mod far_behind;
 mod hand_over;
 mod ipv6;
 mod links;
+mod one_way;
 pub mod partitions;
 mod random_faults;

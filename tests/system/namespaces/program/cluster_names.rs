@@ -24,6 +24,10 @@ struct Hosts {
 
 impl Hosts {
     fn new() -> Result<Hosts> {
+        Hosts::isolated(&[Isolation::Mounts])
+    }
+
+    fn isolated(isolation: &[Isolation]) -> Result<Hosts> {
         let files = tempfile::tempdir()?;
         fs::write(files.path().join("nsswitch.conf"), "hosts: files\n")?;
         fs::write(files.path().join("hosts"), "")?;
@@ -31,7 +35,7 @@ impl Hosts {
             "cd '{}'; for file in *; do mount --bind $file /etc/$file; done",
             files.path().display()
         );
-        let mounts = Namespace::create(&[Isolation::Mounts], &setup)?;
+        let mounts = Namespace::create(isolation, &setup)?;
         Ok(Hosts { mounts, files })
     }
 
@@ -143,6 +147,35 @@ fn files_with_names_are_served_with_names_with_addresses_and_without_variables()
         Ok(said
             .contains("is the file of the member at tcp:DB3.test")
             .then_some(()))
+    })
+}
+
+#[test]
+fn own_name_on_loopback_is_named_until_it_resolves_to_a_real_address() -> Result<()> {
+    let hosts = Hosts::isolated(&[Isolation::Mounts, Isolation::Network])?;
+    hosts
+        .mounts
+        .ip("link set lo up\naddr add 192.0.2.1/32 dev lo\naddr add 192.0.2.2/32 dev lo\n")?;
+    let mut nodes = hosts.cluster(Vec::new())?;
+    hosts.resolve(&nodes, "127.0.1.1 db1.test;192.0.2.2 db2.test")?;
+    let list = "NODE_IPS=db1.test,db2.test LEADER_IP=db1.test";
+    restart(&mut nodes, 1, &format!("{list} LOCAL_IP=192.0.2.1"))?;
+    nodes.wait(
+        1,
+        "health",
+        1,
+        "db1.test resolves to the loopback address 127.0.1.1",
+    )?;
+    restart(&mut nodes, 1, &format!("{list} LOCAL_IP=db1.test"))?;
+    nodes.wait_shown(
+        1,
+        "doctor",
+        "db1.test resolves its own name to the loopback",
+    )?;
+    hosts.resolve(&nodes, "192.0.2.1 db1.test;192.0.2.2 db2.test")?;
+    wait_for("the end of the finding", || {
+        let (_, said) = nodes.node(1).container_cli().run("doctor")?;
+        Ok((said.contains("db2.test is not a member") && !said.contains("loopback")).then_some(()))
     })
 }
 

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use serde_json::json;
 use test_harness::cluster::far_sites::{FAR, Lack, catch_up, large_write};
 use test_harness::cluster::network::slow::Pace;
 use test_harness::cluster::{Aim, Cluster, Kind, Options, Plan, Wiring, run};
+use test_harness::world::Side;
 
 use crate::namespaces::cluster::partitions::{leader, with_workload};
 use crate::ovn::cluster::enforcement::zones::{SIDE, commit};
@@ -78,6 +80,35 @@ fn large_reply_crosses_a_far_link_once_and_causes_no_election() -> Result<()> {
         ensure!((SIZE..SIZE * 3 / 2).contains(&received), "{received} bytes");
         assert_eq!(cluster.status(far, SIDE)?.term, term);
         Ok(())
+    })
+}
+
+#[test]
+fn follower_that_falls_behind_counts_nowhere_but_passes_liveness_probes() -> Result<()> {
+    with_slow_links(|cluster| {
+        let [leader, far, _] = roles(cluster)?;
+        let links = cluster.network().links()?;
+        // The row takes minutes.
+        let row = json!({"name": "large", "external_ids": ["map", [["x", "x".repeat(4 << 20)]]]});
+        links.slow_down_at(
+            far,
+            Pace {
+                bandwidth: 20_000,
+                ..Pace::default()
+            },
+        )?;
+        cluster.insert_unique(Side::Northbound, "Transit_Switch", &[row])?;
+        let [leader, far] = [leader, far].map(|it| cluster.node(it).cli());
+        far.wait("health", 1, "does not count for the quorum")?;
+        far.wait("health --alive", 0, "")?;
+        far.wait("health --may-wait", 0, "")?;
+        leader.wait_shown("cluster members", "Quorum: 2 of 3")?;
+        far.wait("health", 1, "")?;
+        links.slow_down(Pace::default())?;
+        far.wait("health", 0, "")?;
+        leader
+            .wait_shown("cluster members", "Quorum: 3 of 3")
+            .map(drop)
     })
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use super::Members;
 use super::differences::MAX_CLOCK_DIFFERENCE;
-use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE, is_address_of};
+use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
 use super::joining::wait_of;
+use super::links::is_address_of;
 use crate::format;
 use crate::input::MemberReport;
 use crate::text::{Text, text};
@@ -51,7 +52,11 @@ fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
     let all_answer = !unreachable.any(|it| hosts.iter().any(|host| is_address_of(it, host)));
     // A node that has not joined knows no members, and may wait because of these ports.
     let have_joined = reports.iter().all(|it| wait_of(it).is_none());
-    (all_answer && have_joined)
+    // A firewall can keep established connections, and drop the new one that each hand-over needs.
+    let databases = reports.iter().flat_map(|report| &report.databases);
+    let mut clusters = databases.filter_map(|database| database.raft.as_ref());
+    let all_hand_over = clusters.all(|raft| raft.hand_over_failure.is_none());
+    (all_answer && have_joined && all_hand_over)
         .then(|| format!("Ports {} answer between all members", members.ports()))
 }
 

@@ -5,7 +5,8 @@
 
 use std::time::Duration;
 
-use super::issues::{is_address_of, issue};
+use super::issues::issue;
+use super::links::is_address_of;
 use super::{Members, raft_member};
 use crate::clients::Side;
 use crate::finding::Issue;

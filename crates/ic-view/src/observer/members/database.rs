@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{MAX_SILENCE, Members, raft_member};
 use crate::input::{DatabaseReport, RaftReport};
-use crate::view::{Database, Role, Timestamp};
+use crate::view::{Database, Impairment, Timestamp};
 
 impl Members {
     /// Returns a database of this server, with what its cluster knows of it.
@@ -37,14 +37,17 @@ impl Members {
         }
         let (leader, seen) = self.leader_of(now, &own.name, raft);
         let voters = seen.members.iter().filter(|member| member.votes);
-        let (mut all, mut connected) = (0, 0);
+        let (mut all, mut connected, mut unsteady) = (0, 0, 0);
         for voter in voters {
             all += 1;
-            let is_apart = leader.is_none() && self.is_apart(now, &own.name, &voter.host);
-            let is_useless = is_apart || self.takes_no_entries(now, &own.name, &voter.host);
-            connected +=
-                u32::from(!is_useless && self.is_connected(now, leader, seen, &voter.host));
+            match self.impairment(now, own, &voter.host) {
+                None => connected += 1,
+                Some(Impairment::LosesLeader) => unsteady += 1,
+                Some(_) => {}
+            }
         }
+        // A leader that keeps its quorum with such members shows that they follow it at the moment.
+        connected = connected.max((connected + unsteady).min(all / 2 + 1));
         database.voters = all;
         database.connected = connected;
         // The leader of a cluster that this server has not joined may report, but it does not lead this server.
@@ -73,49 +76,5 @@ impl Members {
             host != self.own && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
         });
         (leader, own)
-    }
-
-    /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has
-    /// begun to remove this member.
-    fn is_apart(&self, now: Timestamp, name: &str, host: &str) -> bool {
-        let mut databases = self
-            .fresh(now, host)
-            .into_iter()
-            .flat_map(|report| &report.databases);
-        databases
-            .find(|database| database.name == name)
-            .is_some_and(|database| {
-                let own = database
-                    .raft
-                    .as_ref()
-                    .and_then(|raft| raft_member(raft, &self.own));
-                database.damage.is_some() || (host != self.own && own.is_some_and(|own| !own.votes))
-            })
-    }
-
-    /// Returns whether a voter is connected: the leader hears of it. Without a leader, or if only a follower reports,
-    /// those are connected that report or are not known to have failed.
-    fn is_connected(
-        &self,
-        now: Timestamp,
-        leader: Option<&str>,
-        seen: &RaftReport,
-        host: &str,
-    ) -> bool {
-        if leader == Some(host) || (leader.is_none() && host == self.own) {
-            return true;
-        }
-        // A process that has ended needs no timeout: both its Raft port and its client port are closed.
-        let has_failed = self.servers.get(host).is_some_and(|s| s.failure.is_some());
-        if has_failed && raft_member(seen, host).is_some_and(|member| member.disconnected) {
-            return false;
-        }
-        let heard = raft_member(seen, host).and_then(|member| member.last_message);
-        if seen.role == Role::Leader {
-            return heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
-        }
-        self.fresh(now, host).is_some()
-            || heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE)
-            || (leader.is_some() && !has_failed)
     }
 }

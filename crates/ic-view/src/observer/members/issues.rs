@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::RESTART_TIME;
 use super::commands::with_path;
 use super::differences::{clocks, versions};
-use super::{MAX_LAGS, MAX_SILENCE, Members, is_disk_full, membership};
+use super::{MAX_SILENCE, Members, is_disk_full, membership};
 use crate::finding::{Issue, key, key_name};
 use crate::format;
 use crate::input::MemberReport;
@@ -16,12 +16,6 @@ use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subjec
 
 /// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
 pub const MIN_DISK_FREE: u64 = 100 << 20;
-
-/// A member with a smaller lag is not behind, in log entries: they are in flight.
-const MIN_LAG: u64 = 1_000;
-
-/// A member with a larger lag is behind, even if it catches up, in log entries.
-const LARGE_LAG: u64 = 100_000;
 
 /// How long before its end a certificate is a finding.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
@@ -59,12 +53,12 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
         issues.extend(super::files::replaced(members, now, member));
         if !is_gone {
             issues.extend(super::stalls::stalled(members, now, member, &databases));
-            issues.extend(behind(members, member));
+            issues.extend(super::impaired::issue_of(members, now, member, &databases));
         }
         issues.extend(certificate(members, now, member));
     }
     issues.extend(decisions(members, now));
-    issues.extend(unreachable(members, now, &list));
+    issues.extend(super::links::issues(members, now, &list));
     issues.extend(versions(members, now));
     issues.extend(super::schemas::issues(members, now));
     issues.extend(clocks(members, now));
@@ -306,34 +300,6 @@ fn disk(
     Some(issue)
 }
 
-fn behind(members: &Members, member: &Member) -> Option<Issue> {
-    let host = &member.host;
-    let lag = member.lag?;
-    let server = members.servers.get(host)?;
-    let first = server.lags.front().map_or(lag, |&(_, lag)| lag);
-    let is_behind = lag >= LARGE_LAG || (lag >= MIN_LAG && lag >= first);
-    if !is_behind || member.takes_no_entries() {
-        return None;
-    }
-    let what = text!(
-        "Member {:address} is {} entries behind",
-        host,
-        format::count(lag)
-    );
-    let remedy = Text::from("See whether its disk, its CPU or the network to it is too slow.");
-    let kind = FindingKind::MemberBehind;
-    let mut issue = issue(kind, Severity::Warning, "behind", host, what, remedy);
-    issue.effect = Text::from("What it shows may be old.");
-    if server.lags.len() == MAX_LAGS {
-        let first = format::count(first);
-        let text = format!("Half a minute before, it was {first} entries behind.");
-        issue.evidence = Text::from(text);
-    }
-    issue.commands = vec![Command::new(host, "ovn-ic-db status --all")];
-    issue.grace = RESTART_TIME;
-    Some(issue)
-}
-
 fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
     let host = &member.host;
     let report = members.fresh(now, host)?;
@@ -388,41 +354,4 @@ fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
         issue
     };
     waiting.map(issue).collect()
-}
-
-/// Finds members that answer each other on some ports alone, as behind a firewall.
-fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Issue> {
-    let answers = |address: &str| {
-        list.iter().any(|member| {
-            is_address_of(address, &member.host) && members.fresh(now, &member.host).is_some()
-        })
-    };
-    let (report, address) = members.fresh_reports(now).find_map(|report| {
-        let mut addresses = report.unreachable.iter();
-        Some((
-            report,
-            addresses.find(|it| answers(it) && !members.lacks_keys_for(now, report, it))?,
-        ))
-    })?;
-    let what = text!(
-        "Member {:address} cannot connect to {:address}",
-        report.host,
-        address
-    );
-    let remedy = text!(
-        "Let the firewall pass ports {} between all members.",
-        members.ports()
-    );
-    let kind = FindingKind::MemberGone;
-    let host = &report.host;
-    let mut issue = issue(kind, Severity::Warning, "unreachable", host, what, remedy);
-    issue.grace = RESTART_TIME;
-    Some(issue)
-}
-
-/// Returns whether `192.168.65.4:6645 (connection refused)` or `[fd00::4]:6645` is a port of a host.
-pub(super) fn is_address_of(address: &str, host: &str) -> bool {
-    let address = address.trim_start_matches('[');
-    let rest = address.strip_prefix(host.trim_matches(['[', ']']));
-    rest.is_some_and(|rest| rest.starts_with(':') || rest.starts_with("]:"))
 }

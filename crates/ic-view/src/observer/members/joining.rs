@@ -78,6 +78,11 @@ impl Members {
                 "{}, and certificates of the same CA. The log has the error.",
                 text
             )
+        } else if let Some(other) = blocked.iter().find(|it| self.is_on_loopback(now, it)) {
+            text!(
+                "Make the name {:address} resolve to its real address on that host, not to a loopback address.",
+                other
+            )
         } else if !blocked.is_empty() {
             let ports = self.raft_ports();
             let text = format!(
@@ -98,6 +103,8 @@ impl Members {
                 addresses(Text::from("Start ovn-ic-db on "), &silent, "and"),
                 self.ports()
             )
+        } else if host != self.own {
+            Text::from("See its log and that of the leader, which must send it the data.")
         } else {
             text!("See `ovn-ic-db doctor` on the other nodes: a leader must add it.")
         };

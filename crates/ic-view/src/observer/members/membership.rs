@@ -10,6 +10,27 @@ use crate::input::{MemberReport, RaftReport};
 use crate::text::{Text, text};
 use crate::view::{Database, FindingKind, Severity, Subject, Timestamp};
 
+impl Members {
+    /// Returns the nodes that either database allows to join, and that are not its members.
+    pub fn not_joined(&self) -> Vec<String> {
+        let hosts = self.own_clusters().flat_map(|raft| &raft.not_joined);
+        BTreeSet::from_iter(hosts).into_iter().cloned().collect()
+    }
+
+    pub(super) fn has_both_votes(&self, host: &str) -> bool {
+        self.own_clusters().all(|raft| has_vote(raft, host))
+    }
+
+    fn own_clusters(&self) -> impl Iterator<Item = &RaftReport> {
+        let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
+        databases.filter_map(|database| database.raft.as_ref())
+    }
+}
+
+fn has_vote(raft: &RaftReport, host: &str) -> bool {
+    super::raft_member(raft, host).is_some_and(|member| member.votes)
+}
+
 /// Returns an issue if this node was removed from its cluster.
 pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
     let mut removed = databases.iter().filter(|database| database.removed);
@@ -39,7 +60,9 @@ pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) ->
     // Different lists show that hosts have changed. A node that only a list still has was then removed on purpose.
     let have_changed = lists.len() > 1 && hosts.len() >= MIN_TOLERANT;
     let missing = missing(members, now, databases);
-    match have_changed || missing.is_empty() {
+    // A node that is still receiving its data is not missing, and must stay in the lists.
+    let is_adding = (members.joining.keys()).any(|host| !hosts.contains(host));
+    match have_changed || (missing.is_empty() && !is_adding) {
         true => outdated(&reports, &hosts).into_iter().collect(),
         false => missing,
     }
@@ -101,15 +124,21 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
     else {
         return Vec::new();
     };
-    let clusters = own.databases.iter().filter_map(|it| it.raft.as_ref());
+    let clusters = own
+        .databases
+        .iter()
+        .filter_map(|it| Some((&it.name, it.raft.as_ref()?)));
+    let voters = |raft: &RaftReport| raft.members.iter().filter(|it| it.votes).count();
     // A member that joins knows no members yet.
-    let small: Vec<&RaftReport> = clusters
-        .filter(|raft| (1..nodes.len()).contains(&raft.members.len()))
-        .collect();
+    let small =
+        Vec::from_iter(clusters.filter(|(_, raft)| (1..nodes.len()).contains(&voters(raft))));
     let missing = nodes.iter().filter_map(|host| {
-        let mut small = small.iter();
-        let raft = small.find(|raft| super::raft_member(raft, host).is_none())?;
-        let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, raft.members.len(), nodes.len());
+        // The leader also lists the nodes that it is adding, however long that takes.
+        let (_, raft) = small.iter().find(|(name, raft)| {
+            let seen = members.seen_by_leader(now, name, host);
+            !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
+        })?;
+        let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
         let remedy = Text::from("Start or restart ovn-ic-db on it: then it joins. If it is gone permanently, add another node, or take it out of ");
         let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);

@@ -5,16 +5,21 @@ mod closed_ports;
 mod commands;
 mod damage;
 mod database;
+mod delay;
 mod differences;
 mod files;
+mod impaired;
 mod issues;
 mod joining;
+mod leader_contact;
+mod links;
 mod membership;
+mod quorum;
 pub mod schemas;
 mod stalls;
 pub mod tls;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::wording;
@@ -23,7 +28,7 @@ use crate::contents::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, JoinWait, MemberReport, RaftMember, RaftReport};
 use crate::time::Time;
-use crate::view::{Database, Member, Role, Timestamp};
+use crate::view::{Database, Impairment, Member, Role, Timestamp};
 
 pub use checks::checks;
 pub use issues::issues;
@@ -41,12 +46,6 @@ const MAX_SILENCE: Duration = Duration::from_secs(10);
 /// Maximum number of servers that are kept.
 const MAX_MEMBERS: usize = 100;
 
-/// Time between two values of a member's lag.
-const LAG_INTERVAL: Duration = Duration::from_secs(10);
-
-/// Number of values of a member's lag: half a minute.
-const MAX_LAGS: usize = 4;
-
 /// What is known of all members.
 #[derive(Debug, Default)]
 pub struct Members {
@@ -57,6 +56,7 @@ pub struct Members {
     /// Since when each database has had no leader or no quorum, by name.
     unserved_since: BTreeMap<String, Timestamp>,
     backlogs: stalls::Backlogs,
+    followers: quorum::FollowerHistories,
     /// What the nodes that wait to join have last reported, and when. They are not among the members.
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
 }
@@ -71,8 +71,6 @@ struct Server {
     clock_difference: i64,
     /// Why it could not be asked last. `None` if it could.
     failure: Option<String>,
-    /// Its lag every [`LAG_INTERVAL`], oldest first.
-    lags: VecDeque<(Timestamp, u64)>,
     /// Its number of restorations that the events know of. `None` before its first report.
     restorations: Option<u64>,
 }
@@ -134,23 +132,7 @@ impl Members {
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())
         });
-        for host in self.servers.keys().cloned().collect::<Vec<_>>() {
-            let lag = self.lag(now, &host);
-            let Some(server) = self.servers.get_mut(&host) else {
-                continue;
-            };
-            let last = server.lags.back().map_or(0, |&(time, _)| time);
-            match lag {
-                None => server.lags.clear(),
-                Some(lag) if now.since(last) >= LAG_INTERVAL => {
-                    server.lags.push_back((now, lag));
-                    if server.lags.len() > MAX_LAGS {
-                        server.lags.pop_front();
-                    }
-                }
-                Some(_) => {}
-            }
-        }
+        self.update_followers(now);
         self.backlogs = self.next_backlogs(now);
         for database in self.databases(now) {
             if database.served {
@@ -237,7 +219,10 @@ impl Members {
     fn lag(&self, now: Timestamp, host: &str) -> Option<u64> {
         let names = self.own_report()?.databases.iter().map(|d| &d.name);
         let lags = names.filter_map(|name| {
-            let (leader, raft) = self.leader_report(now, name)?;
+            let Some((leader, raft)) = self.leader_report(now, name) else {
+                let missing = raft_of(self.fresh(now, host)?, name)?.missing_entries;
+                return (missing > 0).then_some(missing);
+            };
             if leader == host {
                 return Some(0);
             }
@@ -271,22 +256,29 @@ impl Members {
         };
         let heard = known.iter().flatten().filter_map(|m| m.last_message);
         let failure = server.and_then(|server| server.failure.as_deref());
-        let has_stalled = (names.iter()).any(|name| self.takes_no_entries(now, name, host));
+        let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
+        let impairment = databases
+            .filter_map(|it| self.impairment(now, it, host))
+            .min();
         let note = match report {
             Some(report) if report.is_disk_stalled => Member::DISK_STALLED,
             Some(report) if report.disk_failure.is_some() => match is_disk_full(report) {
                 true => Member::DISK_FULL,
                 false => Member::DISK_FAILURE,
             },
-            _ if has_stalled => Member::STALLED,
             _ if !votes && northbound.is_some() => "no vote yet",
-            _ => failure.unwrap_or_default(),
+            _ => match (impairment, failure) {
+                (None | Some(Impairment::Absent), Some(failure)) => failure,
+                _ => impairment.map_or("", Impairment::words),
+            },
         };
         Member {
             host: host.to_owned(),
             northbound,
             southbound,
             votes,
+            impairment,
+            loopback_address: report.and_then(|it| it.loopback_address.clone()),
             lag: self.lag(now, host),
             last_message: heard.max(),
             disk_free: report.and_then(|report| report.disk_free),

@@ -34,12 +34,10 @@ pub(super) struct Backlog {
 }
 
 impl Members {
-    /// Returns whether a member takes no entries of a database, by its own report or by its lack of progress.
-    pub(super) fn takes_no_entries(&self, now: Timestamp, name: &str, host: &str) -> bool {
-        let report = self.fresh(now, host);
+    /// Returns whether a member's log of a database makes no progress.
+    pub(super) fn has_stalled(&self, name: &str, host: &str) -> bool {
         let backlog = self.backlogs.get(&(name.to_owned(), host.to_owned()));
-        report.is_some_and(|report| report.disk_failure.is_some())
-            || backlog.is_some_and(|backlog| backlog.has_stalled)
+        backlog.is_some_and(|backlog| backlog.has_stalled)
     }
 
     /// Returns the backlogs as they are now.

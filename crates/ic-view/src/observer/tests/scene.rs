@@ -1,12 +1,12 @@
 //! Servers with their observers, and the clients that write the zones' rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clients::{Counters, HostFailure, Session, Side};
 use crate::clock_step::ClockStep;
 use crate::input::{
-    Commit, DatabaseReport, Election, MemberReport, Origin, RaftMember, RaftReport, Row, RowChange,
-    RowId,
+    Commit, DatabaseReport, Election, JoinWait, MemberReport, Origin, RaftMember, RaftReport, Row,
+    RowChange, RowId,
 };
 use crate::observer::{History, Observer};
 use crate::tls_report::{TlsMismatch, TlsReport};
@@ -37,6 +37,8 @@ pub struct Server {
     /// Whether a transfer to it makes progress.
     pub is_busy: bool,
     pub is_disk_stalled: bool,
+    /// The faults that `server HOST begins FAULT` has set.
+    pub faults: BTreeSet<String>,
     pub displacement: Option<String>,
     pub restorations: u64,
     pub rejects_until: Timestamp,
@@ -86,6 +88,7 @@ impl Scene {
             is_up: true,
             disk_failure: None,
             is_busy: false,
+            faults: BTreeSet::new(),
             is_disk_stalled: false,
             displacement: None,
             restorations: 0,
@@ -311,7 +314,8 @@ impl Scene {
                         self.servers[i].observer.member_lost(now, &report.host, why);
                         continue;
                     }
-                    let is_up = self.servers[j].is_up;
+                    let is_up = self.servers[j].is_up
+                        && (i == j || !self.servers[j].faults.contains("closed-client-ports"));
                     let Server {
                         observer,
                         step,
@@ -360,7 +364,8 @@ impl Scene {
             };
             RaftMember {
                 host: member.host.clone(),
-                votes: true,
+                votes: !member.faults.contains("no-vote"),
+                last_campaign: member.faults.contains("campaigns").then_some(500),
                 disconnected: !member.is_up,
                 matched: (self.leader == Some(i)).then(|| 1_000_000 - member.lag),
                 last_message: (i != j).then_some(last_message),
@@ -369,17 +374,20 @@ impl Scene {
                     .then_some(member.is_busy),
             }
         });
+        let has = |fault| server.faults.contains(fault);
         let raft = (self.servers.len() > 1).then(|| RaftReport {
             role: match self.leader {
                 Some(leader) if leader == i => Role::Leader,
+                Some(_) if has("joining") => Role::Joining,
                 Some(_) => Role::Follower,
                 None => Role::Candidate,
             },
-            has_left: false,
             term: 1,
             leader,
             last_index: 1_000_000 - server.lag,
             members: members.collect(),
+            hand_over_failure: has("failing-hand-overs").then(|| "timed out".to_owned()),
+            ..RaftReport::default()
         });
         let databases = [
             ("OVN_IC_Northbound", "1.4.0"),
@@ -389,6 +397,10 @@ impl Scene {
             name: name.to_owned(),
             schema_version: version.to_owned(),
             raft: raft.clone(),
+            waiting: has("joining").then(|| JoinWait {
+                reason: "waiting for the leader to add it".to_owned(),
+                ..JoinWait::default()
+            }),
             ..DatabaseReport::default()
         });
         databases[1].tls = server.tls.clone();
@@ -407,6 +419,13 @@ impl Scene {
             restorations: server.restorations,
             certificate_end: server.certificate_end,
             sync: Some(1.6),
+            nodes: self
+                .servers
+                .iter()
+                .filter(|_| raft.is_some())
+                .map(|it| it.host.clone())
+                .collect(),
+            loopback_address: has("loopback").then(|| "127.0.1.1".to_owned()),
             violations: self.now.min(server.rejects_until),
             ports: (6645..=6648).collect(),
             open_files: Some((58, 1024)),

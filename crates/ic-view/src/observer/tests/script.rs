@@ -93,6 +93,19 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 }
             }
         }
+        ["show", "quorum"] => {
+            let view = scene.servers[0].observer.view(now);
+            write!(out, "  {} count", view.databases[0].connected).expect("a line");
+            for member in view.members.iter().filter(|it| it.impairment.is_some()) {
+                write!(out, "; {}: {}", member.host, member.note).expect("a line");
+            }
+            out.push('\n');
+            for (mark, findings) in [('!', &view.findings), ('?', &view.pending)] {
+                for finding in findings {
+                    writeln!(out, "  {mark} {}", finding.what).expect("a line");
+                }
+            }
+        }
         ["show", "checks"] => {
             for check in scene.servers[0].observer.view(now).checks {
                 writeln!(out, "  ok  {check}").expect("a line");
@@ -183,6 +196,8 @@ fn change_server(scene: &mut Scene, host: &str, change: &[&str]) {
     let server = scene.server(host);
     let now = scene.now;
     match change {
+        ["begins", fault] => drop(scene.servers[server].faults.insert((*fault).to_owned())),
+        ["ends", fault] => assert!(scene.servers[server].faults.remove(*fault)),
         ["restarts"] => scene.restart(server),
         ["stops"] => {
             scene.servers[server].is_up = false;

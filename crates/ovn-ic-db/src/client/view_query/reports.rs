@@ -79,17 +79,18 @@ fn database(summary: &Summary, line: &ServerLine) -> DatabaseReport {
         votes: true,
         disconnected: false,
         is_busy: None,
+        last_campaign: None,
         matched: member.log().map(|(_, last)| last),
         // A server that has just replied is there.
         last_message: member.is_known().then_some(0).or(member.last_message),
     });
     let raft = RaftReport {
         role: line.role.unwrap_or_default(),
-        has_left: false,
         term: line.member().map_or(0, |member| member.term),
         leader: summary.leader.as_deref().map(host_of),
         last_index: line.log().map_or(0, |(_, last)| last),
         members: members.collect(),
+        ..RaftReport::default()
     };
     // Summaries have the rate in thousandths.
     let changes = summary.load.map_or(0, |load| load.changes.minute);

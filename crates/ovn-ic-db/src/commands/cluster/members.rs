@@ -17,9 +17,9 @@ pub fn main(flags: &QueryFlags) -> ExitCode {
     };
     match flags.format {
         OutputFormat::Text => print_screen(&terminal::members(&view)),
-        OutputFormat::Json => {
-            print_json(&json!({"databases": view.databases, "members": view.members}))
-        }
+        OutputFormat::Json => print_json(
+            &json!({"databases": view.databases, "members": view.members, "not_joined": view.not_joined}),
+        ),
     };
     match view.is_served() {
         true => ExitCode::SUCCESS,

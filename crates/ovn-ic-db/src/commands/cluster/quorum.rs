@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::bail;
-use ic_view::view::Member;
+use ic_view::view::{Impairment, Member};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};
 use ovsdb_server::service::client_host;
@@ -32,7 +32,10 @@ pub fn report_of<'a>(reports: &'a [Member], server: &ServerStatus) -> Option<&'a
 pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerStatus) -> bool {
     let max_silence = status.election_timer.saturating_mul(MAX_SILENCE_TIMERS);
     let report = report_of(reports, server);
-    if report.is_some_and(Member::takes_no_entries) {
+    let impairment = report.and_then(|report| report.impairment);
+    if report.is_some_and(Member::takes_no_entries)
+        || impairment.is_some_and(Impairment::needs_history)
+    {
         return false;
     }
     if server.id == status.server_id {
@@ -74,7 +77,7 @@ pub fn check_without(
         .collect();
     bail!(
         "the cluster would lose its quorum: only {} of the {} remaining members would work, as {} does not answer or \
-         takes no entries; start or remove that member first, or pass --force",
+         does not keep up; start or remove that member first, or pass --force",
         answering.len(),
         answering.len() + absent.len(),
         hosts.join(" and ")
@@ -130,6 +133,11 @@ mod tests {
                 assert_eq!(removable(&healthy(leader), &[stalled]), [3]);
             }
         }
+        let behind = Member {
+            impairment: Some(Impairment::Behind),
+            ..third.clone()
+        };
+        assert_eq!(removable(&healthy(1), &[behind]), [3]);
         let mut silent = healthy(1);
         silent.servers[2].last_message = Some(2000);
         assert_eq!(removable(&silent, &[]), [3]);

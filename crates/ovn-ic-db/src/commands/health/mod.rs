@@ -1,5 +1,6 @@
 //! `ovn-ic-db health`: prints one line and returns an exit status, for container probes.
 
+mod member;
 mod result;
 
 use std::process::ExitCode;
@@ -8,6 +9,8 @@ use std::time::Duration;
 use crate::client::ServerAddresses;
 use crate::client::server_status::{Summary, query};
 use crate::command_line::{HealthFlags, ServerFlags};
+use ic_schemas::IcDatabase;
+use member::MemberView;
 use ovsdb_daemon::program;
 use result::{HealthRequirement, HealthResult};
 
@@ -22,16 +25,26 @@ pub fn main(flags: &HealthFlags) -> ExitCode {
         Err(status) => return status,
     };
     let limit = Duration::from_secs(flags.timeout);
-    let replies = match program::block_on(query::query_all(&remotes, limit)) {
-        Ok(replies) => replies,
-        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
-    };
     let requirement = match (flags.alive, flags.may_wait) {
         (true, _) => HealthRequirement::Alive,
         (false, true) => HealthRequirement::ServesOrWaits,
         (false, false) => HealthRequirement::Serves,
     };
-    let result = HealthResult::of(Summary::of_both(&replies).into(), requirement);
+    let fault = async {
+        // The other requirements are those of liveness probes, and a restart only sets a slow member back.
+        let server = remotes.of(IcDatabase::Southbound).first();
+        let server = server.filter(|_| requirement == HealthRequirement::Serves)?;
+        MemberView::query(server, limit).await?.fault()
+    };
+    let queries = async { tokio::join!(query::query_all(&remotes, limit), fault) };
+    let (replies, fault) = match program::block_on(queries) {
+        Ok(replies) => replies,
+        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
+    };
+    let mut result = HealthResult::of(Summary::of_both(&replies).into(), requirement);
+    if let Some(fault) = fault {
+        result.fail(&fault);
+    }
     program::print(&format!("{}\n", result.line));
     match result.healthy {
         true => ExitCode::SUCCESS,

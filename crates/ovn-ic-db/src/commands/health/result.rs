@@ -1,7 +1,7 @@
 //! Judges the health of a server by the status of its two databases.
 
 use ic_view::view::Role;
-use ovsdb_raft::status::MemberState;
+use ovsdb_raft::status::{CATCHING_UP, MemberState};
 
 use crate::client::server_status::Summary;
 use crate::client::server_status::summary::compaction_failure;
@@ -63,6 +63,13 @@ impl HealthResult {
         let line = format!("{result}: {}", texts.join("; ")).replace(['\n', '\r'], " ");
         HealthResult { healthy, line }
     }
+
+    /// Adds a reason for which the server is unhealthy.
+    pub fn fail(&mut self, reason: &str) {
+        let (_, texts) = self.line.split_once(": ").unwrap_or_default();
+        self.line = format!("unhealthy: {texts}; {}", ovsdb_util::text::line(reason));
+        self.healthy = false;
+    }
 }
 
 /// Returns the status of a database in a few words.
@@ -83,6 +90,10 @@ fn describe(database: &Summary) -> String {
         .filter(|it| it.state == MemberState::Joining);
     if let Some(reason) = joining.and_then(|member| member.troubles.first()) {
         return format!("no leader ({state}): {reason}");
+    }
+    let mut troubles = server.member().into_iter().flat_map(|it| &it.troubles);
+    if server.usable && troubles.any(|it| it == CATCHING_UP) {
+        return "catching up with the leader".to_owned();
     }
     match (database.served, server.healthy, role) {
         (true, true, Role::Standalone) => "serving".to_owned(),

@@ -1,0 +1,164 @@
+//! What this server's member of one cluster reports about itself and the other members.
+
+use ic_view::input::{RaftMember, RaftReport};
+use ic_view::view::Role;
+use ovsdb_net::address::Host;
+use ovsdb_raft::node::Node;
+use ovsdb_raft::status::{self as raft, MemberState, MemberStatus, Phase, ServerStatus};
+use ovsdb_server::service::client_host;
+
+use crate::member::added_nodes::AddedNodes;
+
+/// Returns the report of a member. `node` is `None` while it searches for its cluster.
+pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
+    let role = match (member.state, member.role) {
+        (MemberState::Joining, _) => Role::Joining,
+        (_, raft::Role::Leader) => Role::Leader,
+        (_, raft::Role::Candidate) => Role::Candidate,
+        (_, raft::Role::Follower) => Role::Follower,
+    };
+    let known = || member.servers.iter().chain(&member.changes);
+    let leader = known().find(|server| Some(server.id) == member.leader);
+    let last_index = member.log.end.saturating_sub(1);
+    let mut members: Vec<RaftMember> = Vec::new();
+    for server in known() {
+        let host = client_host(&server.address);
+        let is_busy = node.and_then(|node| node.is_busy(server.id));
+        // A node that has lost its disk has two servers while the new one receives the data.
+        if let Some(former) = members.iter_mut().find(|member| member.host == host) {
+            former.is_busy = former.is_busy.max(is_busy);
+            continue;
+        }
+        let since_campaign = node.and_then(|node| node.since_campaign(server.id));
+        let is_own = server.id == member.server_id;
+        members.push(RaftMember {
+            host,
+            votes: has_vote(server),
+            matched: match is_own {
+                true => Some(last_index),
+                false => server.progress.map(|progress| progress.matched),
+            },
+            last_message: server.last_message,
+            disconnected: !is_own && !is_connected(member, server),
+            is_busy,
+            last_campaign: since_campaign.and_then(|it| it.as_millis().try_into().ok()),
+        });
+    }
+    RaftReport {
+        role,
+        has_left: member.state == MemberState::Left,
+        term: member.term,
+        leader: leader.map(|leader| client_host(&leader.address)),
+        last_index,
+        members,
+        missing_entries: node.map_or(0, Node::behind_leader),
+        ..RaftReport::default()
+    }
+}
+
+/// Returns whether a server has a vote. It loses it as soon as its removal is in the log, committed or not.
+fn has_vote(server: &ServerStatus) -> bool {
+    server.phase == Phase::Stable
+}
+
+/// Returns whether a member has a Raft connection with a server.
+fn is_connected(member: &MemberStatus, server: &ServerStatus) -> bool {
+    let mut links = member.connections.iter();
+    links.any(|link| link.connected && link.server == Some(server.id))
+}
+
+/// Returns the Raft ports of other members that this one cannot connect to. Raft also works over a connection that the
+/// other member has opened, but the hand-over does not.
+pub fn unreachable(member: &MemberStatus) -> Vec<String> {
+    let others = member
+        .servers
+        .iter()
+        .filter(|server| server.id != member.server_id);
+    let lost = others.filter(|server| {
+        let mut links = member.connections.iter();
+        !links.any(|link| link.dialled && link.connected && link.server == Some(server.id))
+    });
+    lost.map(|server| {
+        let host = client_host(&server.address);
+        let port = server.address.rsplit(':').next().unwrap_or_default();
+        match host.contains(':') {
+            true => format!("[{host}]:{port} (not connected)"),
+            false => format!("{host}:{port} (not connected)"),
+        }
+    })
+    .collect()
+}
+
+/// Returns the added nodes that are not members, or none if this server does not know the members.
+pub fn not_joined(member: &MemberStatus, added: &AddedNodes) -> Vec<String> {
+    let hosts = member
+        .servers
+        .iter()
+        .filter_map(|it| Host::of_address(&it.address));
+    match member.state {
+        MemberState::Member | MemberState::Disconnected => added.other_than(&Vec::from_iter(hosts)),
+        _ => Vec::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ovsdb_raft::entry::ServerId;
+    use ovsdb_raft::status::{ConnectionStatus, PeerLogProgress};
+
+    use super::*;
+
+    fn server(id: u128, phase: Phase, matched: Option<u64>) -> ServerStatus {
+        ServerStatus {
+            id: ServerId::from_u128(id),
+            address: format!("tcp:10.0.0.{id}:6647"),
+            phase,
+            vote: None,
+            progress: matched.map(|matched| PeerLogProgress {
+                next: matched + 1,
+                matched,
+            }),
+            last_message: (id != 1).then_some(30),
+        }
+    }
+
+    #[test]
+    fn report_of_leader_has_its_members() {
+        let own = ServerId::from_u128(1);
+        let mut member = MemberStatus::joining("D", own, "tcp:10.0.0.1:6647".to_owned());
+        assert_eq!(raft_report(&member, None).role, Role::Joining);
+        member.state = MemberState::Member;
+        member.role = raft::Role::Leader;
+        member.leader = Some(own);
+        member.log.end = 10;
+        member.servers = vec![
+            server(1, Phase::Stable, None),
+            server(2, Phase::Stable, Some(7)),
+        ];
+        member.changes = vec![server(3, Phase::CatchingUp, Some(2))];
+        let connection = |id| ConnectionStatus {
+            server: Some(ServerId::from_u128(id)),
+            address: String::new(),
+            dialled: id == 3,
+            connected: true,
+            waiting: 0,
+        };
+        member.connections = vec![connection(2), connection(3)];
+        let report = raft_report(&member, None);
+        let leader = (report.role, report.leader.as_deref(), report.last_index);
+        assert_eq!(leader, (Role::Leader, Some("10.0.0.1"), 9));
+        let members = report.members.iter();
+        let members: Vec<_> = members
+            .map(|member| (&*member.host, member.votes, member.matched))
+            .collect();
+        assert_eq!(
+            members,
+            [
+                ("10.0.0.1", true, Some(9)),
+                ("10.0.0.2", true, Some(7)),
+                ("10.0.0.3", false, Some(2))
+            ]
+        );
+        assert_eq!(unreachable(&member), ["10.0.0.2:6647 (not connected)"]);
+    }
+}
