@@ -181,8 +181,11 @@ fn of_unconfined_zones() -> Vec<Finding> {
     )
 }
 
-/// Returns the findings of all set-ups, by their names.
-fn all_findings(testdata: &Path) -> BTreeMap<String, Vec<Finding>> {
+/// Returns the findings of the set-ups, by their names. Scripts take long, so only the wanted ones run.
+fn all_findings(
+    testdata: &Path,
+    is_wanted: impl Fn(&str) -> bool,
+) -> BTreeMap<String, Vec<Finding>> {
     let rows: Vec<&str> = ROWS.lines().map(str::trim).collect();
     let own = [
         ("rows", of_rows(&rows.join("\n"))),
@@ -224,7 +227,9 @@ fn all_findings(testdata: &Path) -> BTreeMap<String, Vec<Finding>> {
     for file in fs::read_dir(testdata.join("observer")).expect("the scripts") {
         let file = file.expect("a file").path();
         let name = file.file_stem().expect("a name").to_string_lossy();
-        all.insert(name.into_owned(), super::script::run(&read(&file)).1);
+        if is_wanted(&name) {
+            all.insert(name.into_owned(), super::script::run(&read(&file)).1);
+        }
     }
     all
 }
@@ -232,10 +237,12 @@ fn all_findings(testdata: &Path) -> BTreeMap<String, Vec<Finding>> {
 #[test]
 fn stored_acceptance_of_each_kind_covers_its_finding() {
     let testdata = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
-    let all = all_findings(&testdata);
+    let pinned = read(&testdata.join("fingerprints.txt"));
+    let is_pinned = |name: &str| pinned.lines().any(|it| it.split(' ').next() == Some(name));
+    let mut all = all_findings(&testdata, is_pinned);
     let mut unpinned = BTreeSet::from(FindingKind::ALL.map(FindingKind::name));
     let mut problems = Vec::new();
-    for line in read(&testdata.join("fingerprints.txt")).lines() {
+    for line in pinned.lines() {
         let words: Vec<&str> = line.split(' ').collect();
         let [set_up, kind, key, hashes @ ..] = words.as_slice() else {
             panic!("invalid line: {line}");
@@ -248,6 +255,9 @@ fn stored_acceptance_of_each_kind_covers_its_finding() {
             problems.push(format!("covers nothing: {line}"));
         }
         unpinned.remove(*kind);
+    }
+    if !unpinned.is_empty() {
+        all.extend(all_findings(&testdata, |name| !is_pinned(name)));
     }
     for kind in unpinned {
         problems.push(format!(
