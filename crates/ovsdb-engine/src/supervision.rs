@@ -7,6 +7,7 @@ use ovsdb::{ColumnId, Error, TableId, Uuid};
 
 use crate::changes::RowChange;
 use crate::draft::Draft;
+use crate::placeholder::Placeholder;
 use crate::row::Row;
 use crate::transaction::Transaction;
 use crate::version::Version;
@@ -86,6 +87,7 @@ pub struct Supervision<'a> {
     pub filter: Option<&'a RowFilter>,
     /// The review of a transaction whose operations have succeeded, even if it changes nothing.
     pub review: Option<Review<'a>>,
+    pub placeholder: Option<Placeholder>,
 }
 
 /// Has a draft reviewed, and amends it.

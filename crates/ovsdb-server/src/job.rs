@@ -12,7 +12,7 @@ use ovsdb_util::blocking::{block_if_large, block_if_many_rows};
 
 use crate::locks::{NO_SESSION, SessionId};
 use crate::memory::JobMemory;
-use crate::policy::{Oversight, filter_for};
+use crate::policy::{Oversight, Policy, filter_for};
 
 /// Identifies a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -113,6 +113,7 @@ impl Job {
         let supervision = Supervision {
             filter: filter.as_ref(),
             review: review.as_ref().map(|review| review as _),
+            placeholder: policy.and_then(Policy::placeholder),
         };
         let mut execute = |meter: &mut Meter<'_>| {
             transaction.execute_supervised(version, &mut context, meter, supervision)

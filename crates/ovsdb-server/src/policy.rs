@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ovsdb::{Error, Schema, TableId};
-use ovsdb_engine::{Amendments, Proposed, RowFilter, Version};
+use ovsdb_engine::{Amendments, Placeholder, Proposed, RowFilter, Version};
 pub use ovsdb_net::peer::Peer;
 use ovsdb_raft::wire::transport::PeerAdmission;
 
@@ -74,6 +74,9 @@ pub trait Policy: PeerAdmission {
 
     /// Returns where the private rows are, or `None` if the schema has none.
     fn private_rows(&self, schema: &Schema) -> Option<PrivateRows>;
+
+    /// Returns the row that a client's own row replaces, or `None` if the database never has one.
+    fn placeholder(&self) -> Option<Placeholder>;
 
     /// Returns whether the rules are enforced.
     fn is_enforced(&self, version: &Version) -> bool;

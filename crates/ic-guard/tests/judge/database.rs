@@ -151,8 +151,8 @@ impl Database {
             }
         };
         let supervision = Supervision {
-            filter: None,
             review: Some(&review),
+            ..Supervision::default()
         };
         match self.execute(text, supervision) {
             Ok(version) if version.sequence() == self.version.sequence() => "unchanged".to_owned(),

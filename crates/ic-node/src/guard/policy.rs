@@ -7,7 +7,7 @@ use std::time::Instant;
 use ic_guard::judge::{self, Author, SHARED_WORK_LOCK, Verdict, Violation};
 use ic_guard::rules::{Grant, Mode, Rules};
 use ovsdb::{Error, Schema, Tag};
-use ovsdb_engine::{Amendments, Proposed, Version};
+use ovsdb_engine::{Amendments, Placeholder, Proposed, Version};
 use ovsdb_raft::wire::transport::PeerAdmission;
 use ovsdb_server::policy::{Access, Peer, Policy, PrivateRows, Privilege, Sender};
 use ovsdb_util::blocking::{self, block_if_many_rows};
@@ -122,6 +122,11 @@ impl Policy for Guard {
             public: judge::withheld_filter(schema)?,
             rules: judge::global_table(schema)?,
         })
+    }
+
+    fn placeholder(&self) -> Option<Placeholder> {
+        (self.database == ic_schemas::IcDatabase::Northbound.database())
+            .then_some(crate::hold::mark::PLACEHOLDER)
     }
 
     fn is_enforced(&self, version: &Version) -> bool {

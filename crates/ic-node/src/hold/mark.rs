@@ -7,13 +7,19 @@ use std::sync::Arc;
 
 use ovsdb::json::Document;
 use ovsdb::{Datum, Schema, Uuid};
-use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
+use ovsdb_engine::{Placeholder, Version};
 use serde_json::{Value, json};
 
 pub const TABLE: &str = "IC_NB_Global";
 pub const COLUMN: &str = "external_ids";
 pub const KEY: &str = "ovn-ic-db-created-empty";
+/// The row of [`new_database`].
+pub(crate) const PLACEHOLDER: Placeholder = Placeholder {
+    table: TABLE,
+    column: COLUMN,
+    key: KEY,
+};
 
 /// Returns the contents of a new database. A northbound one has the mark if `protects_zones` is set.
 pub fn new_database(schema: Arc<Schema>, protects_zones: bool) -> anyhow::Result<Version> {

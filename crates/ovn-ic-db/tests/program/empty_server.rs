@@ -70,6 +70,19 @@ fn zone_of_a_lost_database_is_held_until_a_restore() -> Result<()> {
 }
 
 #[test]
+fn client_inserts_the_global_row_once_and_the_hold_continues() -> Result<()> {
+    let node = Node::started()?;
+    let insert = [json!({"op": "insert", "table": "IC_NB_Global", "row": {}})];
+    let mut client = node.client("nb")?;
+    let first = client.transact(NB, &insert)?;
+    ensure!(first.len() == 1 && first[0]["uuid"].is_array(), "{first:?}");
+    let second = Value::from(client.transact(NB, &insert)?);
+    ensure!(second[1]["error"] == "constraint violation", "{second}");
+    ensure!(resume(&node, FOREIGN)?.is_none());
+    Ok(())
+}
+
+#[test]
 fn own_zone_is_served_after_the_history_is_lost() -> Result<()> {
     let mut node = Node::started()?;
     let last = resume(&node, ZERO)?.context("a new zone is held")?;

@@ -95,7 +95,7 @@ impl Transaction {
             failed = execution.require_record(self.comments()).err();
         }
         let Execution {
-            draft,
+            mut draft,
             context,
             mut reply,
             durable,
@@ -116,6 +116,9 @@ impl Transaction {
             reply.error(error);
             reply.fill(self.count);
             return unchanged(reply, error);
+        }
+        if let Some(placeholder) = supervision.placeholder {
+            placeholder.replace_in(&mut draft);
         }
         let review = |draft: &mut Draft| match supervision.review {
             Some(review) => review_draft(review, self, version, draft),

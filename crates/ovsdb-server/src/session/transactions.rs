@@ -175,7 +175,7 @@ impl Session {
         let filter = supervised.and_then(|(policy, it)| filter_for(&**policy, version, &it.peer));
         let supervision = Supervision {
             filter: filter.as_ref(),
-            review: None,
+            ..Supervision::default()
         };
         let execute = |meter: &mut Meter<'_>| {
             transaction.execute_supervised(version, &mut context, meter, supervision)

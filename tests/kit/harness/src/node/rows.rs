@@ -87,11 +87,10 @@ impl Node {
         Ok(())
     }
 
-    /// Replaces the global row of a database by one with a row of `Connection`.
+    /// Creates the global row of a database, with a row of `Connection`.
     pub fn init_with_connection(&self, db: &str, target: &str) -> Result<()> {
         let global = format!("IC_{}_Global", db.to_uppercase());
         let operations = [
-            json!({"op": "delete", "table": global, "where": []}),
             json!({"op": "insert", "table": "Connection", "uuid-name": "c", "row": {"target": target}}),
             json!({"op": "insert", "table": global, "row": {"connections": ["named-uuid", "c"]}}),
         ];
