@@ -101,7 +101,7 @@ impl RunningMember {
     ) -> Result<bool, ExitReason> {
         let from = message.head.from;
         // Any server can connect to this one and send data of another cluster. Snapshots, entries and addresses are
-        // therefore only accepted on connections that this server has opened, or from a leader that has replied on one.
+        // therefore only accepted on connections that this server has opened, or from a leader that has this member.
         let opened_here = self.wire.peers.is_dialled(link);
         let is_trusted = opened_here || *confirmed_by == Some(from);
         match message.body {
@@ -123,12 +123,16 @@ impl RunningMember {
                 }
                 Ok(false)
             }
-            Body::AddServerReply(reply) if opened_here => {
+            Body::AddServerReply(reply) => {
+                // An `ovsdb-server` replies to a member on its own connection. The reply is addressed to this server's
+                // ID, so it is not meant for an earlier server at this address.
                 if reply.success && self.accept_cluster(store, message.head.cluster) {
                     *confirmed_by = Some(from);
                     self.note_lost_log();
                 }
-                self.on_add_server_reply(reply, message.head.comment.as_deref());
+                if opened_here {
+                    self.on_add_server_reply(reply, message.head.comment.as_deref());
+                }
                 Ok(false)
             }
             Body::Extension(_) => {
