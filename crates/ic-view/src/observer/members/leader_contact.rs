@@ -38,6 +38,8 @@ pub(super) struct LeaderContact {
     /// Since when the follower has been without a leader although there is one.
     lost_since: Option<Timestamp>,
     is_campaigning: bool,
+    /// Whether the latest loss was seen a second time.
+    has_resumed: bool,
     /// When each of the latest losses was last seen, oldest first.
     losses: VecDeque<Timestamp>,
 }
@@ -53,7 +55,12 @@ impl LeaderContact {
         let is_campaigning = now.since(began) > 2 * CAMPAIGN_TIME
             && (sample.is_candidate || sample.since_campaign.is_some_and(is_recent));
         if is_campaigning {
-            if self.is_campaigning {
+            if !self.is_campaigning {
+                // The leader sees the campaigns of a follower that was cut off only after the link has healed.
+                let is_near = |at: &Timestamp| now.since(*at) <= 2 * CAMPAIGN_TIME;
+                self.has_resumed = !self.has_resumed && self.losses.back().is_some_and(is_near);
+            }
+            if self.is_campaigning || self.has_resumed {
                 self.losses.pop_back();
             }
             self.losses.push_back(now);
@@ -77,5 +84,32 @@ impl LeaderContact {
     pub(super) fn is_unsteady(&self, now: Timestamp) -> bool {
         let last = self.losses.get(MAX_LOSSES - 1);
         last.is_some_and(|at| now.since(*at) < RECOVERY_TIME)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_unsteady_after(campaigns: &[u64]) -> bool {
+        let mut contact = LeaderContact::default();
+        for second in 0..=50 {
+            let sample = ContactSample {
+                term: 1,
+                has_leader: true,
+                since_campaign: None,
+                is_candidate: campaigns.contains(&second),
+                is_outside: false,
+            };
+            contact.update(second * 1000, sample);
+        }
+        contact.is_unsteady(50_000)
+    }
+
+    #[test]
+    fn loss_that_is_reported_twice_counts_once() {
+        assert!(!is_unsteady_after(&[20, 23, 40, 43]));
+        assert!(is_unsteady_after(&[20, 30, 40]));
+        assert!(is_unsteady_after(&[30, 33, 36, 39, 42]));
     }
 }
