@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 
+use crate::wait::eventually;
+
 /// How much deeper than the text a block is.
 const INDENT: &str = "    ";
 
@@ -22,6 +24,19 @@ pub struct Step {
 }
 
 impl Step {
+    /// Makes an attempt. Repeats a check, and a removal that was refused because another member is slow.
+    ///
+    /// # Errors
+    /// Those of the last attempt.
+    pub fn perform(&self, attempt: impl Fn() -> Result<()>) -> Result<()> {
+        let is_refusal =
+            |error: &anyhow::Error| error.to_string().contains("would lose its quorum");
+        eventually(|| match attempt() {
+            Err(error) if self.is_check() || is_refusal(&error) => Err(error),
+            result => Ok(result),
+        })?
+    }
+
     /// Returns whether the command only looks. The manual tells the reader to repeat such a check if it fails at first.
     #[must_use]
     pub fn is_check(&self) -> bool {

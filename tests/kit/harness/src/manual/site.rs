@@ -11,7 +11,6 @@ use super::machine::Machine;
 use super::output::missing;
 use crate::container::{Container, Place, Sandbox, old};
 use crate::keys::Authority;
-use crate::wait::eventually;
 use crate::world::interconnect::Side;
 
 /// The machines, with the addresses that the manual gives them.
@@ -78,12 +77,7 @@ impl Site {
         }
         for (name, step) in selected {
             let (start, machine) = (Instant::now(), self.machine(name));
-            let attempt = || self.type_in(machine, &step);
-            let result = if step.is_check() {
-                eventually(attempt)
-            } else {
-                attempt()
-            };
+            let result = step.perform(|| self.type_in(machine, &step));
             result.with_context(|| {
                 let log = machine.container().logs().unwrap_or_default();
                 let log: Vec<&str> = log.lines().collect();

@@ -4,7 +4,6 @@ use anyhow::{Context, Result, ensure};
 
 use super::{World, ZONES, assignments, host_address};
 use crate::manual::{Step, missing, steps};
-use crate::wait::eventually;
 
 /// The virtual address of the manual, in a world.
 pub const VIRTUAL_ADDRESS: &str = "198.51.100.200";
@@ -52,10 +51,7 @@ impl World {
             );
             Ok(())
         };
-        match step.is_check() {
-            true => eventually(attempt),
-            false => attempt(),
-        }
+        step.perform(attempt)
     }
 
     /// Saves a text of the manual as a file at a host.

@@ -154,6 +154,11 @@ impl Database {
             for mut row in self.select(&table, json!([]))? {
                 // Each server process creates its own `_version`.
                 row.remove("_version");
+                // A new northbound database removes its mark by itself.
+                let ids = row.get_mut("external_ids").and_then(|it| it.get_mut(1));
+                if let Some(pairs) = ids.and_then(Value::as_array_mut) {
+                    pairs.retain(|pair| pair[0] != "ovn-ic-db-created-empty");
+                }
                 lines.push(format!("{table} {}", Value::Object(row)));
             }
         }
