@@ -1,6 +1,7 @@
 //! The hand-overs that have failed while their leader stayed in office.
 
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 
 use ovsdb::Uuid;
@@ -26,12 +27,17 @@ struct Series {
 }
 
 impl Failures {
-    pub(super) fn add(&mut self, leader: Uuid, error: io::Error, now: Instant) {
+    /// Records a failed attempt, which has lasted for `attempt`.
+    pub(super) fn add(&mut self, leader: Uuid, error: io::Error, attempt: Range<Instant>) {
+        // One stall of the leader fails all attempts that are under way, so they count once.
+        if self.at(leader).is_some_and(|it| attempt.start < it.last) {
+            return;
+        }
         let before = self.at(leader).map_or(0, |series| series.count);
         self.0 = Some(Series {
             leader,
             count: before.saturating_add(1),
-            last: now,
+            last: attempt.end,
             error,
         });
     }
@@ -76,16 +82,27 @@ mod tests {
         let (leader, now) = (Uuid::from_u128(1), Instant::now());
         let state = |it: &Failures, at| (it.report(leader, at).is_some(), it.is_paused(leader, at));
         let mut failures = Failures::default();
-        failures.add(Uuid::max(), io::ErrorKind::TimedOut.into(), now);
-        failures.add(leader, io::ErrorKind::TimedOut.into(), now);
+        failures.add(Uuid::max(), io::ErrorKind::TimedOut.into(), now..now);
+        failures.add(leader, io::ErrorKind::TimedOut.into(), now..now);
         assert_eq!(state(&failures, now), (false, false));
-        failures.add(leader, io::ErrorKind::TimedOut.into(), now);
+        failures.add(leader, io::ErrorKind::TimedOut.into(), now..now);
         assert_eq!(state(&failures, now), (true, true));
         assert_eq!(state(&failures, now + PAUSE), (true, false));
         assert_eq!(state(&failures, now + REPORT_TIME), (false, false));
-        failures.add(leader, io::Error::other("not accepted"), now);
+        failures.add(leader, io::Error::other("not accepted"), now..now);
         assert_eq!(state(&failures, now), (true, false));
         failures.clear();
         assert_eq!(state(&failures, now), (false, false));
+    }
+
+    #[test]
+    fn overlapping_attempts_count_once() {
+        let (leader, start) = (Uuid::from_u128(1), Instant::now());
+        let at = |second| start + Duration::from_secs(second);
+        let mut failures = Failures::default();
+        for (from, to, is_paused) in [(0, 4, false), (1, 5, false), (4, 8, true)] {
+            failures.add(leader, io::ErrorKind::TimedOut.into(), at(from)..at(to));
+            assert_eq!(failures.is_paused(leader, at(to)), is_paused, "{from}");
+        }
     }
 }

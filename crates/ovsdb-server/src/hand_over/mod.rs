@@ -141,7 +141,9 @@ impl HandOver {
             let name = client.name();
             tracing::warn!(parent: &service.span, "{name}: cannot hand the session over to leader {leader}: {error}");
         }
-        self.failures.lock().add(leader, error, Instant::now());
+        self.failures
+            .lock()
+            .add(leader, error, start..Instant::now());
         None
     }
 
