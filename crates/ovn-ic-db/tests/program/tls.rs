@@ -178,6 +178,20 @@ fn member_without_keys_keeps_its_port_closed_until_it_has_them() -> Result<()> {
         .cli()
         .wait_shown("doctor --format json", "tls-overridden-northbound")?;
     ensure!(is_open());
+    // A plain remote on loopback is of no use to zones.
+    let local = [
+        serde_json::json!({"op": "insert", "table": "Connection", "uuid-name": "c",
+            "row": {"target": format!("ptcp:{nb}:127.0.0.2")}}),
+        serde_json::json!({"op": "mutate", "table": "IC_NB_Global", "where": [],
+            "mutations": [["connections", "insert", ["named-uuid", "c"]]]}),
+    ];
+    let results = program
+        .client("nb")?
+        .transact("OVN_IC_Northbound", &local)?;
+    ensure!(
+        results.len() == 2 && results[1]["count"] == 1,
+        "{results:?}"
+    );
     program.stop()?;
 
     let mut program = program.unset("ENABLE_SSL");

@@ -95,6 +95,16 @@ impl TlsParameters {
         parameters
     }
 
+    /// Drops the lists of ciphers if they leave none that is supported. Returns whether it has done so.
+    pub(crate) fn drop_unusable_ciphers(&mut self) -> bool {
+        let supported = rustls::crypto::aws_lc_rs::DEFAULT_CIPHER_SUITES;
+        let is_unusable = !supported.iter().any(|suite| self.allows(suite));
+        if is_unusable {
+            (self.ciphers, self.suites) = (None, None);
+        }
+        is_unusable
+    }
+
     /// Returns whether a cipher may be used.
     pub(crate) fn allows(&self, suite: &SupportedCipherSuite) -> bool {
         let version = match suite.version().version {
@@ -252,5 +262,13 @@ mod tests {
         assert_eq!(count_for_tls12("RC4"), 0);
         let suites = allowed("TLSv1.3", "", "TLS_AES_128_GCM_SHA256:TLS_NONE");
         assert_eq!(suites, ["TLS13_AES_128_GCM_SHA256"]);
+    }
+
+    #[test]
+    fn ciphers_are_dropped_only_if_none_is_left() {
+        let mut parameters = TlsParameters::parse("TLSv1.2", "DHE-RSA-AES256-SHA", "");
+        assert!(parameters.drop_unusable_ciphers());
+        assert_eq!(parameters, TlsParameters::parse("TLSv1.2", "", ""));
+        assert!(!TlsParameters::parse("", "DHE-RSA-AES256-SHA", "").drop_unusable_ciphers());
     }
 }

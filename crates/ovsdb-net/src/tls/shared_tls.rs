@@ -31,7 +31,13 @@ impl SharedTls {
     }
 
     /// Limits the protocol versions and ciphers of new clients, but not those of other services with the same keys.
-    pub fn restrict(&self, parameters: TlsParameters) {
+    pub fn restrict(&self, mut parameters: TlsParameters) {
+        // A list that was written for OpenSSL must not lock all clients out.
+        if parameters.drop_unusable_ciphers() {
+            tracing::warn!(
+                "TLS: the SSL row selects no supported cipher; using the default ciphers"
+            );
+        }
         self.restriction.store(Arc::new(parameters));
     }
 

@@ -218,13 +218,13 @@ impl ServedPort {
         self.state.lock().key_error = error;
     }
 
-    /// Returns why the port admits no client at all, or `None` if it admits some.
+    /// Returns why the port admits no client from another host, or `None` if it admits some.
     pub fn failure(&self) -> Option<String> {
         let state = self.state.lock();
         let (rules, _) = state.by_rows.as_ref()?;
         let is_closed = rules.plaintext == Plaintext::Refuse
             && rules.keys.current().is_none()
-            && state.remotes.iter().all(|remote| remote.tls);
+            && (state.remotes.iter()).all(|it| it.tls || it.address.is_loopback());
         let why = state.key_error.as_deref().unwrap_or("none are loaded");
         let port = self.port;
         is_closed.then(|| {
