@@ -11,6 +11,8 @@ use crate::view::{Impairment, Timestamp};
 
 /// Duration of a round from which a follower does not count for the quorum.
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(5);
+/// Time over which a follower that is catching up must gain on the leader, once it receives entries.
+const TREND_TIME: Duration = Duration::from_secs(60);
 
 /// What the reports show of a follower's log.
 #[derive(Debug, Clone, Copy)]
@@ -35,6 +37,10 @@ pub(super) struct Delay {
     is_late: bool,
     /// How long the round may take for a follower that is catching up: each must be shorter than the previous one.
     allowance: Option<Duration>,
+    /// The sample from which the follower's gain is measured. After a long absence, one round can take hours.
+    baseline: LogSample,
+    /// The last sample in which the follower's index has grown.
+    progress: LogSample,
 }
 
 impl Delay {
@@ -48,6 +54,8 @@ impl Delay {
             since: now,
             is_late: false,
             allowance: None,
+            baseline: sample,
+            progress: sample,
         };
         let mut delay = before.unwrap_or(new);
         let elapsed = sample.reported.since(delay.since);
@@ -71,7 +79,24 @@ impl Delay {
         }
         delay.is_late |= is_overdue;
         delay.allowance.take_if(|allowance| elapsed >= *allowance);
+        delay.check_trend(sample);
         Some(delay)
+    }
+
+    fn check_trend(&mut self, sample: LogSample) {
+        let baseline = self.baseline;
+        // The index stands still while the follower is away or receives a snapshot.
+        let has_paused = sample.reported.since(self.progress.reported) >= 2 * MAX_DELAY;
+        if sample.index > self.progress.index {
+            self.progress = sample;
+        }
+        if has_paused {
+            self.baseline = sample;
+        } else if sample.reported.since(baseline.reported) >= TREND_TIME {
+            let lag = |it: LogSample| it.committed - it.index;
+            (self.allowance).take_if(|_| lag(sample) > lag(baseline));
+            self.baseline = sample;
+        }
     }
 
     pub(super) fn impairment(self) -> Option<Impairment> {
@@ -122,5 +147,9 @@ mod tests {
         assert_eq!(fast, [None, Some(CatchingUp), None]);
         let slow = states(30, 2, |it| it.saturating_sub(30) * 500);
         assert_eq!(slow, [None, Some(CatchingUp), Some(Behind)]);
+        let slow_after_long_absence = states(400, 2, |it| it.saturating_sub(400) * 500);
+        assert_eq!(slow_after_long_absence, slow);
+        let fast_after_long_absence = states(400, 2, |it| it.saturating_sub(400) * 1500);
+        assert_eq!(fast_after_long_absence, [None, Some(CatchingUp)]);
     }
 }
