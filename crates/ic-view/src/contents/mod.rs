@@ -229,10 +229,15 @@ impl Contents {
                 self.tunnel_keys.set(*key, id, is_present);
             }
             Row::Port {
-                zone, name, switch, ..
+                zone,
+                name,
+                switch,
+                kind,
+                ..
             } => {
                 let zone = zone.unwrap_or_default();
-                self.switches.set_port(switch, name, is_present);
+                self.switches
+                    .set_port(switch, name, kind.as_deref(), is_present);
                 self.change_zone(zone, |zone| set(&mut zone.ports, id, is_present));
             }
             // Routes have indexes of their own.
@@ -327,6 +332,11 @@ impl Contents {
     /// Returns the switches that only the southbound database has, with the number of their ports.
     pub fn missing_switches(&self) -> impl Iterator<Item = (&str, usize)> {
         self.switches.without_switch()
+    }
+
+    /// Returns whether the northbound database lacks a transit router, or a switch that has ports.
+    pub fn lacks_used_switch(&self) -> bool {
+        self.switches.lacks_router() || self.missing_switches().any(|(_, ports)| ports > 0)
     }
 
     /// Returns whether any switch of the northbound database has a datapath.

@@ -7,6 +7,7 @@ use ipnet::IpNet;
 use super::claims::{count, count_key};
 use super::name_order::compare_names;
 use super::network::{Network, parse_subnet};
+use super::paths::ROUTER_PORT;
 use super::platforms::after_switch;
 use crate::input::RowId;
 use crate::view::{Platform, Switch};
@@ -30,6 +31,8 @@ struct SwitchRows {
     ports: usize,
     /// The number of ports whose names begin with that of the switch.
     named_ports: usize,
+    /// The number of ports whose type shows that the name is a transit router's.
+    router_ports: usize,
     kube_ovn_marks: usize,
     incus_marks: usize,
 }
@@ -112,10 +115,13 @@ impl Switches {
     }
 
     /// Adds a port, or removes it.
-    pub fn set_port(&mut self, switch: &str, port: &str, is_present: bool) {
+    pub fn set_port(&mut self, switch: &str, port: &str, kind: Option<&str>, is_present: bool) {
         let is_named = after_switch(port, switch).is_some();
         self.change(switch, |switch| {
             count(&mut switch.ports, is_present);
+            if kind == Some(ROUTER_PORT) {
+                count(&mut switch.router_ports, is_present);
+            }
             if is_named {
                 count(&mut switch.named_ports, is_present);
             }
@@ -204,6 +210,17 @@ impl Switches {
         missing
             .filter(move |_| is_certain)
             .map(|(name, _)| name.as_str())
+    }
+
+    /// Returns whether the southbound database has more routers than the northbound one.
+    pub fn lacks_router(&self) -> bool {
+        self.router_datapaths.values().sum::<usize>() > self.routers.len()
+    }
+
+    pub fn has_router_ports(&self, name: &str) -> bool {
+        self.switches
+            .get(name)
+            .is_some_and(|it| it.router_ports > 0)
     }
 
     /// Returns the switches that only the southbound database has, with the number of their ports.

@@ -108,6 +108,9 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
 
 /// Returns the command that makes a switch again, as its remaining ports show it.
 pub fn recreate_switch(contents: &Contents, name: &str) -> Command {
+    if contents.switches.has_router_ports(name) {
+        return super::mend::create_router(name);
+    }
     let ports = contents.topology.switches.get(name).into_iter();
     let ports = ports.flat_map(|it| it.routed.values()).flatten();
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());

@@ -35,5 +35,5 @@ mod wording;
 pub use links::{Clash, GatewayFault, HopFault, MAX_VXLAN_KEY, VXLAN};
 pub use reach::{OneWay, Reach};
 pub use survey::{Stray, Survey};
-pub use topology::{Topology, TransitPort};
+pub use topology::{ROUTER_PORT, Topology, TransitPort};
 pub use tunnel_classes::TunnelMismatch;

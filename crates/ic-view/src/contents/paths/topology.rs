@@ -12,7 +12,7 @@ use crate::contents::network::{Address, PortAddresses};
 use crate::input::{Row, RowId};
 
 /// `Port_Binding.type` of a transit router's port.
-const ROUTER_PORT: &str = "transit-router-port";
+pub const ROUTER_PORT: &str = "transit-router-port";
 
 /// A zone's port on a transit switch or router.
 #[derive(Debug)]

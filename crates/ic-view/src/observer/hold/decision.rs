@@ -30,7 +30,7 @@ pub struct HoldEvidence {
     pub hosts: Vec<HostEvidence>,
     /// Time for which this server has watched the zones being held.
     pub duration: Duration,
-    /// Whether a port is on a switch that the northbound database lacks.
+    /// Whether the northbound database lacks a transit router, or a switch that has ports.
     pub lacks_used_switch: bool,
     /// Whether there have been datapaths, and the northbound database has the switches of all of them.
     pub has_all_switches: bool,

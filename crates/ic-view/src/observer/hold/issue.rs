@@ -21,15 +21,15 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue
     );
     let names = listed(switches, |it| text!("{:name}", it), "and");
     let missing = match switches.len() {
-        0 => text!("all transit switches that the zones had"),
+        0 => text!("all transit switches and routers that the zones had"),
         1 => text!("the missing transit switch {}", names),
         _ => text!("the missing transit switches {}", names),
     };
     let remedy = text!(
         "Do not restart `ovn-ic`: its zone would lose this protection. If the server lacks its volume or its \
-         settings, such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup, or create {}: \
+         settings, such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before the loss, or create {}: \
          the protection ends 60 s after the last one that you add, at the latest. \
-         If you meant to start empty, run `ovn-ic-db zone release`.",
+         If nothing is missing, or you meant to start empty, run `ovn-ic-db zone release`.",
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
@@ -42,17 +42,28 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue
         "These clients ask for the changes since a transaction that this database never had.",
     );
     let named = switches.iter().take(MAX_COMMANDS);
-    issue.commands = vec![Command::new("", "ovn-ic-db restore BACKUP-DIRECTORY")];
+    issue.commands = vec![restore()];
     (issue.commands).extend(named.clone().map(|it| recreate_switch(contents, it)));
-    issue.commands.push(Command::new(
-        "",
-        "ovn-ic-db zone release  # only if no missing switch is needed",
-    ));
+    issue.commands.push(release());
     issue.subjects = named.cloned().map(Subject::Switch).collect();
     if switches.is_empty() {
         issue.grace = GRACE;
     }
     issue
+}
+
+pub fn restore() -> Command {
+    Command::new(
+        "",
+        "ovn-ic-db restore BACKUP-DIRECTORY  # add --with-rules if the guard's rules were lost too",
+    )
+}
+
+pub fn release() -> Command {
+    Command::new(
+        "",
+        "ovn-ic-db zone release  # only if no missing switch is needed",
+    )
 }
 
 /// Returns the issue about hosts that have not tried again since the hold ended. It stays pending, and only keeps their

@@ -129,11 +129,7 @@ impl Observer {
     /// Adds a warning to the issue about stale data. The zones of a lost cluster can leave a new one before they name a
     /// transaction, so they cannot be told from clients with swapped ports.
     pub(super) fn warn_against_restart(&self, issues: &mut [Issue]) {
-        if self
-            .hold
-            .own
-            .as_ref()
-            .is_some_and(|it| it.last_addition.is_none())
+        if self.hold.own.is_some()
             && let Some(issue) = issues
                 .iter_mut()
                 .find(|it| it.kind == FindingKind::StaleData)
@@ -143,9 +139,9 @@ impl Observer {
                  exist, or its zone loses its ports. {}",
                 issue.remedy.clone()
             );
-            let mut missing = self.contents.missing_switches();
-            if self.contents.has_no_switch() || missing.any(|(_, ports)| ports > 0) {
-                issue.commands.retain(|it| !it.line.contains("restart"));
+            // Without a datapath, no zone has shown which switches it needs.
+            if !self.contents.has_datapaths() || self.contents.lacks_used_switch() {
+                issue.commands = vec![issue::restore(), issue::release()];
             }
         }
     }
@@ -206,7 +202,7 @@ impl Observer {
         HoldEvidence {
             hosts: hosts.collect(),
             duration: now.since(self.hold.watched_since.unwrap_or(now)),
-            lacks_used_switch: self.contents.missing_switches().any(|(_, ports)| ports > 0),
+            lacks_used_switch: self.contents.lacks_used_switch(),
             has_all_switches: lacks_none && self.contents.has_datapaths(),
             has_only_older_rows: zones.is_empty()
                 && self.zones.iter().next().is_some()

@@ -122,9 +122,10 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 }));
             }
         }
-        ["hold", "ends"] => {
+        ["hold", verb @ ("begins" | "ends")] => {
             for server in &mut scene.servers {
-                server.observer.set_unfilled(None);
+                let unfilled = (*verb == "begins").then(UnfilledDatabase::default);
+                server.observer.set_unfilled(unfilled);
             }
         }
         ["show", "hold"] => {

@@ -278,12 +278,18 @@ fn rows(scene: &Scene, zone: &str, row: &[&str], is_present: bool) -> Vec<(Strin
             };
             vec![(format!("{zone} gateway {host}"), gateway)]
         }
-        ["port", switch, address, "at", gateway] => {
+        [
+            kind @ ("port" | "transit-router-port"),
+            switch,
+            address,
+            "at",
+            gateway,
+        ] => {
             let port = Row::Port {
                 zone: id,
                 name: format!("{switch}-{zone}"),
                 switch: (*switch).to_owned(),
-                kind: None,
+                kind: (*kind != "port").then(|| (*kind).to_owned()),
                 gateway: Some(format!("chassis-{gateway}")),
                 address: format!("02:00:00:00:00:01 {address}/24"),
                 key: (crate::contents::tests::rows::id(&format!("{zone} {address}")) as u32).into(),
