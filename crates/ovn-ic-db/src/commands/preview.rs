@@ -12,6 +12,7 @@ use ic_view::guard::{
     Cutoff, Effects, GuardClient, Rows, cutoff, effects, published_from_backup, revision,
     shared_hosts,
 };
+use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_daemon::program;
 use ovsdb_engine::{Amendments, Version};
 use tokio::time::timeout;
@@ -62,6 +63,19 @@ pub fn check_known(access: &AccessReport, old: &Rules, new: &Rules) -> anyhow::R
         ),
         _ => Ok(()),
     }
+}
+
+/// Returns the missing transit switches that held zones are known to have.
+pub fn awaited_switches(view: &View) -> impl Iterator<Item = &str> {
+    let accepted = view.accepted.iter().flat_map(|it| &it.finding);
+    let findings = view.findings.iter().chain(accepted);
+    let findings = findings.filter(|it| it.kind == FindingKind::EmptyDatabase);
+    findings
+        .flat_map(|it| &it.subjects)
+        .filter_map(|it| match it {
+            Subject::Switch(name) => Some(name.as_str()),
+            _ => None,
+        })
 }
 
 impl Preview {

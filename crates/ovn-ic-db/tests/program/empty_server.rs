@@ -121,6 +121,12 @@ fn hold_ends_when_the_switches_of_the_zones_exist() -> Result<()> {
     ensure!(finding["severity"] == "critical", "{finding}");
     node.cli()
         .wait("zone release --dry-run", 0, "switch blue is missing")?;
+    node.cli().expect("backup late", 0, "")?;
+    node.cli().wait(
+        "restore --dry-run late",
+        0,
+        "the backup lacks transit switch blue",
+    )?;
     ensure!(resume(&node, FOREIGN)?.is_none());
 
     node.stop()?;

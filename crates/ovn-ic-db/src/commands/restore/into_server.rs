@@ -21,7 +21,7 @@ use crate::client::{
     Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
     fetch_for_update, read_results,
 };
-use crate::commands::preview::{Preview, check_known};
+use crate::commands::preview::{Preview, awaited_switches, check_known};
 use crate::progress::Progress;
 
 /// Maximum number of attempts. An attempt fails if other clients write to the database between the fetch and the
@@ -143,6 +143,24 @@ impl RestoreTarget {
             preview.unwrap_or_else(|error| Preview::of_rules(&old, &new).or_unknown(&error));
         preview.add_backup(&self.backup.version, versions);
         Ok(Some(preview))
+    }
+
+    /// Returns a warning for each switch that held zones have and the backup lacks. A restore ends the hold, and the
+    /// newest backup may be one of the empty server.
+    pub async fn harms_to_held_zones(&self, query: &ViewQuery) -> Vec<String> {
+        if mark::value(&self.present.version).is_none() {
+            return Vec::new();
+        }
+        let Ok(reply) = query.view(None).await else {
+            return Vec::new();
+        };
+        let tables = ["Transit_Switch", "Transit_Router"].into_iter();
+        let rows = tables.flat_map(|table| live_values::rows(&self.wanted, table));
+        let names = Vec::from_iter(rows.map(|row| row.text("name")));
+        awaited_switches(&reply.view)
+            .filter(|name| !names.iter().any(|it| it == name))
+            .map(|name| format!("the backup lacks transit switch {name}: zones will delete it, with their ports on it"))
+            .collect()
     }
 
     /// Returns the connection to the server.

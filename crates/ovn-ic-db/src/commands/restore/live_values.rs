@@ -188,7 +188,7 @@ impl NamedRow<'_> {
     }
 
     /// Returns a string or a UUID as text, which is empty if the column is missing or empty.
-    fn text(&self, column: &str) -> String {
+    pub fn text(&self, column: &str) -> String {
         match self.atom(column) {
             Some(Atom::String(text)) => text.to_string(),
             Some(Atom::Uuid(uuid)) => uuid.to_string(),

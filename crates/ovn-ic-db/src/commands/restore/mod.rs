@@ -67,7 +67,11 @@ fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()>
         for target in &mut targets {
             preview = target.preview(&query).await?.or(preview);
         }
-        let preview = preview.unwrap_or_default();
+        let mut preview = preview.unwrap_or_default();
+        for target in &targets {
+            let harms = target.harms_to_held_zones(&query).await;
+            preview.effects.harms.splice(..0, harms);
+        }
         if !dry_run {
             preview.confirm(may_ask)?;
         }

@@ -5,14 +5,14 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use ic_node::hold::mark;
 use ic_schemas::IcDatabase;
-use ic_view::view::{FindingKind, Subject, View};
+use ic_view::view::View;
 use ovsdb_daemon::program;
 use serde_json::json;
 
 use crate::client::view_query::{ViewQuery, record};
 use crate::client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
 use crate::command_line::{OutputFormat, ReleaseZonesFlags};
-use crate::commands::preview::Preview;
+use crate::commands::preview::{Preview, awaited_switches};
 use crate::screen_output::{print_json, print_screen};
 
 /// Runs the command. Returns its exit status.
@@ -42,18 +42,11 @@ pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
 
 /// Returns what the zones lose. A zone that has not connected yet can lose its ports too.
 fn preview_of(view: &View) -> Preview {
-    let accepted = view.accepted.iter().flat_map(|it| &it.finding);
-    let findings = view.findings.iter().chain(accepted);
-    let findings = findings.filter(|it| it.kind == FindingKind::EmptyDatabase);
     let mut harms = vec![
         "zones delete each transit switch that this database lacks, with their ports on it"
             .to_owned(),
     ];
-    for subject in findings.flat_map(|it| &it.subjects) {
-        if let Subject::Switch(name) = subject {
-            harms.push(format!("transit switch {name} is missing"));
-        }
-    }
+    harms.extend(awaited_switches(view).map(|name| format!("transit switch {name} is missing")));
     let mut preview = Preview::default();
     preview.effects.harms = harms;
     preview
