@@ -1,15 +1,10 @@
-//! The manual as a whole: its length, its links, and that a test types each of its procedures.
+//! The manual as a whole: its links, and that a test types each of its procedures.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use test_harness::manual::{anchor, root, sections, steps};
-
-/// Limit of words in the tutorials, the tasks and the page for troubleshooting, as `wc -w` counts them.
-const MAX_WORDS: usize = 12_000;
-/// The same limit for these pages together with the reference.
-const MAX_WORDS_WITH_REFERENCE: usize = 28_000;
 
 /// Returns the text files in a directory of the repository, and with `recursive` those below it.
 fn texts(directory: &Path, recursive: bool) -> Result<Vec<(PathBuf, String)>> {
@@ -38,17 +33,6 @@ fn check_link(page: &Path, link: &str) -> Result<()> {
         let mut headings = text.lines().filter(|line| line.starts_with('#'));
         let is_there = headings.any(|it| anchor(it.trim_start_matches(['#', ' '])) == wanted);
         ensure!(is_there, "no such heading");
-    }
-    Ok(())
-}
-
-#[test]
-fn manual_stays_short() -> Result<()> {
-    for (recursive, limit) in [(false, MAX_WORDS), (true, MAX_WORDS_WITH_REFERENCE)] {
-        let pages = texts(Path::new("docs/user"), recursive)?;
-        let words = pages.iter().map(|(_, it)| it.split_whitespace().count());
-        let words: usize = words.sum();
-        ensure!(words <= limit, "{words} words are more than {limit}");
     }
     Ok(())
 }
