@@ -70,6 +70,13 @@ fn scripts_pass_shellcheck() -> Result<()> {
     let mut command = Command::new(require("shellcheck", "shellcheck")?);
     command.current_dir(repository());
     command.args(["--external-sources", ".ci/run"]);
+    let of_harness = [
+        "manual/stand-ins/docker",
+        "manual/stand-ins/ssh",
+        "packets/on.sh",
+    ];
+    command.args(of_harness.map(|it| format!("tests/kit/harness/src/{it}")));
+    command.arg("tests/system/namespaces/daemons/no-time-limits.sh");
     for directory in ["benches", "packaging", "tests/kit/setup", "tests/soak"] {
         for entry in fs::read_dir(repository().join(directory))? {
             let path = entry?.path();
