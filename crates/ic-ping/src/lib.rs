@@ -1,9 +1,18 @@
 //! `ovn-ic-db ping`: echoes through the tunnels between zones, as a gateway sends them. Nothing here does I/O.
 //!
-//! [`plan`] finds the targets in the rows, [`packet`] builds and reads the packets, [`search`] decides which sizes are
-//! sent, and [`report`] has the result.
+//! [`plan`] finds the targets in the rows, and [`path`] the tunnel from this [`host`] to each. [`search`] decides what is
+//! sent to one target, [`packet`] builds and reads the packets, and [`echoes`] matches the replies. [`report`] has the
+//! result.
 
+pub mod echoes;
+pub mod host;
 pub mod packet;
+pub mod path;
 pub mod plan;
 pub mod report;
 pub mod search;
+mod verdict;
+mod wording;
+
+#[cfg(test)]
+mod tests;

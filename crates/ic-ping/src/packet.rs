@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 
 use etherparse::{
-    IpHeaders, IpNumber, Ipv4Header, Ipv6Header, LaxSlicedPacket, PacketBuilder, TransportSlice,
+    IpHeaders, IpNumber, Ipv4Header, Ipv6Header, LaxNetSlice, LaxSlicedPacket, PacketBuilder,
+    TransportSlice,
 };
 use ic_zones::interconnection::Mac;
 
@@ -37,8 +38,8 @@ impl Encapsulation {
         }
     }
 
-    /// Returns the UDP port.
-    pub fn port(self) -> u16 {
+    /// Returns the UDP port of a tunnel without `dst_port`.
+    pub fn default_port(self) -> u16 {
         match self {
             Encapsulation::Geneve => 6081,
             Encapsulation::Vxlan => 4789,
@@ -99,6 +100,8 @@ impl Mark {
 pub struct Tunnel {
     pub encapsulation: Encapsulation,
     pub outer: (IpAddr, IpAddr),
+    /// The outer destination port.
+    pub udp_port: u16,
     pub switch_key: u32,
     pub port_keys: (u16, u16),
     pub macs: (Mac, Mac),
@@ -185,23 +188,51 @@ pub fn token_offsets() -> Vec<u32> {
     offsets
 }
 
-/// Returns the mark of an echo reply in an IP packet, which may be cut short.
+/// The outer headers of a reply, by which Open vSwitch accepts or drops it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OuterHeaders {
+    pub source: IpAddr,
+    pub udp_port: u16,
+    /// The tunnel keys of the switch and of the destination port.
+    pub keys: (u32, u16),
+}
+
+/// Returns the keys of the switch and of the destination port in a UDP payload, and the inner frame.
+///
+/// The header tells the type of the tunnel, as either type may use any port.
+fn read_tunnel(payload: &[u8]) -> Option<((u32, u16), &[u8])> {
+    let (header, rest) = payload.split_first_chunk::<HEADER>()?;
+    let network = u32::from_be_bytes(*header.last_chunk()?) >> 8;
+    match header {
+        [words, _, 0x65, 0x58, ..] => {
+            let (options, frame) = rest.split_at_checked(usize::from(words & 0x3f) * 4)?;
+            let [_, _, high, low] = *options.strip_prefix(&OVN_OPTION)?.first_chunk()?;
+            Some(((network, u16::from_be_bytes([high, low])), frame))
+        }
+        [0x08, ..] => Some(((network & 0xfff, (network >> 12) as u16), rest)),
+        _ => None,
+    }
+}
+
+/// Returns the mark and the outer headers of an echo reply in an IP packet, which may be cut short.
 ///
 /// The reply may be in a tunnel or bare: with IPsec it is only visible after the kernel has taken it out.
-pub fn read_reply(packet: &[u8]) -> Option<Mark> {
-    let mut transport = LaxSlicedPacket::from_ip(packet).ok()?.transport?;
+pub fn read_reply(packet: &[u8]) -> Option<(Mark, Option<OuterHeaders>)> {
+    let packet = LaxSlicedPacket::from_ip(packet).ok()?;
+    let (mut transport, mut outer) = (packet.transport?, None);
     if let TransportSlice::Udp(udp) = &transport {
-        let payload = udp.payload();
-        let options = match Encapsulation::ALL
-            .into_iter()
-            .find(|it| it.port() == udp.destination_port())?
-        {
-            Encapsulation::Geneve => usize::from(payload.first()? & 0x3f) * 4,
-            Encapsulation::Vxlan => 0,
+        let source = match packet.net? {
+            LaxNetSlice::Ipv4(ip) => ip.header().source().into(),
+            LaxNetSlice::Ipv6(ip) => ip.header().source().into(),
+            LaxNetSlice::Arp(_) => return None,
         };
-        transport = LaxSlicedPacket::from_ethernet(payload.get(HEADER + options..)?)
-            .ok()?
-            .transport?;
+        let (keys, frame) = read_tunnel(udp.payload())?;
+        outer = Some(OuterHeaders {
+            source,
+            udp_port: udp.destination_port(),
+            keys,
+        });
+        transport = LaxSlicedPacket::from_ethernet(frame).ok()?.transport?;
     }
     let payload = match transport {
         TransportSlice::Icmpv4(icmp) if icmp.type_u8() == etherparse::icmpv4::TYPE_ECHO_REPLY => {
@@ -213,10 +244,11 @@ pub fn read_reply(packet: &[u8]) -> Option<Mark> {
         _ => return None,
     };
     let (token, rest) = payload.split_first_chunk()?;
-    Some(Mark {
+    let mark = Mark {
         token: *token,
         number: u32::from_be_bytes(*rest.first_chunk()?),
-    })
+    };
+    Some((mark, outer))
 }
 
 #[cfg(test)]
@@ -236,13 +268,14 @@ mod tests {
                 let tunnel = Tunnel {
                     encapsulation,
                     outer: (outer, outer),
+                    udp_port: 7000,
                     switch_key: 7,
                     port_keys: (1, 2),
                     macs: ([2; 6], [4; 6]),
                     inner: (inner, inner),
                 };
                 let udp = PacketBuilder::ipv4([192, 0, 2, 2], [192, 0, 2, 1], TTL)
-                    .udp(1, encapsulation.port());
+                    .udp(1, tunnel.udp_port);
                 let mut packet = Vec::new();
                 let echo = tunnel
                     .echo(mark, tunnel.largest_within(1500))
@@ -252,7 +285,12 @@ mod tests {
                 let icmp = ip_header(outer) + encapsulation.overhead() + ip_header(inner);
                 packet[icmp] = reply;
                 assert!(token_offsets().contains(&((icmp + HEADER) as u32)));
-                assert_eq!(read_reply(&packet[..256]), Some(mark));
+                let headers = OuterHeaders {
+                    source: [192, 0, 2, 2].into(),
+                    udp_port: 7000,
+                    keys: (7, 2),
+                };
+                assert_eq!(read_reply(&packet[..256]), Some((mark, Some(headers))));
                 assert!((0..icmp + HEADER + 12).all(|end| read_reply(&packet[..end]).is_none()));
             }
         }

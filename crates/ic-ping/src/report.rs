@@ -7,34 +7,15 @@ use ic_view::format::counted;
 use ic_view::terminal::names::{name, sentence};
 use ic_view::terminal::paragraph;
 use ic_view::terminal::table::{Cell, Table};
-use ic_view::text::{Text, text};
+use ic_view::text::{Span, Text, text};
 use serde::Serialize;
 
-use crate::plan::{Obstacle, Plan, Target};
-use crate::search::Search;
-
-/// The MTU of Kube-OVN's pods with Geneve over IPv4, in bytes. A smaller largest packet is a warning.
-const POD_MTU: u16 = 1400;
-
-/// What has happened to the echoes for one target.
-#[derive(Debug, Clone, Default)]
-pub struct Observation {
-    pub search: Search,
-    /// Whether the gateway's host has answered a ping outside of the tunnel.
-    pub host_answers: bool,
-    /// Why the kernel has not sent a small packet.
-    pub send_error: Option<String>,
-}
-
-/// The result for one target, from the best to the worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Verdict {
-    Answers,
-    SmallMtu,
-    Untried,
-    NoAnswer,
-}
+use crate::echoes::Observation;
+use crate::path::Obstacle;
+use crate::plan::Plan;
+use crate::search::FLOWS;
+use crate::verdict::{Judge, Verdict};
+use crate::wording::{Advice, gateway_at, listed};
 
 /// A line of the table.
 #[derive(Debug, Serialize)]
@@ -43,6 +24,11 @@ struct Line {
     switch: String,
     gateway: Option<IpAddr>,
     result: Verdict,
+    /// The gateway to ping from. `None` unless that is another one.
+    ping_on: Option<String>,
+    source: Option<IpAddr>,
+    sent: Option<usize>,
+    lost: Option<usize>,
     time_ms: Option<f64>,
     largest_packet: Option<u16>,
     note: Text,
@@ -66,59 +52,62 @@ impl Report {
         size: Option<u16>,
         bypass: Option<&str>,
     ) -> Report {
-        let is_silent = observations.iter().all(|it| it.search.largest.is_none());
-        let bypass = bypass.filter(|_| is_silent);
-        let lines = plan.targets.iter().zip(observations);
-        let results: Vec<Line> = lines
-            .map(|(target, it)| line(plan, target, it, size, bypass))
-            .collect();
-        let count = |worst| {
-            BTreeSet::from_iter(
-                results
-                    .iter()
-                    .filter(|it| it.result >= worst)
-                    .map(|it| &it.zone),
-            )
-            .len()
-        };
-        let zones = counted(count(Verdict::Answers), "zone");
-        let summary = match (
-            count(Verdict::NoAnswer),
-            count(Verdict::Untried),
-            count(Verdict::SmallMtu),
-        ) {
-            (0, 0, 0) => "each zone that was pinged answers".into(),
-            (0, 0, small) => text!(
-                "each zone answers, but {} of {} only small packets",
-                small,
-                zones
-            ),
-            (0, untried, _) => text!("{} of {} could not be tried", untried, zones),
-            (1, ..) => text!("1 of {} does not answer", zones),
-            (silent, ..) => text!("{} of {} do not answer", silent, zones),
-        };
+        let judge = Judge::new(plan, observations, size, bypass);
+        let (mut results, mut advice) = (Vec::new(), BTreeSet::new());
+        for (target, seen) in plan.targets.iter().zip(observations) {
+            let (result, note, causes) = judge.judge(target, seen);
+            advice.extend(causes);
+            let outer = target.path.as_ref().ok().map(|it| it.tunnel.outer);
+            results.push(Line {
+                zone: target.zone.clone(),
+                switch: target.switch.clone(),
+                gateway: outer.map(|it| it.1),
+                result,
+                ping_on: match &target.path {
+                    Err(Obstacle::Elsewhere(host)) => Some(host.clone()),
+                    _ => None,
+                },
+                source: outer.map(|it| it.0),
+                sent: outer.map(|_| FLOWS),
+                lost: outer.map(|_| seen.search.lost()),
+                time_ms: seen.search.time.map(|it| it.as_micros() as f64 / 1000.0),
+                largest_packet: seen
+                    .search
+                    .largest()
+                    .filter(|it| size.is_none_or(|size| size == *it)),
+                note,
+            });
+        }
+        let worst = results.iter().map(|it| it.result).max();
+        if worst == Some(Verdict::Elsewhere) {
+            advice.insert(Advice::Standby);
+        }
         let (zone, gateway) = (plan.gateway.zone.clone(), plan.gateway.host.clone());
-        let notes = plan.address.map(|it| text!("{:address} is pinged from the address of the port on the transit switch, which an ACL may treat otherwise than a pod's.", it));
-        let text = text!(
-            "From {:name} (gateway {:name}), {}.",
-            zone,
-            gateway,
-            summary
-        );
+        let source = plan.address.map(|it| text!("{:address} is pinged from the address of the port on the transit switch, which an ACL may treat differently from a pod's.", it));
+        let notes = advice
+            .iter()
+            .map(Advice::text)
+            .chain(source)
+            .chain(limits(plan));
         Report {
+            text: text!(
+                "From {:name} (gateway {:name}), {}.",
+                zone,
+                gateway,
+                summary(&results, worst)
+            ),
             zone,
             gateway,
-            text,
             results,
-            notes: Vec::from_iter(notes),
+            notes: notes.collect(),
         }
     }
 
     pub fn exit_status(&self) -> u8 {
         match self.results.iter().map(|it| it.result).max() {
             Some(Verdict::Answers) => 0,
-            Some(Verdict::NoAnswer) => 1,
-            Some(Verdict::Untried) | None => 2,
+            Some(Verdict::NoAnswer | Verdict::Loss) => 1,
+            Some(Verdict::Elsewhere | Verdict::Untried | Verdict::Unknown) | None => 2,
             Some(Verdict::SmallMtu) => 3,
         }
     }
@@ -128,6 +117,7 @@ impl Report {
         let rows = self.results.iter().map(|it| {
             let values = [
                 it.gateway.map(|it| it.to_string()),
+                it.lost.map(|lost| format!("{lost}/{FLOWS}")),
                 it.time_ms.map(|it| format!("{it:.1} ms")),
                 it.largest_packet.map(|it| it.to_string()),
             ];
@@ -139,83 +129,98 @@ impl Report {
                 .collect()
         });
         Table::of(
-            &["ZONE", "SWITCH", "GATEWAY", "TIME", "LARGEST PACKET", ""],
+            &[
+                "ZONE",
+                "SWITCH",
+                "GATEWAY",
+                "LOST",
+                "TIME",
+                "LARGEST PACKET",
+                "",
+            ],
             rows,
         )
         .write(&mut out);
-        out.extend(
-            self.notes
-                .iter()
-                .map(|it| format!("\n{}", paragraph(&sentence(it, &[])))),
-        );
+        for note in &self.notes {
+            // A final command gets a line of its own, so that it can be copied.
+            let (words, command) = match &note.0[..] {
+                [words @ .., Span::Code(command)] => (words, format!("  {command}\n")),
+                words => (words, String::new()),
+            };
+            let words = sentence(&Text(words.to_vec()), &[]);
+            out += &format!("\n{}{command}", paragraph(words.trim_end()));
+        }
         out
     }
 }
 
-fn line(
-    plan: &Plan,
-    target: &Target,
-    seen: &Observation,
-    size: Option<u16>,
-    bypass: Option<&str>,
-) -> Line {
-    let (result, note) = match (&target.tunnel, seen.search.largest, size) {
-        (Err(Obstacle::Broken(why)), ..) => (Verdict::NoAnswer, why.clone()),
-        (Err(Obstacle::Untried(why)), ..) => (Verdict::Untried, why.clone()),
-        (_, Some(largest), Some(size)) if largest < size => (
-            Verdict::NoAnswer,
-            text!(
-                "no answer at {} bytes, but to small packets: see the MTU",
-                size
-            ),
-        ),
-        (_, Some(largest), None) if largest < POD_MTU => (
-            Verdict::SmallMtu,
-            text!(
-                "pods of {:name} and {:name} need an MTU of at most {}",
-                plan.gateway.zone,
-                target.zone,
-                largest
-            ),
-        ),
-        (_, Some(_), _) => (Verdict::Answers, Text::new()),
-        (Ok(tunnel), None, _) => match (&seen.send_error, bypass) {
-            (Some(error), _) => (Verdict::NoAnswer, text!("not sent: {}", error)),
-            (None, Some(bypass)) => (
-                Verdict::Untried,
-                text!("no answer was seen, but {} may hide it", bypass),
-            ),
-            _ if plan.address.is_some() => (
-                Verdict::NoAnswer,
-                text!(
-                    "no answer; ping {:name} to test the tunnel alone",
-                    target.zone
-                ),
-            ),
-            _ if seen.host_answers => (
-                Verdict::NoAnswer,
-                text!(
-                    "no answer; its host answers a plain ping, so see whether UDP {} passes both ways",
-                    tunnel.encapsulation.port()
-                ),
-            ),
-            _ => (
-                Verdict::NoAnswer,
-                "no answer, nor to a plain ping: see whether its host is up and has this address"
-                    .into(),
-            ),
-        },
+/// Returns how many zones have the worst result.
+fn summary(results: &[Line], worst: Option<Verdict>) -> Text {
+    let count = |least| {
+        let lines = results.iter().filter(|it| it.result >= least);
+        BTreeSet::from_iter(lines.map(|it| &it.zone)).len()
     };
-    Line {
-        zone: target.zone.clone(),
-        switch: target.switch.clone(),
-        gateway: target.tunnel.as_ref().ok().map(|it| it.outer.1),
-        result,
-        time_ms: seen.search.time.map(|it| it.as_micros() as f64 / 1000.0),
-        largest_packet: seen
-            .search
-            .largest
-            .filter(|it| size.is_none_or(|size| size == *it)),
-        note,
+    let worst = worst.unwrap_or(Verdict::Elsewhere);
+    let (number, zones) = (count(worst), counted(count(Verdict::Answers), "zone"));
+    let verb = if number == 1 { "does" } else { "do" };
+    let answering = results
+        .iter()
+        .filter(|it| (Verdict::Answers..=Verdict::SmallMtu).contains(&it.result));
+    let answering = BTreeSet::from_iter(answering.map(|it| &it.zone));
+    let is_partial = |it: &Line| it.result == worst && answering.contains(&it.zone);
+    let extent = if results.iter().any(is_partial) {
+        " on some switches"
+    } else {
+        ""
+    };
+    match worst {
+        Verdict::Elsewhere => "the zones could not be tried: this gateway is a standby".into(),
+        Verdict::Answers => "each zone that was pinged answers".into(),
+        Verdict::SmallMtu => text!(
+            "each zone answers, but {} of {} only small packets",
+            number,
+            zones
+        ),
+        Verdict::Untried => text!("{} of {} could not be tried{}", number, zones, extent),
+        Verdict::Unknown => text!(
+            "the result for {} of {} is unknown{}",
+            number,
+            zones,
+            extent
+        ),
+        Verdict::Loss => text!("some echoes to {} of {} are lost", number, zones),
+        Verdict::NoAnswer => text!("{} of {} {} not answer{}", number, zones, verb, extent),
     }
+}
+
+/// Returns what the echoes have not tested. `None` if none was sent.
+fn limits(plan: &Plan) -> Option<Text> {
+    let (mut zones, mut hosts, mut tried) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    for target in &plan.targets {
+        let Ok(path) = &target.path else { continue };
+        zones.extend([&plan.gateway.zone, &target.zone]);
+        hosts.insert(&path.far_host);
+        tried.extend([path.own_address, path.tunnel.outer.1]);
+    }
+    hosts.first()?;
+    let gateways = plan
+        .all
+        .gateways
+        .iter()
+        .filter(|it| zones.contains(&it.zone));
+    let others = listed(gateways.filter_map(|gateway| {
+        let (_, address) = gateway.tunnels.iter().find(|it| !tried.contains(&it.1))?;
+        Some(gateway_at(gateway, Some(*address)))
+    }));
+    Some(text!(
+        "Not tested: this gateway's own firewall and flows (for those, run ping on {}), {}, and standby or other gateways{}{}.",
+        listed(hosts.iter().map(|it| text!("{:name}", it))),
+        if plan.address.is_some() {
+            "this zone's workers"
+        } else {
+            "workers, routes to pods"
+        },
+        if others.is_empty() { "" } else { ": " },
+        others
+    ))
 }

@@ -59,6 +59,7 @@ fn zone_rows(zone: u64) -> impl Iterator<Item = RowChange> {
     let tunnel = Row::Tunnel {
         kind: "geneve".to_owned(),
         address: format!("172.16.{}.{}", zone / 250, zone % 250),
+        udp_port: None,
     };
     let name = format!("az{zone}");
     let rows = [

@@ -47,6 +47,8 @@ pub enum Row {
         /// `geneve`, `vxlan` or `stt`.
         kind: String,
         address: String,
+        /// `options:dst_port`, or `None` for the default port of the type.
+        udp_port: Option<u16>,
     },
     /// `Datapath_Binding`.
     Datapath {

@@ -59,6 +59,8 @@ pub struct Interconnection {
     pub offers: Vec<Offer>,
     /// The tunnel key of each transit switch.
     pub switch_keys: HashMap<String, i64>,
+    /// The UDP port of each tunnel that sets one, by type and address.
+    pub udp_ports: HashMap<(String, IpAddr), u16>,
     /// The keys of accepted findings, each with its stored value.
     pub acceptances: Vec<(String, String)>,
 }
@@ -93,7 +95,7 @@ impl Interconnection {
             _ => None,
         };
         let tunnel = |id| match rows.get(id)? {
-            Row::Tunnel { kind, address } => Some((kind.clone(), address.parse().ok()?)),
+            Row::Tunnel { kind, address, .. } => Some((kind.clone(), address.parse().ok()?)),
             _ => None,
         };
         let mut all = Interconnection::default();
@@ -104,6 +106,18 @@ impl Interconnection {
             };
             match (row, zone_of(row)) {
                 (Row::Zone { name }, _) => all.zones.push(name.clone()),
+                (
+                    Row::Tunnel {
+                        kind,
+                        address,
+                        udp_port: Some(port @ 1..),
+                    },
+                    _,
+                ) => {
+                    if let Ok(address) = address.parse() {
+                        all.udp_ports.insert((kind.clone(), address), *port);
+                    }
+                }
                 (Row::Acceptances(pairs), _) => all.acceptances.clone_from(pairs),
                 (
                     Row::Datapath {

@@ -144,7 +144,7 @@ fn add_row(
 }
 
 fn tunnel(rows: &Rows, id: &RowId) -> Option<ListedTunnel> {
-    let Row::Tunnel { kind, address } = rows.get(id)? else {
+    let Row::Tunnel { kind, address, .. } = rows.get(id)? else {
         return None;
     };
     Some(ListedTunnel {

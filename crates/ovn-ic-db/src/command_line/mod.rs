@@ -114,7 +114,7 @@ pub enum Command {
     /// Exit status: 0 with a path both ways, 1 with a missing link or without a reply, 2 for invalid arguments, 3 if the
     /// rows cannot show it, as with routes that were set by hand.
     Trace(TraceFlags),
-    /// On a gateway: ping the routers of other zones through the tunnels, and find the largest packet that passes
+    /// On a gateway: ping the routers of other zones through the tunnels, and show the loss and the largest packet
     ///
     /// Exit status: 0 if all answer, 1 if some do not, 2 if it could not try, 3 if all answer but the largest packet is
     /// below 1400 bytes.

@@ -4,7 +4,7 @@ use ic_ping::packet::read_reply;
 
 /// Reads an IP packet. A mark must consist of bytes of the packet.
 pub fn run(data: &[u8]) {
-    if let Some(mark) = read_reply(data) {
+    if let Some((mark, _)) = read_reply(data) {
         let bytes = [&mark.token[..], &mark.number.to_be_bytes()].concat();
         assert!(data.windows(bytes.len()).any(|it| it == bytes));
     }

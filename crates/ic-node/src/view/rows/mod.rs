@@ -37,6 +37,7 @@ enum Columns {
     Tunnel {
         kind: MaybeColumn,
         address: MaybeColumn,
+        options: MaybeColumn,
     },
     Datapath {
         switch: MaybeColumn,
@@ -132,9 +133,14 @@ impl RowReader {
                 host: text(row, host),
                 tunnels: ids(row, tunnels).collect(),
             },
-            Columns::Tunnel { kind, address } => input::Row::Tunnel {
+            Columns::Tunnel {
+                kind,
+                address,
+                options,
+            } => input::Row::Tunnel {
                 kind: text(row, kind),
                 address: text(row, address),
+                udp_port: map_value(row, options, "dst_port").and_then(|it| it.trim().parse().ok()),
             },
             Columns::Datapath {
                 switch,
@@ -222,6 +228,7 @@ fn columns(table: &TableSchema) -> Option<Columns> {
         "Encap" => Columns::Tunnel {
             kind: find("type"),
             address: find("ip"),
+            options: find("options"),
         },
         "Datapath_Binding" => Columns::Datapath {
             switch: find("transit_switch"),

@@ -65,7 +65,9 @@ fn southbound_rows_are_read_in_oldest_and_newest_schema() {
                 next_hop,
                 ..
             },
-            Input::Tunnel { kind, address: ip },
+            Input::Tunnel {
+                kind, address: ip, ..
+            },
             Input::Zone { name: zone_name },
         ] = &rows[..]
         else {

@@ -259,7 +259,7 @@ fn gateway(contents: &Contents, id: RowId) -> Option<TransitGateway> {
     let tunnels = tunnels
         .iter()
         .filter_map(|id| match contents.rows.get(id)? {
-            Row::Tunnel { kind, address } => Some((kind.clone(), Address::new(address))),
+            Row::Tunnel { kind, address, .. } => Some((kind.clone(), Address::new(address))),
             _ => None,
         });
     let mut tunnels: Vec<_> = tunnels.collect();

@@ -86,7 +86,14 @@ fn line_changes(line: &str) -> Vec<RowChange> {
             let kind = words.get(4).unwrap_or(&"geneve").to_string();
             return vec![
                 (id(line), Some(gateway)),
-                (tunnel, Some(Row::Tunnel { kind, address })),
+                (
+                    tunnel,
+                    Some(Row::Tunnel {
+                        kind,
+                        address,
+                        udp_port: None,
+                    }),
+                ),
             ];
         }
         kind @ ("port" | "plain-port") => Row::Port {

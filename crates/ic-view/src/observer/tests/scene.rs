@@ -210,7 +210,14 @@ impl Scene {
         let address = address.to_owned();
         self.write(
             "program",
-            vec![(key.clone(), Some(Row::Tunnel { kind, address }))],
+            vec![(
+                key.clone(),
+                Some(Row::Tunnel {
+                    kind,
+                    address,
+                    udp_port: None,
+                }),
+            )],
         );
         let gateway = format!("{zone} gateway {gateway}");
         let mut row = self.row(&gateway).cloned();

@@ -2,26 +2,82 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ic_ping::host::Vswitch;
+use ovsdb_net::address::Address;
+use ovsdb_net::client::Client;
+use ovsdb_net::connect::{ConnectTimeouts, connect_from};
+use ovsdb_util::text::os_error_text;
+use tokio::time::timeout;
 
 /// Drivers that hand a PCI device to a program.
 const USER_SPACE_DRIVERS: [&str; 3] = ["vfio-pci", "igb_uio", "uio_pci_generic"];
+/// Maximum length of the reply of Open vSwitch in bytes, which is over 100,000 tunnels. A longer one is not read.
+const MAX_REPLY: usize = 32 << 20;
 
-/// Returns whether this host has an address. No packet is sent.
+/// Returns whether this host has an address.
 ///
-/// The kernel picks an own address as the source for itself. Binding would not tell, as hosts with virtual addresses
-/// permit it for any address.
+/// Binding alone would not tell, as hosts with virtual addresses permit it for any address. But IPv4 has no route from a
+/// foreign address, and IPv6 picks an own address as the source for itself.
 pub fn has_address(address: IpAddr) -> bool {
-    let any: IpAddr = if address.is_ipv4() {
-        Ipv4Addr::UNSPECIFIED.into()
-    } else {
-        Ipv6Addr::UNSPECIFIED.into()
+    let source = match address {
+        IpAddr::V4(_) => look_up_route(address, address),
+        IpAddr::V6(_) => source_for(address),
     };
-    let source = UdpSocket::bind((any, 0)).and_then(|socket| {
-        socket.connect((address, 9))?;
-        socket.local_addr()
-    });
-    source.is_ok_and(|it| it.ip() == address)
+    source == Some(address)
+}
+
+/// Returns the source address that the route to a target selects, or `None` if there is no route.
+pub fn source_for(target: IpAddr) -> Option<IpAddr> {
+    match target {
+        IpAddr::V4(_) => look_up_route(Ipv4Addr::UNSPECIFIED.into(), target),
+        IpAddr::V6(_) => look_up_route(Ipv6Addr::UNSPECIFIED.into(), target),
+    }
+}
+
+/// Returns the address of a socket between two addresses. No packet is sent.
+fn look_up_route(from: IpAddr, to: IpAddr) -> Option<IpAddr> {
+    let socket = UdpSocket::bind((from, 0)).ok()?;
+    socket.connect((to, 9)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+/// Reads the tunnels of this host's Open vSwitch, at the socket that `ovs-vsctl` uses.
+pub async fn read_vswitch(limit: Duration) -> Result<Vswitch, String> {
+    let directory = std::env::var("OVS_RUNDIR").unwrap_or_default();
+    let socket = match directory.trim() {
+        "" => "/var/run/openvswitch/db.sock".to_owned(),
+        directory => format!("{directory}/db.sock"),
+    };
+    let read = async {
+        let timeouts = ConnectTimeouts {
+            connect: limit,
+            handshake: limit,
+        };
+        let address = Address::Unix(socket.clone());
+        let connection = connect_from(None, &address, Path::new(""), None, timeouts).await;
+        let mut client = Client::on(connection.map_err(|it| os_error_text(&it.error))?.into());
+        client.set_max_message(MAX_REPLY);
+        let reply = client.call("transact", &Vswitch::request()).await;
+        let vswitch = Vswitch::from_reply(&reply.map_err(|error| error.to_string())?)?;
+        // A container can have the host's socket without the host's network.
+        match has_device(vswitch.bridge()) {
+            true => Ok(vswitch),
+            false => Err("its integration bridge is not in this network namespace".to_owned()),
+        }
+    };
+    let late = |_| format!("no answer within {} s", limit.as_secs());
+    let result = timeout(limit, read).await.map_err(late).flatten();
+    result.map_err(|why| format!("{socket}: {why:.200}"))
+}
+
+fn has_device(name: &str) -> bool {
+    // Unlike /sys, this file follows the namespace of the process.
+    let devices = fs::read_to_string("/proc/self/net/dev").unwrap_or_default();
+    let mut lines = devices.lines().filter_map(|it| it.split_once(':'));
+    lines.any(|(device, _)| device.trim() == name)
 }
 
 /// Returns what may take tunnel packets before the kernel sees them. `None` if there is no sign of such a thing.

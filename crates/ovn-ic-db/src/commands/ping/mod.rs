@@ -7,6 +7,7 @@ mod sockets;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ic_ping::host::Host;
 use ic_ping::plan::plan;
 use ic_ping::report::Report;
 use ic_view::terminal::names::sentence;
@@ -71,12 +72,16 @@ async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String>
 
 async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
     let all = query.interconnection().await?;
-    let plan = plan(&all, host::has_address, flags.target.as_deref())
-        .map_err(|why| sentence(&why, &[]))?;
-    let observations = rounds::run(&plan.targets, flags.size).await;
+    let host = Host {
+        vswitch: host::read_vswitch(query.limit).await,
+        has_address: &host::has_address,
+        source_for: &host::source_for,
+    };
+    let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| sentence(&why, &[]))?;
+    let observations = rounds::run(&plan, flags.size).await;
     let observations = observations.map_err(|error| match error.kind() {
         std::io::ErrorKind::PermissionDenied => {
-            "reading the answers needs the capability CAP_NET_RAW: run the command as root"
+            "reading the answers needs the capability CAP_NET_RAW: run the command as root; with Kube-OVN, in the pod kube-ovn-cni"
                 .to_owned()
         }
         _ => format!(

@@ -1,11 +1,10 @@
 //! The sockets of `ping`. Open vSwitch owns the tunnels' UDP ports, so answers are read from a packet socket.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
-use ic_ping::packet::token_offsets;
+use ic_ping::packet::{Tunnel, token_offsets};
+use ic_ping::search::FLOWS;
 use rustix::net::sockopt::{self, Ipv4PathMtuDiscovery, Ipv6PathMtuDiscovery};
 use socket2::{Domain, Protocol, SockFilter, Socket, Type};
 use tokio::net::UdpSocket;
@@ -50,38 +49,30 @@ impl Listener {
     }
 }
 
-/// The sockets that send, by source address and by whether they are for UDP or for ICMP.
-#[derive(Default)]
-pub struct Senders(HashMap<(IpAddr, bool), Socket>);
-
-impl Senders {
-    /// Sends a UDP payload to a port, or an ICMP message if there is no port.
-    pub fn send(
-        &mut self,
-        (from, to): (IpAddr, IpAddr),
-        port: Option<u16>,
-        packet: &[u8],
-    ) -> io::Result<()> {
-        let socket = match self.0.entry((from, port.is_some())) {
-            Entry::Occupied(entry) => entry.into_mut(),
-            Entry::Vacant(entry) => entry.insert(open(from, port.is_some())?),
-        };
-        let result = socket.send_to(packet, &SocketAddr::new(to, port.unwrap_or(0)).into());
-        // Packets for hosts that do not answer ARP wait in the socket's buffer, and must not hold up those for others.
-        if result.as_ref().is_err_and(|error| {
-            error.kind() == io::ErrorKind::WouldBlock
-                || error.raw_os_error() == Some(rustix::io::Errno::NOBUFS.raw_os_error())
-        }) {
-            *socket = open(from, port.is_some())?;
-            socket.send_to(packet, &SocketAddr::new(to, port.unwrap_or(0)).into())?;
-            return Ok(());
+/// Sends a UDP payload through a tunnel. If the source port is in use, takes one that no other flow has.
+pub fn send_udp(tunnel: &Tunnel, source_port: u16, payload: &[u8]) -> io::Result<()> {
+    let (from, to) = tunnel.outer;
+    let target = SocketAddr::new(to, tunnel.udp_port).into();
+    for port in (source_port..=u16::MAX).step_by(FLOWS) {
+        match open(SocketAddr::new(from, port), true) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            socket => return socket?.send_to(payload, &target).map(drop),
         }
-        result.map(drop)
     }
+    Err(io::ErrorKind::AddrInUse.into())
 }
 
-fn open(source: IpAddr, is_udp: bool) -> io::Result<Socket> {
-    let address = SocketAddr::new(source, 0);
+/// Sends an ICMP message outside of any tunnel.
+pub fn send_icmp((from, to): (IpAddr, IpAddr), message: &[u8]) -> io::Result<()> {
+    let socket = open(SocketAddr::new(from, 0), false)?;
+    socket
+        .send_to(message, &SocketAddr::new(to, 0).into())
+        .map(drop)
+}
+
+/// Opens a socket for one packet. Packets for hosts that do not answer ARP would fill the buffer of a shared one.
+fn open(address: SocketAddr, is_udp: bool) -> io::Result<Socket> {
+    let source = address.ip();
     let (kind, protocol) = match (is_udp, source.is_ipv4()) {
         (true, _) => (Type::DGRAM, Protocol::UDP),
         (false, true) => (Type::RAW, Protocol::ICMPV4),

@@ -1,0 +1,195 @@
+//! Works out the tunnel that Open vSwitch uses between two ports of a transit switch.
+
+use std::net::IpAddr;
+
+use ic_view::text::{Text, text};
+use ic_zones::interconnection::{Gateway, Interconnection, TransitPort};
+
+use crate::host::{Host, Source};
+use crate::packet::{Encapsulation, Tunnel};
+
+/// Why nothing is sent to a port.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    /// The rows show that no packet can pass.
+    Broken(Text),
+    /// The local Open vSwitch lacks a tunnel to this address.
+    NoTunnel(IpAddr),
+    /// Packets may pass, but this command cannot tell.
+    Untried(Text),
+    /// The own port is bound to the gateway with this host name, which would get the answers.
+    Elsewhere(String),
+}
+
+/// The way to a port of another zone.
+#[derive(Debug, Clone)]
+pub struct Path {
+    pub tunnel: Tunnel,
+    /// The same tunnel with the router as its target. `None` unless an address behind the router is pinged.
+    pub to_router: Option<Tunnel>,
+    /// The host name of the other gateway.
+    pub far_host: String,
+    /// This gateway's address in the rows, from which the other gateway expects packets.
+    pub own_address: IpAddr,
+    /// This gateway's UDP port in the rows, which the other gateway uses in both directions.
+    pub own_udp_port: u16,
+    /// Whether `own_address` is not on this host.
+    pub is_behind_nat: bool,
+    /// Another source that Open vSwitch may use, and why that is not known.
+    pub possible_source: Option<(IpAddr, String)>,
+}
+
+/// Returns the path from the port `own` to the port `other`, or to an address behind it.
+pub(crate) fn path(
+    all: &Interconnection,
+    host: &Host,
+    local: &Gateway,
+    (own, other): (&TransitPort, &TransitPort),
+    address: Option<IpAddr>,
+) -> Result<Path, Obstacle> {
+    let gateway = |port: &TransitPort| {
+        all.gateway(port).ok_or_else(|| {
+            Obstacle::Broken(text!("port {:name} is bound to no gateway", port.name))
+        })
+    };
+    let (near, far) = (gateway(own)?, gateway(other)?);
+    if near.chassis != local.chassis {
+        return Err(Obstacle::Elsewhere(near.host.clone()));
+    }
+    let (encapsulation, (own_address, far_address)) = ends(host, near, far)?;
+    let (switch_key, port_keys) = keys(all, encapsulation, own, other)?;
+    let (Some(macs), Some(inner)) = (own.mac.zip(other.mac), inner_addresses(own, other, address))
+    else {
+        return Err(Obstacle::Untried(
+            "the rows of the two ports have no addresses of one family".into(),
+        ));
+    };
+    let port_of = |address| {
+        let port = all
+            .udp_ports
+            .get(&(encapsulation.name().to_owned(), address));
+        port.copied().unwrap_or(encapsulation.default_port())
+    };
+    let routed = (host.source_for)(far_address).unwrap_or(own_address);
+    let (source, udp_port) = match &host.vswitch {
+        Ok(vswitch) => {
+            let interface = vswitch.tunnel(encapsulation, own_address, far_address);
+            match interface.ok_or(Obstacle::NoTunnel(far_address))? {
+                (Source::Fixed(source), port) => (source, port),
+                (Source::Routed, port) => (routed, port),
+            }
+        }
+        Err(_) => (own_address, port_of(far_address)),
+    };
+    let tunnel = |inner| Tunnel {
+        encapsulation,
+        outer: (source, far_address),
+        udp_port,
+        switch_key,
+        port_keys,
+        macs,
+        inner,
+    };
+    let is_behind_router = other.networks.iter().all(|it| it.addr() != inner.1);
+    let unread = host.vswitch.as_ref().err().filter(|_| routed != source);
+    Ok(Path {
+        tunnel: tunnel(inner),
+        to_router: inner_addresses(own, other, None)
+            .filter(|_| is_behind_router)
+            .map(tunnel),
+        far_host: far.host.clone(),
+        own_address,
+        own_udp_port: port_of(own_address),
+        is_behind_nat: !(host.has_address)(own_address),
+        possible_source: unread.map(|why| (routed, why.clone())),
+    })
+}
+
+/// Returns the tunnel type that OVN prefers between two gateways, and their addresses for it.
+fn ends(
+    host: &Host,
+    near: &Gateway,
+    far: &Gateway,
+) -> Result<(Encapsulation, (IpAddr, IpAddr)), Obstacle> {
+    let addresses = |kind: &str| {
+        let sources = near.tunnels.iter().filter(|it| it.0 == kind);
+        let pairs = sources.flat_map(|(_, source)| {
+            let targets = far
+                .tunnels
+                .iter()
+                .filter(|it| it.0 == kind && it.1.is_ipv4() == source.is_ipv4());
+            targets.map(|it| (*source, it.1))
+        });
+        // Of several addresses, prefer the pair that the route selects.
+        pairs.min_by_key(|&(from, to)| {
+            (
+                (host.source_for)(to) != Some(from),
+                !(host.has_address)(from),
+                from,
+                to,
+            )
+        })
+    };
+    let found = Encapsulation::ALL
+        .into_iter()
+        .find_map(|it| Some((it, addresses(it.name())?)));
+    found.ok_or_else(
+        || match near.tunnels.iter().find(|it| addresses(&it.0).is_some()) {
+            Some((kind, _)) => {
+                Obstacle::Untried(text!("this command cannot send by {:name}", kind))
+            }
+            None => Obstacle::Broken(
+                "the gateways have no tunnel type and address family in common".into(),
+            ),
+        },
+    )
+}
+
+/// Returns the tunnel keys of the switch and of both ports.
+fn keys(
+    all: &Interconnection,
+    encapsulation: Encapsulation,
+    own: &TransitPort,
+    other: &TransitPort,
+) -> Result<(u32, (u16, u16)), Obstacle> {
+    let (max_switch, max_port) = match encapsulation {
+        Encapsulation::Geneve => (0xff_ffff, 0x7fff),
+        Encapsulation::Vxlan => (0xfff, 0x7ff),
+    };
+    let key = |key: i64, max: i64| match (1..=max).contains(&key) {
+        true => Ok(key as u32),
+        false => Err(Obstacle::Broken(text!(
+            "the tunnel key {} does not fit {}",
+            key,
+            encapsulation.name()
+        ))),
+    };
+    let switch_key = key(
+        all.switch_keys.get(&own.switch).copied().unwrap_or(0),
+        max_switch,
+    )?;
+    let port_keys = (
+        key(own.key, max_port)? as u16,
+        key(other.key, max_port)? as u16,
+    );
+    Ok((switch_key, port_keys))
+}
+
+/// Returns the source and the destination of an echo to `address`, or else to the other port. IPv4 is preferred.
+fn inner_addresses(
+    own: &TransitPort,
+    other: &TransitPort,
+    address: Option<IpAddr>,
+) -> Option<(IpAddr, IpAddr)> {
+    let inner = own.networks.iter().filter_map(|source| {
+        let target = address.or_else(|| {
+            other
+                .networks
+                .iter()
+                .map(|it| it.addr())
+                .find(|it| it.is_ipv4() == source.addr().is_ipv4())
+        })?;
+        (target.is_ipv4() == source.addr().is_ipv4()).then_some((source.addr(), target))
+    });
+    inner.min()
+}

@@ -1,0 +1,192 @@
+//! Runs the scripts in `testdata`. Each line is a whole ping through a model of the network, whose faults are its words.
+//!
+//! Zone N has the gateways azNa, azNb and azNc at 192.168.N.1 to .3. The second is active for `ts1`, and the first for
+//! `ts0` and `ts2`.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use ic_view::input::Row;
+use ic_zones::interconnection::Interconnection;
+use ovsdb_testkit::{Line, check_directory};
+use serde_json::json;
+
+use crate::echoes::Echoes;
+use crate::host::{Host, Vswitch};
+use crate::packet::{OuterHeaders, Tunnel};
+use crate::plan::plan;
+use crate::report::Report;
+use crate::search::Probe;
+
+fn number(line: Line, name: &str) -> Option<u16> {
+    line.value(name).map(|it| it as u16)
+}
+
+fn rows(line: Line) -> Interconnection {
+    let mut rows = Vec::new();
+    let mut add = |row| {
+        let id = rows.len() as u128;
+        rows.push((id, Some(row)));
+        id
+    };
+    for n in 1..=2 {
+        let zone = Some(add(Row::Zone {
+            name: format!("az{n}"),
+        }));
+        let hosts = ["a", "b", "c"].map(|it| format!("az{n}{it}"));
+        for (last, host) in (1..).zip(&hosts) {
+            let tunnel = add(Row::Tunnel {
+                kind: "geneve".into(),
+                address: format!("192.168.{n}.{last}"),
+                udp_port: number(line, &format!("port{n}")),
+            });
+            add(Row::Gateway {
+                zone,
+                chassis: host.clone(),
+                host: host.clone(),
+                tunnels: vec![tunnel],
+            });
+        }
+        for s in 0..number(line, "switches").unwrap_or(1) {
+            let switch = format!("ts{s}");
+            add(Row::Datapath {
+                switch: switch.clone(),
+                key: i64::from(100 + s),
+                is_router: false,
+                owner: None,
+            });
+            add(Row::Port {
+                zone,
+                name: format!("ts{s}-az{n}"),
+                switch: switch.clone(),
+                kind: None,
+                gateway: Some(hosts[usize::from(s % 2)].clone()),
+                address: format!("02:00:00:00:0{s}:0{n} 169.254.{s}.{n}/24"),
+                key: n,
+                router: String::new(),
+            });
+            add(Row::Route {
+                zone,
+                switch,
+                table: String::new(),
+                prefix: format!("10.{n}.0.0/16"),
+                next_hop: format!("169.254.{s}.{n}"),
+                origin: "connected".into(),
+                names_router: None,
+            });
+        }
+    }
+    Interconnection::new(&rows)
+}
+
+fn vswitch(line: Line, own: IpAddr) -> Result<Vswitch, String> {
+    if line.has("no-vswitch") {
+        return Err("db.sock: no such file".into());
+    }
+    let remotes = match line.has("flow-based") {
+        true => vec!["flow"],
+        false => vec!["192.168.2.1", "192.168.2.2"],
+    };
+    let tunnels = remotes
+        .iter()
+        .filter(|_| !line.has("no-tunnel"))
+        .map(|remote| {
+            let mut options = vec![("remote_ip", remote.to_string())];
+            options.extend(line.has("local-ip").then(|| ("local_ip", own.to_string())));
+            options.extend(number(line, "port2").map(|it| ("dst_port", it.to_string())));
+            json!({"options": ["map", options]})
+        });
+    let settings = json!({"external_ids": ["map", [["system-id", "az1a"], ["ovn-encap-ip", own]]]});
+    let reply = json!([{"rows": [settings]}, {"rows": Vec::from_iter(tunnels)}, {"rows": []}]);
+    Vswitch::from_reply(reply.to_string().as_bytes())
+}
+
+/// Returns the headers of the reply to an echo, or `None` if it is lost.
+fn reply(line: Line, own: IpAddr, tunnel: &Tunnel, probe: Probe) -> Option<OuterHeaders> {
+    let is_lost = line.has("filtered")
+        || (tunnel.outer.0 != own && !line.has("nat"))
+        || tunnel.udp_port != number(line, "port1").unwrap_or(6081)
+        || probe.size > tunnel.largest_within(number(line, "mtu").unwrap_or(1500))
+        || (line.has("dead-link") && probe.flow % 4 == 1)
+        || (line.has("diverted") && tunnel.inner.1 == IpAddr::from([10, 2, 0, 2]))
+        || (line.has("silent-ts2") && tunnel.switch_key == 102);
+    (!is_lost).then(|| OuterHeaders {
+        source: line
+            .value("reply-from")
+            .map_or(tunnel.outer.1, |it| [192, 168, 2, it as u8].into()),
+        udp_port: number(line, "reply-port").unwrap_or(tunnel.udp_port),
+        keys: (
+            tunnel.switch_key,
+            number(line, "reply-key").unwrap_or(tunnel.port_keys.0),
+        ),
+    })
+}
+
+fn ping(line: Line) -> String {
+    let all = rows(line);
+    let own = IpAddr::from([192, 168, 1, line.value("on").unwrap_or(1) as u8]);
+    let routed = if line.has("second-address") || line.has("nat") {
+        [172, 31, 0, 1].into()
+    } else {
+        own
+    };
+    let host = Host {
+        has_address: &|it| it == routed || (it == own && !line.has("nat")),
+        source_for: &|_| Some(routed),
+        vswitch: vswitch(line, own),
+    };
+    let plan = match plan(&all, &host, Some(line.word(1))) {
+        Ok(plan) => plan,
+        Err(why) => return why.to_string(),
+    };
+    let (size, lost) = (number(line, "size"), line.list("lose").unwrap_or_default());
+    let mut echoes = Echoes::new(&plan, size);
+    let later = Duration::from_millis(1);
+    while let Some((numbers, _)) = echoes.next_round() {
+        for number in numbers {
+            let (tunnel, probe) = echoes.request(number);
+            let error = (!(host.has_address)(tunnel.outer.0)).then(|| "no such address".into());
+            echoes.sent(number, Duration::ZERO, error);
+            let outer = probe.and_then(|it| reply(line, own, tunnel, it));
+            if line.has("down")
+                || lost.contains(&(number as u64))
+                || (probe.is_some() && outer.is_none())
+            {
+                continue;
+            }
+            echoes.received(number, outer.filter(|_| !line.has("ipsec")), later);
+            // This is the copy at the kernel's tunnel device.
+            echoes.received(number, None, later);
+        }
+    }
+    let report = Report::new(
+        &plan,
+        &echoes.observations,
+        size,
+        line.has("dpdk").then_some("DPDK"),
+    );
+    let output = match line.has("json") {
+        true => format!("{:#}", json!(report)["results"]),
+        false => report
+            .screen()
+            .replace("\x1b[2m", "")
+            .replace("\x1b[0m", ""),
+    };
+    let parts = output
+        .split("\n\n")
+        .filter(|it| line.has("limits") || !it.starts_with("Not tested"));
+    format!(
+        "{}\nexit {}",
+        Vec::from_iter(parts).join("\n"),
+        report.exit_status()
+    )
+}
+
+#[test]
+fn scripts() {
+    check_directory(concat!(env!("CARGO_MANIFEST_DIR"), "/testdata"), |line| {
+        let output = ping(line);
+        let lines = output.lines().filter(|it| !it.is_empty());
+        lines.map(str::to_owned).collect()
+    });
+}
