@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use test_harness::packets::{Options, Ovn};
 
 use crate::root::packets::catalogue::{Round, play};
-use crate::root::packets::entry::{Entry, Manager, catalogue};
+use crate::root::packets::entry::{Class, Entry, Manager, catalogue};
 
 /// Returns the words of a variable, which are separated by commas or spaces.
 pub fn setting(name: &str, default: &str) -> Vec<String> {
@@ -26,6 +26,10 @@ fn choose(entries: &[Entry]) -> Result<Vec<Vec<&Entry>>> {
         entry.with_context(|| format!("the catalogue has no entry {name}"))
     };
     let only = setting("CATALOGUE_ONLY", "");
+    if only == ["production"] {
+        let chosen = entries.iter().filter(|it| it.class == Class::Production);
+        return Ok(chosen.map(|entry| vec![entry]).collect());
+    }
     if !only.is_empty() && only != ["pairs"] {
         let pair = |names: &String| names.splitn(2, '+').map(find).collect();
         return only.iter().map(pair).collect();

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use test_harness::packets::{Options, Ovn, World, in_parallel};
 
 use crate::root::packets::entry::{Class, Entry, Manager, Script, catalogue};
+use crate::root::packets::production::Story;
 use crate::root::packets::{evidence, judge};
 
 /// One entry or a pair, and its world.
@@ -39,6 +40,22 @@ impl<'a> Round<'a> {
         managers.map(round).collect()
     }
 
+    /// Starts the world, plays the entries, and returns the keys of the findings that were judged.
+    fn judge(&self) -> Result<Vec<String>> {
+        if let [entry] = self.entries[..]
+            && entry.class == Class::Production
+        {
+            Story::of(entry)?.play(&self.options)?;
+            return Ok(Vec::new());
+        }
+        let script = Script::of(&self.entries, self.manager)?;
+        World::start(&self.options)?.with_logs(|world| {
+            let keys = judge::play(world, &script)?;
+            evidence::check(world, &script)?;
+            Ok(keys)
+        })
+    }
+
     /// Plays the round in a new world, so that nothing of an earlier round can decide it. Prints the result.
     fn play(&self) -> bool {
         let names: Vec<&str> = self.entries.iter().map(|entry| entry.name).collect();
@@ -49,13 +66,7 @@ impl<'a> Round<'a> {
             self.manager
         );
         let start = Instant::now();
-        let result = Script::of(&self.entries, self.manager).and_then(|script| {
-            World::start(&self.options)?.with_logs(|world| {
-                let keys = judge::play(world, &script)?;
-                evidence::check(world, &script)?;
-                Ok(keys)
-            })
-        });
+        let result = self.judge();
         let seconds = start.elapsed().as_secs();
         match &result {
             Ok(keys) => println!("ok    {name}, {seconds} s: [{}]", keys.join(", ")),

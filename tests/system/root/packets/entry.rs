@@ -3,11 +3,14 @@
 use anyhow::{Context, Result, bail, ensure};
 use test_harness::packets::Ovn;
 
-const FILES: [(Class, &str); 4] = [
+use crate::root::packets::production::Story;
+
+const FILES: [(Class, &str); 5] = [
     (Class::Mistake, include_str!("catalogue/kube-ovn.txt")),
     (Class::Mistake, include_str!("catalogue/mistakes.txt")),
     (Class::Unseen, include_str!("catalogue/unseen.txt")),
     (Class::Healthy, include_str!("catalogue/healthy.txt")),
+    (Class::Production, include_str!("catalogue/production.txt")),
 ];
 
 /// The file of an entry.
@@ -16,6 +19,7 @@ pub enum Class {
     Mistake,
     Unseen,
     Healthy,
+    Production,
 }
 
 /// An entry whose zone is not chosen yet.
@@ -25,7 +29,7 @@ pub struct Entry {
     pub class: Class,
     /// Whether `make test` plays it.
     pub is_quick: bool,
-    /// Whether it needs all three zones, and so is in no pair.
+    /// Whether it needs all zones, and so is in no pair.
     pub is_alone: bool,
     /// The only release of OVN that behaves so, or `None` if both do.
     pub release: Option<Ovn>,
@@ -33,7 +37,7 @@ pub struct Entry {
     pub managers: Vec<Manager>,
     /// Whether it needs three nodes.
     pub needs_cluster: bool,
-    lines: Vec<&'static str>,
+    pub lines: Vec<&'static str>,
 }
 
 /// What manages the zones, which decides the commands that are typed there.
@@ -134,7 +138,7 @@ pub fn catalogue() -> Result<Vec<Entry>> {
                 name,
                 class,
                 is_quick: marks.contains(&"quick"),
-                is_alone: marks.contains(&"alone"),
+                is_alone: marks.contains(&"alone") || class == Class::Production,
                 release: marks.iter().find_map(|mark| Ovn::parse(mark).ok()),
                 managers,
                 needs_cluster: marks.contains(&"cluster"),
@@ -223,7 +227,7 @@ fn two_words(text: &str) -> Result<(String, String)> {
 }
 
 impl Step {
-    fn parse(text: &str) -> Result<Self> {
+    pub fn parse(text: &str) -> Result<Self> {
         match text.split_once("$ ") {
             Some((host, line)) if !host.contains(' ') => Ok(Self {
                 host: host.to_owned(),
@@ -237,6 +241,10 @@ impl Step {
 #[test]
 fn each_entry_expects_what_its_class_means() -> Result<()> {
     for entry in catalogue()? {
+        if entry.class == Class::Production {
+            Story::of(&entry)?;
+            continue;
+        }
         let script = Script::of(&[&entry], entry.managers[0])?;
         let loses = script.probes.iter().any(|probe| !probe.passes);
         let name = entry.name;

@@ -9,6 +9,7 @@ pub mod hand_over;
 pub mod hosts;
 mod judge;
 mod manual;
+mod production;
 mod sessions;
 mod stories;
 pub mod traffic;

@@ -5,6 +5,7 @@
 
 mod pages;
 mod pings;
+mod production;
 mod programs;
 mod sandbox;
 
@@ -104,6 +105,15 @@ impl World {
     /// # Errors
     /// If this process is not root, a program is missing, or the pods do not reach each other.
     pub fn start(options: &Options) -> Result<Self> {
+        let world = Self::without_zones(options)?;
+        world.with_logs(|world| {
+            in_parallel(&ZONES, |&n| world.add_zone(n, &format!("az{n}")))?;
+            world.wait_all_reach()
+        })?;
+        Ok(world)
+    }
+
+    fn without_zones(options: &Options) -> Result<Self> {
         let mut variables = options.ovn.variables()?.to_vec();
         let nodes: Vec<String> = (1..=options.nodes).map(|n| host_address(100 + n)).collect();
         for (name, port) in [("NB_REMOTES", 6645), ("SB_REMOTES", 6646)] {
@@ -120,9 +130,7 @@ impl World {
         world.with_logs(|world| {
             let networks = "for name in mgmt wan; do ip link add $name up type bridge; done";
             world.run("internet", networks)?;
-            world.start_nodes(&nodes, options)?;
-            in_parallel(&ZONES, |&n| world.add_zone(n, &format!("az{n}")))?;
-            world.wait_all_reach()
+            world.start_nodes(&nodes, options)
         })?;
         Ok(world)
     }

@@ -18,6 +18,7 @@ set +a
 [[ $- != *i* ]] || PS1="$HOST\$ "
 
 . /run/world/kube_ovn.sh
+. /run/world/production.sh
 
 # Repeats a command until it succeeds. The caller of the shell has a deadline. The pause grows to about half a second, so
 # that a long wait leaves the CPUs to the daemons.
@@ -167,6 +168,11 @@ start_zone() {
 
 # start_gateway ZONE_HOST: makes this host a gateway of a zone, with the chassis gw-HOST and the host name HOST-gw.
 start_gateway() {
+    start_chassis "$1" true
+}
+
+# start_chassis ZONE_HOST true|false: a gateway, or with `false` a worker.
+start_chassis() {
     ln -s "$HOST" "/run/hosts/$HOST-gw"
     remember OVN_NB_DB="unix:/run/hosts/$1/ovnnb_db.sock" OVN_SB_DB="unix:/run/hosts/$1/ovnsb_db.sock"
     plug wan
@@ -178,7 +184,7 @@ start_gateway() {
     daemon ovs-vswitchd ovs-vswitchd --disable-system
     # Without probes, a busy machine cannot make ovn-controller reconnect and replace its flows.
     ovs-vsctl set Open_vSwitch . external_ids:{system-id="gw-$HOST",hostname="$HOST-gw",ovn-remote="$OVN_SB_DB"} \
-        external_ids:{ovn-encap-type=geneve,ovn-encap-ip="192.0.2.$NUMBER",ovn-is-interconn=true} \
+        external_ids:{ovn-encap-type=geneve,ovn-encap-ip="192.0.2.$NUMBER",ovn-is-interconn="$2"} \
         external_ids:{ovn-bridge-datapath-type=netdev,ovn-openflow-probe-interval=0,ovn-remote-probe-interval=0} \
         -- add-br br-int -- set Bridge br-int datapath_type=netdev fail_mode=secure \
         -- add-br br-phy -- set Bridge br-phy datapath_type=netdev -- add-port br-phy wan
