@@ -117,6 +117,9 @@ pub struct Visit {
     pub host: String,
     /// When it ended.
     pub time: Timestamp,
+    pub duration: Duration,
+    /// Whether it came through a follower.
+    pub is_handed_over: bool,
     /// Whether the client accepted the server, and went on to monitor the database.
     pub has_stayed: bool,
     /// Whether the client does not use Open vSwitch's C library, and so is none of OVN's programs.

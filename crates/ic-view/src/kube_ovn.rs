@@ -60,3 +60,19 @@ pub fn rejoin(at: &str) -> [Command; 2] {
 pub fn correct_gateways(at: &str) -> [Command; 2] {
     [edit(at, "gw-nodes"), restart(at)]
 }
+
+/// Returns the command that takes prefixes out of the deny list. The others have to stay: they hide the subnet `join`,
+/// the nodes and private subnets, which would overlap in turn.
+pub fn allow(at: &str, prefixes: impl IntoIterator<Item = impl Display>) -> Command {
+    let list = "NB_Global . options:ic-route-blacklist";
+    let entries: String = prefixes.into_iter().map(|it| format!(" -e {it}")).collect();
+    let rest = format!(
+        "{NBCTL} --if-exists get {list} | xargs | tr , '\\n' | grep -vxF{entries} | paste -sd,"
+    );
+    Command::new(at, format!("{NBCTL} set {list}=\"\\\"$({rest})\\\"\""))
+}
+
+/// Returns the same command with a placeholder. It removes nothing unless that is filled in.
+pub fn allow_unknown(at: &str) -> Command {
+    allow(at, ["SUBNET"])
+}

@@ -38,6 +38,7 @@ mod kube_ovn;
 pub mod learning;
 pub mod listing;
 pub mod observer;
+pub mod ovn_bugs;
 pub mod page;
 mod renaming;
 pub mod terminal;

@@ -71,28 +71,34 @@ impl SessionReader {
         for (database, server, read) in &mut self.servers {
             for (end, session) in server.service.sessions_ended_after(*read) {
                 *read = end.max(*read);
-                // A tool on this node, such as a probe, cannot be given the address of the leader.
-                let is_remote = session.host != LOCAL_SOCKET;
-                let behavior = &session.behavior;
-                let is_other_client = behavior.monitor(server_database::NAME).is_none();
-                let has_stayed = match is_other_client {
-                    true => (behavior.has_accepted_role)
-                        .map(|it| it || session.age > MAX_ROLE_CHECK_TIME),
-                    false => Some(behavior.monitor(database.database()).is_some()),
-                };
-                if is_remote && let Some(has_stayed) = has_stayed {
-                    visits.push(Visit {
-                        side: side(*database),
-                        has_stayed,
-                        is_other_client,
-                        host: session.host,
-                        time: time_of(now, end),
-                    });
-                }
+                visits.extend(visit(*database, session, time_of(now, end)));
             }
         }
         visits
     }
+}
+
+/// Returns what an ended session shows about its client's opinion of this server, or `None` if it shows nothing.
+fn visit(database: IcDatabase, session: ClientSession, time: Timestamp) -> Option<Visit> {
+    let behavior = &session.behavior;
+    let is_other_client = behavior.monitor(server_database::NAME).is_none();
+    let has_stayed = match is_other_client {
+        true => behavior.has_accepted_role? || session.age > MAX_ROLE_CHECK_TIME,
+        false if behavior.monitor(database.database()).is_some() => true,
+        false if behavior.has_accepted_role == Some(false) => false,
+        // The client gave up waiting for a reply, or the server has closed the session.
+        false => return None,
+    };
+    // A tool on this node, such as a probe, cannot be given the address of the leader.
+    (session.host != LOCAL_SOCKET).then_some(Visit {
+        side: side(database),
+        has_stayed,
+        is_other_client,
+        is_handed_over: behavior.via.is_some(),
+        duration: session.age,
+        host: session.host,
+        time,
+    })
 }
 
 /// Returns the last failure of each host at any port.

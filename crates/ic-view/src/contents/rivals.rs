@@ -47,6 +47,15 @@ impl Contents {
             && switches.any(|it| it == inner.entrance.switch)
     }
 
+    /// Returns whether any route but a default route overlaps a network.
+    pub fn is_overlapped(&self, network: IpNet) -> bool {
+        let mut prefixes = self
+            .routes
+            .around(network)
+            .chain(self.routes.within(network));
+        prefixes.any(|it| it.prefix_len() > 0 && self.routes.at(it).next().is_some())
+    }
+
     /// Returns whether a route is a subnet of its zone.
     pub fn is_subnet(&self, id: RowId) -> bool {
         (self.routes.get(&id)).is_some_and(|it| it.origin == Origin::Connected)

@@ -11,6 +11,7 @@ use super::rule_changes::rule_changes;
 use super::wording;
 use crate::finding::{Issue, key_of, shell_argument};
 use crate::format::{counted, duration};
+use crate::ovn_bugs;
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{
@@ -120,7 +121,8 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     }
     let remedy = match (refusal.kind, &refusal.owner) {
         (RefusalKind::Raft, _) => text!(
-            "If the node is to join, run {:code} on a member.",
+            "If the node is to join, run {:code} on a member. \
+             If it is a zone or a tool, give it the client ports (by default 6645 and 6646).",
             format!("ovn-ic-db cluster add {}", refusal.host)
         ),
         (RefusalKind::Connection, _) => {
@@ -169,7 +171,8 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
         );
         if refusal.enforced {
             issue.severity = Severity::Critical;
-            // The ovn-controller of OVN 23.03 can keep stale flows after Kube-OVN has made the zone's ports again.
+            // Kube-OVN makes the zone's ports again, possibly with other tunnel keys.
+            issue.remedy = text!("{} {}", issue.remedy, ovn_bugs::stale_flows());
             let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
             issue.commands.push(Command::new(new, recompute));
         }

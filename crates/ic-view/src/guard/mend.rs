@@ -112,6 +112,8 @@ pub fn for_refusal(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Vec
         zone_command(rules.present_name(zone), &flags)
     };
     match (refusal.kind, &refusal.owner, &refusal.zones[..]) {
+        // A zone that dials the wrong ports must not get the rights of a member.
+        (RefusalKind::Raft, _, [_, ..]) => Vec::new(),
         (RefusalKind::Raft, ..) => vec![command(format!("cluster add {host}"))],
         (RefusalKind::Connection, ..) => {
             let name = refusal

@@ -74,10 +74,13 @@ impl<'a> Failures<'a> {
                 Severity::Warning,
                 key_of("failing", &host.replace(':', ".")),
                 text!("Connections from {:address} keep failing", host),
-                text!(
-                    "{} Correct the certificate or the address that its client uses, or stop that client.",
-                    sentence(now, failure)
-                ),
+                match is_at_raft_port(failure) {
+                    true => sentence(now, failure),
+                    false => text!(
+                        "{} Check the client's log, its addresses and ports, and any certificate. Or stop that client.",
+                        sentence(now, failure)
+                    ),
+                },
             );
             issue.effect = text!("If it is the ovn-ic of a zone, that zone learns no changes.");
             let zones = zones.at(host);
@@ -124,10 +127,16 @@ fn is_of_node(failure: &HostFailure, node: &str) -> bool {
     failure.host == node || failure.node_name.as_deref() == Some(node)
 }
 
+/// Members report only the text of a reason.
+fn is_at_raft_port(failure: &HostFailure) -> bool {
+    failure.reason.ends_with("connected to a Raft port")
+}
+
+/// Returns how a host has failed, and the remedy if the reason leaves only one.
 fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
     let age = age(now, failure.last);
-    match failure.count {
+    let seen = match failure.count {
         0 | 1 => text!(
             "A connection from {:address} to port {} failed {} ago: {}.",
             host,
@@ -143,6 +152,14 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
             port,
             reason
         ),
+    };
+    match is_at_raft_port(failure) {
+        true => text!(
+            "{} Give it the client ports, by default 6645 and 6646: in `--ic-nb-db` and `--ic-sb-db` of ovn-ic, or in \
+             `ic-nb-port` and `ic-sb-port` of Kube-OVN.",
+            seen
+        ),
+        false => seen,
     }
 }
 

@@ -20,7 +20,9 @@ mod elections;
 mod events;
 mod failures;
 mod finding_events;
+mod former_subnets;
 mod gateway_changes;
+mod gateway_moves;
 mod guard;
 mod history;
 mod hold;
@@ -38,6 +40,7 @@ mod rejected_zones;
 mod rejections;
 mod remembered;
 mod reservations;
+mod stale_data;
 #[cfg(test)]
 mod tests;
 mod trace;
@@ -106,6 +109,7 @@ pub struct Observer {
     own_changes: Vec<ClientChange>,
     deleted_switches: deleted_switches::DeletedSwitches,
     withdrawals: withdrawals::Withdrawals,
+    former_subnets: former_subnets::FormerSubnets,
     registrations: registrations::Registrations,
     counters: counters::CounterWatch,
     write_loops: write_loops::WriteLoops,
@@ -167,6 +171,7 @@ impl Observer {
         self.deleted_switches.commit(time, &self.contents, &rows);
         self.hold.commit(&self.contents, &rows);
         self.registrations.commit(time, &self.contents, &rows);
+        self.former_subnets.commit(&self.contents, &rows);
         let added = self.withdrawals.before(time, &self.contents, &rows);
         let zones = self.changed_zones(&rows);
         for &zone in &zones {
@@ -369,6 +374,7 @@ impl Observer {
             }
         }
         issues.extend(self.contents.issues().iter().cloned());
+        self.former_subnets.fill_in(&self.contents, &mut issues);
         self.contents.forget_fleeting_routes();
         issues.extend(self.client_issues(now, sightings));
         issues.extend(self.guard.issues(now));

@@ -52,7 +52,8 @@ impl Registrations {
             let platform = zone.map(|it| it.platform).unwrap_or_default();
             let what = text!("{:name} is removed and registered again and again", name);
             let remedy = platform.remedy(
-                text!("Its controller logs why. Correct its ConfigMap, most often `gw-nodes`, and restart it."),
+                text!("If its controller logs an error, correct its ConfigMap, most often `gw-nodes`, and restart it. \
+                       If not, see in `events` which client removes the zone."),
                 text!("See in `events` which client removes it."),
             );
             let (kind, key) = (FindingKind::RegistrationLoop, key_of("registration", name));

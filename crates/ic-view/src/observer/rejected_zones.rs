@@ -109,17 +109,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     };
     let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
     super::wording::shorten(&mut error, MAX_DETAILS);
-    let remedy = match error.starts_with("unknown column") || error.contains("No table named") {
-        true => text!(
-            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to its release or a later one, \
-             or to `incus` if Incus uses the databases. The error: {:name}",
-            error
-        ),
-        false => text!(
-            "Remove the cause of this error, which its `ovn-ic` logs too: {:name}",
-            error
-        ),
-    };
+    let remedy = text!("{} {:name}", advice(&error), error);
     let kind = FindingKind::WritesRejected;
     let mut issue = match zone {
         Some(zone) => zone_issues::issue(kind, "rejected", zone, what, remedy),
@@ -161,6 +151,24 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     let platform = zone.map(|zone| zone.platform).unwrap_or_default();
     issue.commands = platform.ovn_ic_log(at);
     issue
+}
+
+/// Returns what to do about an error, in words that lead up to its text.
+fn advice(error: &str) -> Text {
+    if error.starts_with("unknown column") || error.contains("No table named") {
+        text!(
+            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to its release or a later one, \
+             or to `incus` if Incus uses the databases, and unset `OVN_IC_DB_SCHEMA_UPGRADE`. \
+             If the schema is the latest already, upgrade ovn-ic-db. The error:"
+        )
+    } else if error.contains("is not one of the allowed values") {
+        text!(
+            "Its `ovn-ic` writes a value that this schema lacks. Stop using that value in the zone, or set \
+             `OVN_IC_DB_SCHEMA` on all nodes to a release that has it and suits the other zones. The error:"
+        )
+    } else {
+        text!("Remove the cause of this error, which its `ovn-ic` logs too:")
+    }
 }
 
 /// Adds to a finding which value is used twice, which row has it, and what to change.

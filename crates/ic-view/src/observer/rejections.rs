@@ -75,7 +75,9 @@ pub fn too_old(zone: &Zone) -> Issue {
         "The ovn-ic of {:name} seems too old for the schema",
         zone.name
     );
-    let remedy = Text::from("Upgrade it to OVN 22.12 or newer. Its log has the rejected rows.");
+    let remedy = Text::from(
+        "If it is older than OVN 22.12, upgrade it. Otherwise see whether its log has rejected rows.",
+    );
     let mut issue =
         super::zone_issues::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);
     issue.effect = Text::from("No zone learns a route to it.");
@@ -91,7 +93,7 @@ pub fn too_old(zone: &Zone) -> Issue {
 fn of_unknown_zone(platform: Platform) -> Issue {
     let what = Text::from("The southbound database keeps rejecting writes");
     let remedy = Text::from(
-        "Find the zone whose ovn-ic logs it. Upgrade an ovn-ic before OVN 22.12, which is too old for the schema, or \
+        "Find the ovn-ic or other client that logs it. Upgrade an ovn-ic before OVN 22.12, which is too old for the schema, or \
          change the name or tunnel address that is used twice.",
     );
     let mut issue = Issue::new(
@@ -101,7 +103,7 @@ fn of_unknown_zone(platform: Platform) -> Issue {
         what,
         remedy,
     );
-    issue.effect = Text::from("The changes of that zone are not learned.");
+    issue.effect = Text::from("If it is an ovn-ic, its zone's changes are not learned.");
     issue.evidence = Text::from("Transactions violate a constraint of the schema again and again.");
     issue.commands = platform.ovn_ic_log("each zone");
     issue

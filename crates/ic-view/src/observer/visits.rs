@@ -2,13 +2,15 @@
 //!
 //! OVN's programs read a member's role and log index first. They leave a follower that cannot hand them over. They leave the
 //! leader if they have seen a higher index before, which means that its data is older than theirs, or if they look for
-//! the other database at this port. The server cannot tell these two apart.
+//! the other database at this port. The server cannot tell these two apart. A command that times out before the reply
+//! arrives sends the same requests, but leaves later.
 //!
 //! Other clients that read the role and leave may need the leader too, or may only monitor a member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::stale_data;
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::{HostVisits, Side, Visit};
@@ -16,7 +18,10 @@ use crate::finding::Issue;
 use crate::kube_ovn;
 use crate::text::{Text, text};
 use crate::time::Time;
-use crate::view::{Command, Database, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
+use crate::view::{
+    Command, Database, FindingKind, Impairment, Member, Platform, Severity, Subject, Timestamp,
+    Zone,
+};
 
 /// Maximum number of hosts whose visits are kept, for both databases together. Further ones are ignored.
 pub const MAX_HOSTS: usize = 4_096;
@@ -35,6 +40,10 @@ const MIN_DEPARTURES: u64 = 3;
 
 /// Departures that include the leader count when they have gone on for this time.
 const MIN_STALE_TIME: Duration = Duration::from_secs(12);
+
+/// A client that refuses the leader leaves after two round trips. One that takes longer than this may have timed out:
+/// the shortest `--timeout` of OVN's commands is a second.
+const MAX_REFUSAL_TIME: Duration = Duration::from_millis(800);
 
 /// Time in which the leader reports a client that a follower has just seen leave.
 const REPORT_DELAY: Duration = Duration::from_secs(5);
@@ -71,7 +80,15 @@ impl Visits {
     }
 
     /// Counts the new visits, by the role that this member has now.
-    pub fn tick(&mut self, now: Timestamp, own: &str, databases: &[Database]) {
+    pub fn tick(&mut self, now: Timestamp, own: &str, databases: &[Database], members: &[Member]) {
+        // A member in trouble may have used up a client's timeout before the leader's session began.
+        let is_delayed = |visit: &Visit| {
+            let mut on_path = members
+                .iter()
+                .filter(|it| visit.is_handed_over || it.host == own);
+            visit.duration > MAX_REFUSAL_TIME
+                || on_path.any(|it| !matches!(it.impairment, None | Some(Impairment::Absent)))
+        };
         let mut new = std::mem::take(&mut self.new);
         new.sort_by_key(|visit| visit.time);
         for side in Side::BOTH {
@@ -94,7 +111,7 @@ impl Visits {
                 .iter()
                 .filter(|it| it.side == side && it.time >= settled)
             {
-                self.count(visit, own, is_at_leader, memory);
+                self.count(visit, own, is_at_leader, is_delayed(visit), memory);
             }
             self.hosts.retain(|(other, ..), visits| {
                 let last = visits.last.max(visits.stayed.unwrap_or(0));
@@ -103,7 +120,14 @@ impl Visits {
         }
     }
 
-    fn count(&mut self, visit: &Visit, own: &str, is_at_leader: bool, memory: Duration) {
+    fn count(
+        &mut self,
+        visit: &Visit,
+        own: &str,
+        is_at_leader: bool,
+        is_delayed: bool,
+        memory: Duration,
+    ) {
         // A client that is content with a follower says nothing about the others on its host.
         if visit.is_other_client && visit.has_stayed && !is_at_leader {
             return;
@@ -121,6 +145,12 @@ impl Visits {
         });
         if visit.has_stayed && !visit.is_other_client {
             visits.stayed = Some(visit.time);
+            return;
+        }
+        if is_at_leader && is_delayed && !visit.is_other_client {
+            // The client has found the leader. Some timeouts look like refusals by chance, so each cancels one.
+            visits.stayed = Some(visit.time);
+            visits.departures = visits.departures.saturating_sub(1);
             return;
         }
         let count = match visit.is_other_client {
@@ -183,6 +213,9 @@ pub fn issues<'a>(
             clients,
             listed(&hosts, |it| text!("{:address}", it), "and")
         );
+        let is_clustered = databases
+            .iter()
+            .any(|(side, it)| sides.contains(side) && it.clustered);
         let databases = match sides.first() {
             Some(side) if sides.len() == 1 => format!("the {} database", side.word()),
             _ => "both databases".to_owned(),
@@ -191,7 +224,10 @@ pub fn issues<'a>(
         let mut issue = match cause {
             // They are no zone's `ovn-ic`, so they explain nothing about a zone.
             Cause::OthersAtFollowers => return others_at_followers(clients, &databases, members),
-            Cause::StaleData => stale_data(clients, &databases, platform),
+            Cause::StaleData if is_clustered => {
+                stale_data::of_cluster(clients, &databases, &zones, hosts.len())
+            }
+            Cause::StaleData => stale_data::of_standalone(clients, &databases, platform),
             Cause::FollowerOnly => follower_only(clients, &databases, platform, members, reached),
         };
         let names = zones.iter().map(|zone| Subject::Zone(zone.name.clone()));
@@ -261,33 +297,6 @@ fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Is
     issue
 }
 
-fn stale_data(clients: Text, databases: &str, platform: Platform) -> Issue {
-    let what = text!(
-        "{} refuse this cluster's data as stale, or use the wrong port",
-        clients
-    );
-    let remedy = text!(
-        "If their log says `does not have`, exchange their northbound and southbound ports. \
-         If it says `stale data` and the databases were rebuilt, first restore a backup or \
-         create the transit switches: a zone drops the switches that it does not find here. \
-         Then restart each `ovn-ic`."
-    );
-    let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-    issue.effect = Text::from("Their zones keep the routes that they have, and learn no changes.");
-    issue.evidence = text!(
-        "They leave the leader of {} as soon as they have read its log index, again and again. \
-         They have seen a higher one, or expect the other database.",
-        databases
-    );
-    issue.commands = platform.ovn_ic_log("the zone");
-    issue.commands.extend(platform.commands(
-        [kube_ovn::restart("each zone")],
-        [Command::new("each zone", "systemctl restart ovn-ic")],
-    ));
-    issue
-}
-
 /// Returns the finding about clients that are not handed over. `reached` is a member that they connect to.
 fn follower_only(
     clients: Text,
@@ -308,8 +317,8 @@ fn follower_only(
     let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
     let remedy = text!(
         "Until the next election, let a member that they reach lead: {:code}. \
-         Then let all members hand sessions over: \
-         upgrade them, and unset `OVN_IC_DB_HAND_OVER`. \
+         Then see why sessions are not handed over: \
+         a member may be too old, have `OVN_IC_DB_HAND_OVER=false`, or not reach the leader's Raft port. \
          Or give the clients the addresses of all members, and open the ports to them. ",
         transfer
     );

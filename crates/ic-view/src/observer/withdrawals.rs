@@ -168,7 +168,7 @@ impl Withdrawals {
             zones(&names(&mut rivals.clone()))
         );
         let cure = zone.platform.remedy(
-            text!("Its controller keeps the subnet in `ic-route-blacklist`. Take it out while the controller is stopped."),
+            text!("Unless the subnet was deleted or hidden on purpose, take it out of `ic-route-blacklist` while the controller is stopped."),
             text!("See whether its deny list has the subnet."),
         );
         let remedy = match &blocking[..] {
@@ -203,8 +203,9 @@ impl Withdrawals {
         issue.commands = match is_curable {
             true => {
                 let entries = rivals.flat_map(|it| [it.prefix, it.prefix.trunc()]);
-                let entries = entries.chain(own.iter().map(|it| it.subnet)).collect();
-                let kube_ovn = kube_ovn::while_stopped(&zone.name, [allow(&zone.name, entries)]);
+                let entries = BTreeSet::from_iter(entries.chain(own.iter().map(|it| it.subnet)));
+                let kube_ovn =
+                    kube_ovn::while_stopped(&zone.name, [kube_ovn::allow(&zone.name, entries)]);
                 let remove = |name: &String| {
                     Command::new(
                         "",
@@ -236,13 +237,4 @@ fn has_ended(withdrawal: &Withdrawal, contents: &Contents) -> bool {
         |it: &IpNet| kept.contains(it) || (kept.len() == MAX_KEPT && Some(it) > kept.last());
     let subnets = contents.prefixes(zone, true);
     contents.zone_id(zone).is_none() || subnets.contains(subnet) || !subnets.iter().all(is_known)
-}
-
-/// Returns the command that takes entries out of Kube-OVN's deny list. The others have to stay: they hide the subnet
-/// `join`, the nodes and private subnets, which would overlap in turn.
-fn allow(zone: &str, entries: BTreeSet<IpNet>) -> Command {
-    let (nbctl, list) = (kube_ovn::NBCTL, "NB_Global . options:ic-route-blacklist");
-    let entries: String = entries.iter().map(|it| format!(" -e {it}")).collect();
-    let rest = format!("{nbctl} get {list} | xargs | tr , '\\n' | grep -vxF{entries} | paste -sd,");
-    Command::new(zone, format!("{nbctl} set {list}=\"\\\"$({rest})\\\"\""))
 }

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::gateway_moves::GatewayMoves;
 use super::zone_issues;
 use crate::finding::Issue;
 use crate::format::count;
@@ -41,8 +42,12 @@ enum Identity<T> {
 }
 
 /// The row that stands for a commit.
-#[derive(Debug, PartialEq, Eq)]
-pub struct WrittenRow(Identity<String>);
+#[derive(Debug)]
+pub struct WrittenRow {
+    identity: Identity<String>,
+    /// The chassis that a port is bound to. `None` for other rows.
+    gateway: Option<String>,
+}
 
 /// The rows that each zone has written lately.
 #[derive(Debug, Default)]
@@ -53,7 +58,8 @@ pub struct WriteLoops {
 
 #[derive(Debug)]
 struct Series {
-    row: WrittenRow,
+    row: Identity<String>,
+    moves: GatewayMoves,
     first: Timestamp,
     last: Timestamp,
     /// Writes since `counted_since`.
@@ -67,13 +73,14 @@ struct Series {
 /// only deletes.
 pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
     let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
-        Row::Route { prefix, switch, .. } => Some(Identity::Route { prefix, switch }),
-        Row::Port { name, .. } => Some(Identity::Port(name)),
-        Row::Gateway { chassis, .. } => Some(Identity::Gateway(chassis)),
-        Row::Datapath { switch, owner, .. } => Some(Identity::Datapath(switch, *owner)),
+        Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None)),
+        Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref())),
+        Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None)),
+        Row::Datapath { switch, owner, .. } => Some((Identity::Datapath(switch, *owner), None)),
         _ => None,
     });
-    Some(WrittenRow(match identities.min()? {
+    let (identity, gateway) = identities.min()?;
+    let identity = match identity {
         Identity::Route { prefix, switch } => Identity::Route {
             prefix: prefix.clone(),
             switch: switch.clone(),
@@ -81,19 +88,22 @@ pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
         Identity::Port(name) => Identity::Port(name.clone()),
         Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
         Identity::Datapath(switch, owner) => Identity::Datapath(switch.clone(), owner),
-    }))
+    };
+    let gateway = gateway.cloned();
+    Some(WrittenRow { identity, gateway })
 }
 
 impl WriteLoops {
     /// Records a commit of a zone's rows, or of no zone's.
     pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
-        let owner = match (&row.0, zone) {
+        let owner = match (&row.identity, zone) {
             (Identity::Datapath(..), _) => None,
             (_, Some(zone)) => Some(zone.to_owned()),
             (_, None) => return,
         };
         let all = self.zones.entry(owner).or_default();
-        if let Some(series) = all.iter_mut().find(|series| series.row == row) {
+        if let Some(series) = all.iter_mut().find(|series| series.row == row.identity) {
+            series.moves.add(row.gateway);
             series.writes += 1;
             series.last = series.last.max(time);
             return;
@@ -104,7 +114,8 @@ impl WriteLoops {
             all.swap_remove(oldest);
         }
         all.push(Series {
-            row,
+            row: row.identity,
+            moves: GatewayMoves::default(),
             first: time,
             last: time,
             writes: 1,
@@ -121,7 +132,7 @@ impl WriteLoops {
                 if now.since(series.counted_since) >= MAX_PAUSE {
                     series.rate = series.writes.saturating_mul(1000) / period;
                     (series.writes, series.counted_since) = (0, now);
-                    return series.rate >= MIN_RATE;
+                    return series.moves.end_period() || series.rate >= MIN_RATE;
                 }
                 true
             });
@@ -132,14 +143,14 @@ impl WriteLoops {
     fn oldest_loop(&self, owner: &Option<String>) -> Option<&Series> {
         let all = self.zones.get(owner)?.iter();
         all.filter(|series| series.last.since(series.first) >= MIN_DURATION)
-            .min_by_key(|series| (series.first, &series.row.0))
+            .min_by_key(|series| (series.first, &series.row))
     }
 
     /// Returns the finding that zones undo each other's changes of a datapath, or `None` if they do not.
     pub fn datapath_issue(&self) -> Option<Issue> {
         let series = self.oldest_loop(&None)?;
         let what = Text::from("The datapath of ");
-        let what = match &series.row.0 {
+        let what = match &series.row {
             Identity::Datapath(switch, _) if !switch.is_empty() => text!("{}{:name}", what, switch),
             _ => text!("{}a transit router", what),
         };
@@ -165,8 +176,17 @@ impl WriteLoops {
     /// Returns the finding that a zone is in a loop, or `None` if it is not.
     pub fn issue(&self, zone: &Zone) -> Option<Issue> {
         let series = self.oldest_loop(&Some(zone.name.clone()))?;
+        if let Identity::Port(port) = &series.row
+            && let Some(mut issue) = series.moves.issue(zone, port)
+        {
+            issue.since = Some(series.first);
+            return Some(issue);
+        }
+        if series.rate < MIN_RATE {
+            return None;
+        }
         let what = text!("{:name} rewrites its ", zone.name);
-        let what = match &series.row.0 {
+        let what = match &series.row {
             Identity::Route { prefix, .. } => text!("{}route {:address}", what, prefix),
             Identity::Port(name) => text!("{}port {:name}", what, name),
             Identity::Gateway(chassis) => text!("{}gateway {:name}", what, chassis),
@@ -191,10 +211,12 @@ impl Series {
     }
 }
 
-fn remedy(zone: &Zone, row: &WrittenRow) -> Text {
-    let unknown =
-        text!("See the log of its `ovn-ic`, and whether another program writes this row.");
-    let Identity::Route { prefix, switch } = &row.0 else {
+fn remedy(zone: &Zone, row: &Identity<String>) -> Text {
+    let unknown = text!(
+        "See the log of its `ovn-ic`. The row may keep changing inside the zone, a second cluster may have the \
+         same name, or another client may write it, which `events` would show."
+    );
+    let Identity::Route { prefix, switch } = row else {
         return unknown;
     };
     let is_ipv6 = prefix.contains(':');

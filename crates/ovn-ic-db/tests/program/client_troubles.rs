@@ -1,6 +1,6 @@
-//! Tests of what the server reports about its clients: their changes, and the owner of the lock.
+//! Tests of what the server reports about its clients: their changes, wrong ports, and the owner of the lock.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::fixtures::zones::{
@@ -57,8 +57,9 @@ fn owner_of_the_lock_is_named_when_it_stalls_and_when_it_is_too_new() -> Result<
 
     let row = json!({"transit_switch": "ts", "tunnel_key": 1, "type": "transit-switch"});
     let insert = [
-        json!({"op": "assert", "lock": "ovn_ic_sb"}),
         json!({"op": "insert", "table": "Datapath_Binding", "row": row}),
+        // Open vSwitch's library puts this last, so no operation precedes the one that fails.
+        json!({"op": "assert", "lock": "ovn_ic_sb"}),
     ];
     let owner: &mut Client = &mut zones[0].1;
     let repeat = || owner.transact("OVN_IC_Southbound", &insert).map(drop);
@@ -69,5 +70,32 @@ fn owner_of_the_lock_is_named_when_it_stalls_and_when_it_is_too_new() -> Result<
     )?;
     let findings = view(&program)?["findings"].take();
     ensure!(findings == json!([findings[0]]), "{findings}");
+
+    let update =
+        [json!({"op": "update", "table": "Port_Binding", "where": [], "row": {"type": "x"}})];
+    let repeat = || zones[1].0.transact("az3", &update).map(drop);
+    let found = wait_for_finding(&mut program, "rejected-az3", repeat)?;
+    ensure_words(&found["remedy"], &["newer than the schema"])?;
+    program.stop()
+}
+
+#[test]
+fn client_at_a_raft_port_is_told_the_client_ports() -> Result<()> {
+    let mut program = Node::new()?.single_member()?;
+    program.start()?;
+    let status = program.control("sb", &["cluster/status", "OVN_IC_Southbound"])?;
+    let address = status.lines().find(|it| it.starts_with("Address:"));
+    let port = address.and_then(|it| it.rsplit(':').next()?.parse().ok());
+    let port = port.context("the Raft port")?;
+    let attempt = || {
+        let reply = client_from("127.0.0.7", port)?.call("get_schema", json!(["_Server"]));
+        ensure!(reply.is_err(), "{reply:?}");
+        Ok(())
+    };
+    let found = wait_for_finding(&mut program, "failing-127.0.0.7", attempt)?;
+    ensure_words(
+        &found["remedy"],
+        &[&format!("port {port}"), "Give it the client ports"],
+    )?;
     program.stop()
 }

@@ -83,6 +83,11 @@ impl Session {
             let rows = transaction.rows_scanned(&commit.version);
             let read = || self.read_only(transaction, memory, &served, &commit.version);
             let (results, failure) = block_if_many_rows(rows, read);
+            // A write ends up here if its first operation does not parse, as with a column of a newer schema.
+            if failure.is_some() && self.change_aware {
+                self.record_comment(request.params);
+                self.record_results(&results, true);
+            }
             self.flush_monitors();
             envelope::reply(&mut self.outbox, request.id.source(), |out| {
                 out.give(results)

@@ -63,7 +63,7 @@ fn without_datapath(name: &str) -> Issue {
 
 fn router_without_datapath(name: &str) -> Issue {
     let remedy = text!(
-        "Upgrade the `ovn-ic` of all zones: \
+        "Check that an `ovn-ic` is connected, and the release of each: \
          older ones do not know transit routers, and remove them."
     );
     let mut issue = issue("router", name, "southbound", Severity::Critical, remedy);

@@ -11,6 +11,7 @@ use crate::contents::paths::{Clash, MAX_VXLAN_KEY, TunnelMismatch, VXLAN};
 use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, key};
 use crate::input::{Row, RowId};
+use crate::ovn_bugs;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
@@ -127,7 +128,10 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
                     list(Text::from("Ports "), shown, "ports"),
                     clash.to_string()
                 ),
-                text!("Remove one of them: its `ovn-ic` creates it again, with another key."),
+                text!(
+                    "Remove one of them: its `ovn-ic` creates it again, with another key. {}",
+                    ovn_bugs::stale_flows()
+                ),
             );
             issue.effect = "Traffic to one of them can arrive at the other.".into();
             let line = format!("{IC_SBCTL} destroy Port_Binding {}", uuid(ports.last()?.id));

@@ -10,9 +10,9 @@ use crate::contents::zone_rows::ZoneRows;
 use crate::contents::{Contents, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
-use crate::kube_ovn;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
+use crate::{kube_ovn, ovn_bugs};
 
 /// Maximum number of zones that have an issue of their own if all lack the same. More have one together.
 const MAX_ALIKE: usize = 10;
@@ -25,8 +25,9 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
     let zones = find(contents, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
-            text!("Name one of its nodes in `gw-nodes`, in its ConfigMap `ovn-ic-config`, and restart its controller."),
-            text!("Set `ovn-is-interconn=true` on the chassis of its router port."),
+            text!("Check that `gw-nodes` in its ConfigMap `ovn-ic-config` names a node where `ovn-controller` runs. \
+                   If you correct it, restart `ovn-ic-controller`."),
+            text!("Check that the chassis of its router port has `ovn-is-interconn=true`, and runs `ovn-controller`."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
         let mut issue = Issue::new(
@@ -118,10 +119,19 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
         } else {
             ("advertise", "them")
         };
-        let remedy = platform(zones).remedy(
-            text!("Set `auto-route: \"true\"` in its ConfigMap `ovn-ic-config`."),
-            text!("Turn on `ic-route-adv` and `ic-route-learn` there, and see whether a filter excludes its subnets."),
+        let zone = &zones[0];
+        let mut remedy = platform(zones).remedy(
+            text!(
+                "Check whether `auto-route` is off, or its subnets have `disableInterConnection`. They can stay in \
+                 `ic-route-blacklist` afterwards: take out those that overlap no other zone's."
+            ),
+            text!(
+                "Check whether `ic-route-adv` is off, a deny list or filter excludes its subnets, or its router has none."
+            ),
         );
+        if (contents.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
+            remedy = text!("{} {}", remedy, ovn_bugs::IPV6_DENY_LIST);
+        }
         let mut issue = Issue::new(
             FindingKind::NoSubnet,
             Severity::Critical,
@@ -135,15 +145,12 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
         );
         issue.evidence = "Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema."
             .into();
-        let zone = &zones[0];
-        let other = [
-            "set NB_Global . options:ic-route-adv=true options:ic-route-learn=true",
-            "get NB_Global . options",
-        ];
-        let other = other.map(|words| zone.command(format!("ovn-nbctl {words}")));
+        let turn_on = "ovn-nbctl set NB_Global . options:ic-route-adv=true options:ic-route-learn=true  # if they are off";
         let edit = kube_ovn::edit(&zone.name, "auto-route: \"true\"");
-        let kube_ovn = kube_ovn::while_stopped(&zone.name, [edit]);
-        issue.commands = zone.platform.commands(kube_ovn, other);
+        let kube_ovn =
+            kube_ovn::while_stopped(&zone.name, [edit, kube_ovn::allow_unknown(&zone.name)]);
+        issue.commands = zone.nbctl(|nbctl| format!("{nbctl} get NB_Global . options"));
+        (issue.commands).extend(zone.platform.commands(kube_ovn, [zone.command(turn_on)]));
         issue
     })
 }

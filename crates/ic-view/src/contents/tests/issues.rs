@@ -157,14 +157,14 @@ fn zones_lack_something() {
         port az9 ts 169.254.100.49 w9";
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
-          Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config, and restart its controller.
+          Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller.
           No zone reaches az6, though all learn its subnet.
           Its port on ts is bound to no gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           about az6
         no-gateway-az7 (critical): az7 has no gateway
-          With Kube-OVN: Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config, and restart its controller. Otherwise: Set ovn-is-interconn=true on the chassis of its router port.
+          With Kube-OVN: Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller. Otherwise: Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
           No zone reaches az7.
           It is registered, and has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
@@ -181,12 +181,14 @@ fn zones_lack_something() {
           az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
-          Set auto-route: \"true\" in its ConfigMap ovn-ic-config.
+          Check whether auto-route is off, or its subnets have disableInterConnection. They can stay in ic-route-blacklist afterwards: take out those that overlap no other zone's.
           No zone learns a route to it; routes that were set by hand still work.
           Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema.
+          az9$ kubectl ko nbctl get NB_Global . options
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
           az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
           az9$ kubectl -n kube-system edit cm ovn-ic-config  # auto-route: \"true\"
+          az9$ kubectl ko nbctl set NB_Global . options:ic-route-blacklist=\"\\\"$(kubectl ko nbctl --if-exists get NB_Global . options:ic-route-blacklist | xargs | tr , '\\n' | grep -vxF -e SUBNET | paste -sd,)\\\"\"
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=1
           about az9";
     check(rows, expected);
@@ -279,7 +281,7 @@ fn one_database_lacks_a_switch() {
           $ ovn-ic-db zone list
           about ts3
         router-tr1 (critical): Transit router tr1 is missing in the southbound database
-          Upgrade the ovn-ic of all zones: older ones do not know transit routers, and remove them.
+          Check that an ovn-ic is connected, and the release of each: older ones do not know transit routers, and remove them.
           No zone can use it.
           No row of Datapath_Binding belongs to it.
           about tr1
@@ -318,7 +320,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway
-          Set ovn-is-interconn=true on the chassis of its router port.
+          Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
           No zone reaches b, though all learn its subnet.
           Its port on ts is bound to no gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true

@@ -133,6 +133,7 @@ impl Observer {
             && let Some(issue) = issues
                 .iter_mut()
                 .find(|it| it.kind == FindingKind::StaleData)
+            && issue.commands.iter().any(|it| it.line.contains("restart"))
         {
             issue.remedy = text!(
                 "The northbound database was created empty. Do not restart `ovn-ic` until all transit switches \

@@ -179,7 +179,10 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
                 text!("{}; {}.", hosts, count)
             }
         };
-        (Text::from(what), remedy)
+        (
+            Text::from(what),
+            text!("{} Where it runs already, check the network.", remedy),
+        )
     };
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
@@ -207,7 +210,9 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
 fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     let host = &member.host;
     let what = text!("Member {:address} does not answer", host);
-    let remedy = Text::from("Start ovn-ic-db on it, or remove it from the cluster.");
+    let remedy = Text::from(
+        "Start ovn-ic-db on it, or remove it from the cluster. If it runs, check its load and the network to it.",
+    );
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "member", host, what, remedy);
     issue.effect = what_is_left(databases);

@@ -139,7 +139,7 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
         })?;
         let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
-        let remedy = Text::from("Start or restart ovn-ic-db on it: then it joins. If it is gone permanently, add another node, or take it out of ");
+        let remedy = Text::from("Start or restart ovn-ic-db on it. If it does not join then, see its log. If it is gone permanently, add another node, or take it out of ");
         let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
         let mut issue = issue(kind, severity, "missing", host, what, remedy);

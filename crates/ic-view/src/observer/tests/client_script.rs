@@ -1,6 +1,7 @@
 //! The commands of the scripts about sessions, rejections, visits and counters.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::scene::{Client, Scene};
 use super::script::{self, DAY, pass_time, read_time};
@@ -134,7 +135,7 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
         [name, "succeeds"] => client(scene, name).session.rejection = None,
         [
             host,
-            verb @ ("leaves" | "stays_at" | "checks" | "uses"),
+            verb @ ("leaves" | "times_out_at" | "stays_at" | "checks" | "uses"),
             server,
         ] => {
             let server = scene.server(server);
@@ -142,6 +143,8 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 side: Side::Southbound,
                 host: (*host).to_owned(),
                 time: now,
+                duration: Duration::from_secs((*verb == "times_out_at").into()),
+                is_handed_over: false,
                 has_stayed: matches!(*verb, "stays_at" | "uses"),
                 is_other_client: matches!(*verb, "checks" | "uses"),
             }]);

@@ -161,7 +161,7 @@ pub fn describe(changes: &[KeyChange], done: bool) -> String {
     if !changes.is_empty() {
         let _ = writeln!(
             text,
-            "  A changed tunnel key can stop traffic between zones. After the restore, {RECOMPUTE}."
+            "  A changed tunnel key can stop traffic between zones, especially with OVN before 24.03.2. After the restore, {RECOMPUTE}."
         );
     }
     text

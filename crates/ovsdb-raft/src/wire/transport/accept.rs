@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ovsdb_net::failed_hosts::Caller;
 use ovsdb_net::peer::Peer;
 use ovsdb_net::stream::Stream;
 use ovsdb_net::tls::PendingConnections;
@@ -11,7 +12,7 @@ use ovsdb_net::tls::certificate::common_name_of;
 use tokio::net::{TcpStream, UnixStream};
 use tokio_rustls::server::TlsStream;
 
-use super::connection_task::ConnectionTask;
+use super::connection_task::{CLIENT_AT_RAFT_PORT, ConnectionTask, client_refusal};
 use super::listen::{IncomingStream, Listener};
 use super::shared::Shared;
 
@@ -167,6 +168,11 @@ fn start_connection(
         };
         match task.voucher.get() {
             Some(voucher) => for_task.deliver_hand_over(voucher.clone(), stream.into()),
+            None if reason == client_refusal() => {
+                if let Some(caller) = Stream::from(stream).tcp().and_then(Caller::of) {
+                    caller.failed(CLIENT_AT_RAFT_PORT);
+                }
+            }
             None => drop(stream),
         }
         task.finish(address, reason).await;

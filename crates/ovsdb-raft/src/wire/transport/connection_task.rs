@@ -29,6 +29,14 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(300);
 /// Maximum interval between checks for inactivity, so that a change of the probe interval takes effect soon.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Why a peer that sends requests is refused: members send only notifications and probes.
+pub(super) const CLIENT_AT_RAFT_PORT: &str = "a database client has connected to a Raft port";
+
+pub(super) fn client_refusal() -> CloseReason {
+    let error = format!("expecting notification: {CLIENT_AT_RAFT_PORT}");
+    CloseReason::Refused(PeerRejection::InvalidMessage(error).into())
+}
+
 /// State of a connection that its reader, writer and probe share.
 pub(super) struct ConnectionTask {
     shared: Arc<Shared>,
@@ -200,7 +208,7 @@ impl ConnectionTask {
                     "send queue full: the peer does not read".into(),
                 ))
             }
-            Rpc::Request { .. } => Err(invalid("expecting notification".into())),
+            Rpc::Request { .. } => Err(client_refusal()),
             Rpc::Reply { result, .. } if result.is_some_and(|it| it.source() == RECEIPT_RESULT) => {
                 self.progress.lock().receipt = Some(Instant::now());
                 Ok(())
