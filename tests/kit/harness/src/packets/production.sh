@@ -73,12 +73,13 @@ add_pod() {
         setsid python3 /run/world/tcp.py </dev/null >tcp.log 2>&1 &"
 }
 
-# isolate MATCH POD...: a network policy that admits only what matches.
+# isolate MATCH POD...: a network policy that admits only what matches. It is stateless, as the userspace connection
+# tracker of Open vSwitch 3.1.0 can abort on a failed assertion.
 isolate() {
     local group=policy_$2
     ovn-nbctl pg-add "$group" "${@:2}"
     ovn-nbctl acl-add "$group" to-lport 2000 "outport == @$group && ip" drop \
-        -- acl-add "$group" to-lport 2001 "outport == @$group && $1" allow-related
+        -- acl-add "$group" to-lport 2001 "outport == @$group && $1" allow
 }
 
 # drop MATCH: at `internet`, drops the packets between hosts that match, until `nft flush ruleset`.
