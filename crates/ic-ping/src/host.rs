@@ -6,6 +6,7 @@ use ic_zones::interconnection::Gateway;
 use serde::Deserialize;
 use serde_json::json;
 
+use crate::flows::OutputPorts;
 use crate::packet::Encapsulation;
 
 /// The host that pings.
@@ -15,11 +16,13 @@ pub struct Host<'a> {
     pub source_for: &'a dyn Fn(IpAddr) -> Option<IpAddr>,
     /// Its Open vSwitch, or why that could not be read.
     pub vswitch: Result<Vswitch, String>,
+    /// What its flows do on the transit switches. Empty if they could not be read.
+    pub output_ports: OutputPorts,
 }
 
 impl Host<'_> {
     /// Returns whether this host is a gateway. Behind NAT, only its Open vSwitch has the tunnel address.
-    pub(crate) fn is_gateway(&self, gateway: &Gateway) -> bool {
+    pub fn is_gateway(&self, gateway: &Gateway) -> bool {
         let setting = |key| self.vswitch.as_ref().ok()?.settings.get(key);
         let is_configured = |address| {
             let mut own = setting("ovn-encap-ip").unwrap_or_default().split(',');

@@ -5,6 +5,7 @@
 //! result.
 
 pub mod echoes;
+pub mod flows;
 pub mod host;
 pub mod packet;
 pub mod path;

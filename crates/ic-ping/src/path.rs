@@ -15,6 +15,8 @@ pub enum Obstacle {
     Broken(Text),
     /// The local Open vSwitch lacks a tunnel to this address.
     NoTunnel(IpAddr),
+    /// The local flows have another key for a port than the rows.
+    OutdatedKey(Text),
     /// Packets may pass, but this command cannot tell.
     Untried(Text),
     /// The own port is bound to the gateway with this host name, which would get the answers.
@@ -58,6 +60,12 @@ pub(crate) fn path(
     }
     let (encapsulation, (own_address, far_address)) = ends(host, near, far)?;
     let (switch_key, port_keys) = keys(all, encapsulation, own, other)?;
+    if let Some(what) = [own, other]
+        .into_iter()
+        .find_map(|it| outdated_key(all, host, it))
+    {
+        return Err(Obstacle::OutdatedKey(what));
+    }
     let (Some(macs), Some(inner)) = (own.mac.zip(other.mac), inner_addresses(own, other, address))
     else {
         return Err(Obstacle::Untried(
@@ -173,6 +181,25 @@ fn keys(
         key(other.key, max_port)? as u16,
     );
     Ok((switch_key, port_keys))
+}
+
+/// Returns how the key of a port differs between the local flows and the rows. `None` if it is not known to differ.
+fn outdated_key(all: &Interconnection, host: &Host, port: &TransitPort) -> Option<Text> {
+    let switch = *all.switch_keys.get(&port.switch)?;
+    let key = i64::from(*host.output_ports.get(&(switch, port.mac?))?);
+    // If ports share a MAC address, the flow has the key of any of them.
+    let mut ports = all
+        .ports
+        .iter()
+        .filter(|it| it.mac == port.mac && it.switch == port.switch);
+    (key != port.key && ports.all(|it| it.key != key)).then(|| {
+        text!(
+            "this gateway's flows have the key {} for port {:name}, not {}",
+            key,
+            port.name,
+            port.key
+        )
+    })
 }
 
 /// Returns the source and the destination of an echo to `address`, or else to the other port. IPv4 is preferred.

@@ -134,6 +134,10 @@ fn ping(line: Line) -> String {
         has_address: &|it| it == routed || (it == own && !line.has("nat")),
         source_for: &|_| Some(routed),
         vswitch: vswitch(line, own),
+        output_ports: number(line, "flow-key")
+            .map(|key| ((100, [2, 0, 0, 0, 0, 2]), key))
+            .into_iter()
+            .collect(),
     };
     let plan = match plan(&all, &host, Some(line.word(1))) {
         Ok(plan) => plan,

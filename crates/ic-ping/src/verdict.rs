@@ -205,6 +205,11 @@ fn unsent(obstacle: &Obstacle) -> Judgement {
     match obstacle {
         Obstacle::Broken(why) => (Verdict::NoAnswer, why.clone(), Vec::new()),
         Obstacle::Untried(why) => (Verdict::Untried, why.clone(), Vec::new()),
+        Obstacle::OutdatedKey(what) => (
+            Verdict::NoAnswer,
+            what.clone(),
+            vec![Advice::Keys, Advice::StaleFlows],
+        ),
         Obstacle::NoTunnel(address) => {
             let note = text!(
                 "this gateway's Open vSwitch has no tunnel to {:address}",

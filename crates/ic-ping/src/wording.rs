@@ -64,7 +64,7 @@ impl Advice {
                 "If a gateway answers for another port, its tunnel works. Possible causes: the port has moved or changed, and the zone's `ovn-ic` has not published that; a policy or an ACL drops the echo; or stale flows."
             ),
             Advice::Keys => text!(
-                "A gateway that sends outdated keys has stale flows, or its zone's `ovn-ic`, `ovn-northd` or `ovn-controller` has not applied a change."
+                "A gateway that uses outdated keys has stale flows, or its zone's `ovn-ic`, `ovn-northd` or `ovn-controller` has not applied a change."
             ),
             Advice::StaleFlows => text!(
                 "OVN before 24.03.2 keeps stale flows when a tunnel key changes. To rule that out, run this on the gateways of both zones: `ovn-appctl -t ovn-controller recompute`"

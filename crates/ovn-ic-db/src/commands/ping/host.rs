@@ -2,20 +2,10 @@
 
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, UdpSocket};
-use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-use ic_ping::host::Vswitch;
-use ovsdb_net::address::Address;
-use ovsdb_net::client::Client;
-use ovsdb_net::connect::{ConnectTimeouts, connect_from};
-use ovsdb_util::text::os_error_text;
-use tokio::time::timeout;
+use std::path::PathBuf;
 
 /// Drivers that hand a PCI device to a program.
 const USER_SPACE_DRIVERS: [&str; 3] = ["vfio-pci", "igb_uio", "uio_pci_generic"];
-/// Maximum length of the reply of Open vSwitch in bytes, which is over 100,000 tunnels. A longer one is not read.
-const MAX_REPLY: usize = 32 << 20;
 
 /// Returns whether this host has an address.
 ///
@@ -44,36 +34,8 @@ fn look_up_route(from: IpAddr, to: IpAddr) -> Option<IpAddr> {
     Some(socket.local_addr().ok()?.ip())
 }
 
-/// Reads the tunnels of this host's Open vSwitch, at the socket that `ovs-vsctl` uses.
-pub async fn read_vswitch(limit: Duration) -> Result<Vswitch, String> {
-    let directory = std::env::var("OVS_RUNDIR").unwrap_or_default();
-    let socket = match directory.trim() {
-        "" => "/var/run/openvswitch/db.sock".to_owned(),
-        directory => format!("{directory}/db.sock"),
-    };
-    let read = async {
-        let timeouts = ConnectTimeouts {
-            connect: limit,
-            handshake: limit,
-        };
-        let address = Address::Unix(socket.clone());
-        let connection = connect_from(None, &address, Path::new(""), None, timeouts).await;
-        let mut client = Client::on(connection.map_err(|it| os_error_text(&it.error))?.into());
-        client.set_max_message(MAX_REPLY);
-        let reply = client.call("transact", &Vswitch::request()).await;
-        let vswitch = Vswitch::from_reply(&reply.map_err(|error| error.to_string())?)?;
-        // A container can have the host's socket without the host's network.
-        match has_device(vswitch.bridge()) {
-            true => Ok(vswitch),
-            false => Err("its integration bridge is not in this network namespace".to_owned()),
-        }
-    };
-    let late = |_| format!("no answer within {} s", limit.as_secs());
-    let result = timeout(limit, read).await.map_err(late).flatten();
-    result.map_err(|why| format!("{socket}: {why:.200}"))
-}
-
-fn has_device(name: &str) -> bool {
+/// Returns whether this network namespace has a device.
+pub fn has_device(name: &str) -> bool {
     // Unlike /sys, this file follows the namespace of the process.
     let devices = fs::read_to_string("/proc/self/net/dev").unwrap_or_default();
     let mut lines = devices.lines().filter_map(|it| it.split_once(':'));

@@ -3,6 +3,7 @@
 mod host;
 mod rounds;
 mod sockets;
+mod vswitch;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -72,11 +73,13 @@ async fn watch(query: &ViewQuery, flags: &PingFlags) -> Result<ExitCode, String>
 
 async fn ping(query: &ViewQuery, flags: &PingFlags) -> Result<Report, String> {
     let all = query.interconnection().await?;
-    let host = Host {
-        vswitch: host::read_vswitch(query.limit).await,
+    let mut host = Host {
+        output_ports: Default::default(),
+        vswitch: vswitch::read_tunnels(query.limit).await,
         has_address: &host::has_address,
         source_for: &host::source_for,
     };
+    host.output_ports = vswitch::read_output_ports(&all, &host, query.limit).await;
     let plan = plan(&all, &host, flags.target.as_deref()).map_err(|why| sentence(&why, &[]))?;
     let observations = rounds::run(&plan, flags.size).await;
     let observations = observations.map_err(|error| match error.kind() {

@@ -1,0 +1,102 @@
+//! Reads, by OpenFlow 1.3, which port the local flows of a transit switch select for each MAC address.
+//!
+//! Echoes bypass these flows, and they are the ones that OVN before 24.03.2 leaves stale when a tunnel key changes.
+//! Flows of any other form are ignored, so that another release of OVN cannot cause a false alarm.
+
+use std::collections::HashMap;
+
+use ic_zones::interconnection::Mac;
+
+/// Length of a message's header in bytes. Its third and fourth byte have the length of the message.
+pub const HEADER: usize = 8;
+const VERSION: u8 = 4;
+/// The message that opens a connection.
+pub const HELLO: [u8; HEADER] = [VERSION, 0, 0, 8, 0, 0, 0, 0];
+/// Message types.
+const ERROR: u8 = 1;
+const MULTIPART_REQUEST: u8 = 18;
+const MULTIPART_REPLY: u8 = 19;
+/// Length of a flow's counters and other fields before its match, in bytes.
+const STATISTICS: usize = 48;
+/// Headers of match fields. OVN keeps the key of the switch in `metadata`.
+const METADATA: [u8; 4] = [0x80, 0, 4, 8];
+const ETH_DST: [u8; 4] = [0x80, 0, 6, 6];
+/// The action that sets register 15, OVN's output port, without the last two bytes of the value.
+const SET_OUTPUT_PORT: [u8; 10] = [0, 25, 0, 16, 0, 1, 30, 4, 0, 0];
+
+/// The key of the output port, by the key of the switch and the destination MAC address.
+pub type OutputPorts = HashMap<(i64, Mac), u16>;
+
+/// Returns the request for the flows of a switch.
+pub fn request(switch_key: i64) -> Vec<u8> {
+    let header = [VERSION, MULTIPART_REQUEST, 0, 64, 0, 0, 0, 1];
+    let of_flows = [0, 1, 0, 0, 0, 0, 0, 0];
+    let (any_table, any_port_and_group, any_cookie) = ([0xff, 0, 0, 0], [0xff; 8], [0; 20]);
+    let one_field = [0, 1, 0, 16];
+    [
+        &header[..],
+        &of_flows,
+        &any_table,
+        &any_port_and_group,
+        &any_cookie,
+        &one_field,
+        &METADATA,
+        &switch_key.to_be_bytes(),
+    ]
+    .concat()
+}
+
+/// Adds the flows of a message to `ports`. Returns whether it ends the reply, or `None` if it is an error or malformed.
+pub fn read_message(message: &[u8], ports: &mut OutputPorts) -> Option<bool> {
+    match *message.get(1)? {
+        ERROR => return None,
+        MULTIPART_REPLY => {}
+        _ => return Some(false),
+    }
+    let (headers, mut flows) = message.split_first_chunk::<16>()?;
+    while let Some(length) = flows.first_chunk() {
+        let (flow, rest) = flows.split_at_checked(u16::from_be_bytes(*length).into())?;
+        ports.extend(read_flow(flow.get(STATISTICS..)?));
+        flows = rest;
+    }
+    let has_more = headers[11] & 1 == 1;
+    Some(!has_more)
+}
+
+/// Reads a flow that matches only a MAC address and a switch, and first sets the output port.
+fn read_flow(flow: &[u8]) -> Option<((i64, Mac), u16)> {
+    let (two_fields, padding_and_apply_actions) = ([0, 1, 0, 26], [0, 0, 0, 0, 0, 0, 0, 4]);
+    let fields = flow.strip_prefix(&two_fields)?;
+    let (mac, rest) = fields.strip_prefix(&ETH_DST)?.split_first_chunk()?;
+    let (switch, rest) = rest.strip_prefix(&METADATA)?.split_first_chunk()?;
+    let actions = rest.strip_prefix(&padding_and_apply_actions)?.get(6..)?;
+    let port = u16::from_be_bytes(*actions.strip_prefix(&SET_OUTPUT_PORT)?.first_chunk()?);
+    // Larger keys are multicast groups.
+    (port < 0x8000).then_some(((i64::from_be_bytes(*switch), *mac), port))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_port_is_read_and_damage_is_survived() {
+        let mut message = vec![0; 16 + STATISTICS];
+        (message[1], message[17]) = (MULTIPART_REPLY, 104);
+        message.extend(
+            b"\0\x01\0\x1a\x80\0\x06\x06ABCDEF\x80\0\x04\x08\0\0\0\0\0\xff\0\x02\0\0\0\0\0\0",
+        );
+        message.extend(b"\0\x04\0\x18\0\0\0\0\0\x19\0\x10\0\x01\x1e\x04\0\0\0\x09\0\0\0\0");
+        let mut ports = OutputPorts::new();
+        assert_eq!(read_message(&message, &mut ports), Some(true));
+        assert_eq!(ports, [((0xff_0002, *b"ABCDEF"), 9)].into());
+        for place in 0..message.len() {
+            read_message(&message[..place], &mut ports);
+            for byte in 0..=u8::MAX {
+                let mut damaged = message.clone();
+                damaged[place] = byte;
+                read_message(&damaged, &mut ports);
+            }
+        }
+    }
+}
