@@ -94,12 +94,16 @@ impl Visits {
         for side in Side::BOTH {
             let database = databases.iter().find(|it| side.is_named(&it.name));
             let database = database.filter(|database| database.served);
-            let leader = database.and_then(|database| database.leader.as_ref());
-            if self.leaders.get(&side).map(|(leader, _)| leader) != leader {
+            // A standalone server serves every client, as a leader does.
+            let leader = database.and_then(|database| match database.clustered {
+                true => database.leader.as_deref(),
+                false => Some(own),
+            });
+            if self.leaders.get(&side).map(|(leader, _)| leader.as_str()) != leader {
                 self.hosts.retain(|(other, ..), _| *other != side);
                 self.leaders.remove(&side);
                 self.leaders
-                    .extend(leader.map(|it| (side, (it.clone(), now))));
+                    .extend(leader.map(|it| (side, (it.to_owned(), now))));
             }
             let (Some(database), Some((leader, since))) = (database, self.leaders.get(&side))
             else {
