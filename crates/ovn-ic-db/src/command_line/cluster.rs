@@ -24,6 +24,11 @@ pub enum ClusterCommand {
     /// Run this on any member, while there is a quorum. It is refused if too few of the remaining members answer. It
     /// also takes back `cluster add`, whether or not the node has joined.
     Remove(RemoveMemberFlags),
+    /// Check whether the other members would keep both quorums without this node
+    ///
+    /// Exit status: 0 if they would, 1 if they would not, 2 if that is unknown, and 3 if this node has no quorum to
+    /// lose: it is standalone, is not a member, or has lost the quorum already.
+    OkToStop(LocalMemberFlags),
     /// Transfer the leadership of both databases to another member
     ///
     /// Run this on any member. Without HOST, it moves the leadership away from this machine.
@@ -43,7 +48,7 @@ pub enum ClusterCommand {
     JoinOther(DecisionFlags),
 }
 
-/// The flags of commands that change the cluster through the control sockets of this machine's server.
+/// The flags of commands that check or change the cluster through the control sockets of this machine's server.
 #[derive(Debug, Clone, Args)]
 pub struct LocalMemberFlags {
     /// Only one of the databases
@@ -52,7 +57,7 @@ pub struct LocalMemberFlags {
     /// Directory of the server's sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
-    /// Seconds to wait until the change is made
+    /// Seconds to wait for the result
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
     /// Output format

@@ -121,6 +121,9 @@ fn standalone_server_has_no_members_to_change() -> Result<()> {
     ] {
         program.cli().expect(line, 1, "standalone")?;
     }
+    program
+        .cli()
+        .expect("cluster ok-to-stop", 3, "standalone")?;
     let shown = program.cli().expect("cluster members", 0, "")?;
     ensure!(shown.starts_with("Standalone"), "{shown}");
     Ok(())
@@ -160,6 +163,30 @@ fn removal_that_loses_the_quorum_needs_force() -> Result<()> {
     cluster.node(1).add_switch("after")?;
     let forced = "cluster remove --force --only nb @1";
     in_plain_shell(&cluster, 0, forced, 0, "is not a member any more")
+}
+
+#[test]
+fn member_that_has_just_failed_forbids_the_next_stop() -> Result<()> {
+    const CHECK: &str = "cluster ok-to-stop";
+    let mut cluster = start_three(LONG_TIMER)?;
+    for node in 0..3 {
+        cluster.wait(node, CHECK, 0, "2 of 3 members would keep the quorum")?;
+    }
+    cluster.node_mut(2).freeze()?;
+    let (status, said) = cluster
+        .node(1)
+        .container_cli()
+        .run("cluster ok-to-stop --timeout=1")?;
+    ensure!(matches!(status, 1 | 2), "{said}");
+    cluster.node_mut(2).kill9();
+    for node in [0, 1] {
+        in_plain_shell(&cluster, node, CHECK, 1, "@2: not connected")?;
+    }
+    cluster.expect(2, CHECK, 2, "no server here")?;
+    cluster.node_mut(1).kill9();
+    cluster
+        .wait(0, "cluster ok-to-stop --json", 3, "no_quorum")
+        .map(drop)
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
+use futures_util::future::join_all;
 use ic_guard::rules::unquoted;
 use ic_node::directories::Directories;
 use ic_node::settings::{Environment, SettingError, Settings};
@@ -27,6 +28,8 @@ use ovsdb_daemon::program;
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Time to wait for the status of another node. A slower one is left out.
+const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The error for a database that is not clustered.
 #[derive(Debug, thiserror::Error)]
@@ -123,6 +126,26 @@ impl LocalMembers {
         };
         let report: DatabaseStatus = serde_json::from_slice(&reply)?;
         Ok(report.member.ok_or(Standalone)?)
+    }
+
+    /// Returns the status of the members on other nodes, as far as their addresses are known and they reply.
+    pub async fn others(&self, database: IcDatabase) -> Vec<MemberStatus> {
+        let params = format!("[{}]", quoted(database.database()));
+        let query = async |server: &Address| {
+            let mut client = Client::connect(server).await.ok()?;
+            let reply = client.call(report::METHOD, &params).await.ok()?;
+            serde_json::from_slice::<DatabaseStatus>(&reply)
+                .ok()?
+                .member
+        };
+        let servers = self
+            .view
+            .servers
+            .of(database)
+            .iter()
+            .filter(|it| it.host().is_some());
+        let replies = join_all(servers.map(|it| timeout(OTHERS_TIMEOUT, query(it)))).await;
+        replies.into_iter().flatten().flatten().collect()
     }
 
     /// Returns the time that each step may take.

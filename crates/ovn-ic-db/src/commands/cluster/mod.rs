@@ -4,6 +4,7 @@ mod add;
 mod keep_this_or_join_other;
 mod local_members;
 mod members;
+mod ok_to_stop;
 mod permissions;
 mod quorum;
 mod recover;
@@ -25,6 +26,7 @@ pub fn main(command: &ClusterCommand) -> ExitCode {
         ClusterCommand::Members(flags) => members::main(flags),
         ClusterCommand::Add(flags) => add::main(flags),
         ClusterCommand::Remove(flags) => remove::main(flags),
+        ClusterCommand::OkToStop(flags) => ok_to_stop::main(flags),
         ClusterCommand::TransferLeader(flags) => transfer_leader::main(flags),
         ClusterCommand::Recover(flags) => recover::main(flags),
         ClusterCommand::KeepThis(flags) => keep_this_or_join_other::main(flags, Decision::KeepThis),

@@ -41,10 +41,6 @@ pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerSt
     if server.id == status.server_id {
         return true;
     }
-    // The kernel accepts connections for a stopped process, so only one that the member has opened counts.
-    let mut connections = status.connections.iter();
-    let has_connected =
-        connections.any(|link| link.connected && !link.dialled && link.server == Some(server.id));
     let is_heard = match status.role == Role::Leader || Some(server.id) == status.leader {
         true => server.last_message.is_some_and(|age| age < max_silence),
         // Followers send each other nothing. The view has the leader's knowledge if it has the member's lag.
@@ -53,7 +49,14 @@ pub fn is_answering(status: &MemberStatus, reports: &[Member], server: &ServerSt
             .and_then(|report| report.last_message)
             .is_none_or(|age| age < max_silence),
     };
-    has_connected && is_heard
+    has_connected(status, server.id) && is_heard
+}
+
+/// Returns whether a member has opened a connection to the one with this status. The other direction proves nothing, as
+/// the kernel accepts connections for a stopped process.
+pub fn has_connected(status: &MemberStatus, server: ServerId) -> bool {
+    let mut connections = status.connections.iter();
+    connections.any(|link| link.connected && !link.dialled && link.server == Some(server))
 }
 
 /// Checks that most members other than `removed` answer.
@@ -85,7 +88,7 @@ pub fn check_without(
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
     use ovsdb::Uuid;
     use ovsdb_raft::status::ConnectionStatus;
 
@@ -93,7 +96,7 @@ mod tests {
     use super::*;
 
     /// Returns the status of the first of three members, which all answer.
-    fn healthy(leader: u128) -> MemberStatus {
+    pub fn healthy(leader: u128) -> MemberStatus {
         let mut status = status(Some(leader));
         for server in &mut status.servers[1..] {
             server.last_message = Some(100);

@@ -1,0 +1,89 @@
+//! `ovn-ic-db cluster ok-to-stop`: checks whether the other members would keep both quorums without this node.
+
+mod verdict;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::local_members::{LocalMembers, Standalone};
+use crate::command_line::{DatabaseFilter, LocalMemberFlags, OutputFormat};
+use crate::screen_output::print_json;
+use verdict::{Answer, Evidence, Verdict};
+
+/// Pause before a verdict that is not final is checked again.
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// Time to wait for the view. A server that has started without a quorum would delay it further.
+const VIEW_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs the command. Returns the exit status of the worst answer.
+pub fn main(flags: &LocalMemberFlags) -> ExitCode {
+    let local = match LocalMembers::from_flags(flags) {
+        Ok(local) => local,
+        Err(status) => return status,
+    };
+    let databases = Vec::from_iter(DatabaseFilter::databases(flags.only));
+    let verdicts = match program::block_on(wait_for_verdicts(&local, &databases)) {
+        Ok(verdicts) => verdicts,
+        Err(error) => {
+            return program::fail(&error.to_string(), Answer::Unknown.exit_status().into());
+        }
+    };
+    let worst = verdicts
+        .iter()
+        .map(|it| it.answer)
+        .max()
+        .unwrap_or(Answer::Unknown);
+    let named = databases.iter().map(|it| it.database()).zip(&verdicts);
+    let print = |line: &str| program::print(&format!("{}\n", ovsdb_util::text::line(line)));
+    if flags.format == OutputFormat::Json {
+        let each =
+            named.map(|(name, it)| json!({"name": name, "answer": it.answer, "reason": it.reason}));
+        print_json(&json!({"answer": worst, "databases": Vec::from_iter(each)}));
+    } else if let [first, second] = verdicts.as_slice()
+        && first.reason == second.reason
+    {
+        print(&first.reason);
+    } else {
+        for (name, verdict) in named {
+            print(&format!("{name}: {}", verdict.reason));
+        }
+    }
+    worst.exit_status().into()
+}
+
+/// Returns a verdict for each database, once all are final or the time is up.
+async fn wait_for_verdicts(local: &LocalMembers, databases: &[IcDatabase]) -> Vec<Verdict> {
+    let start = Instant::now();
+    loop {
+        let reports = timeout(VIEW_TIMEOUT, local.reports())
+            .await
+            .unwrap_or_default();
+        let mut verdicts = Vec::new();
+        for &database in databases {
+            let others = local.others(database).await;
+            let waited = start.elapsed();
+            verdicts.push(match local.status(database).await {
+                Ok(own) => Evidence {
+                    own: &own,
+                    others: &others,
+                    reports: &reports,
+                    waited,
+                }
+                .verdict(),
+                Err(error) if error.is::<Standalone>() => {
+                    Verdict::new(Answer::NoQuorum, "this server is standalone")
+                }
+                Err(error) => Verdict::new(Answer::Unknown, &format!("{error:#}")),
+            });
+        }
+        if verdicts.iter().all(|it| it.is_final) || start.elapsed() >= local.limit() {
+            return verdicts;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}

@@ -1,0 +1,272 @@
+//! Decides whether one database keeps its quorum without this node.
+//!
+//! The view knows which members are impaired, but only after several seconds. So a member must also have shown that it
+//! works since the command began.
+
+use std::time::Duration;
+
+use ic_view::view::{Impairment, Member};
+use ovsdb_raft::status::{MemberState, MemberStatus, ServerStatus};
+use ovsdb_server::service::client_host;
+use serde::Serialize;
+
+use crate::commands::cluster::quorum::{detection_time, has_connected, is_answering, report_of};
+
+/// Time for an election to end, and for the view to show that a member is back. Faults that last longer are reported.
+const SETTLE_TIME: Duration = Duration::from_secs(6);
+
+/// Whether this node can stop, from the best case to the worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Answer {
+    Yes,
+    /// This node is not part of a quorum.
+    NoQuorum,
+    Unknown,
+    No,
+}
+
+impl Answer {
+    pub fn exit_status(self) -> u8 {
+        match self {
+            Answer::Yes => 0,
+            Answer::No => 1,
+            Answer::Unknown => 2,
+            Answer::NoQuorum => 3,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Verdict {
+    pub answer: Answer,
+    /// The answer and its reason, as a sentence.
+    pub reason: String,
+    /// Whether there is no point in waiting for more evidence.
+    pub is_final: bool,
+}
+
+impl Verdict {
+    pub fn new(answer: Answer, why: &str) -> Verdict {
+        let summary = match answer {
+            Answer::Yes => "OK to stop",
+            Answer::NoQuorum => "No quorum to lose",
+            Answer::Unknown => "Unknown whether the quorum needs this node",
+            Answer::No => "Stopping this node would end the quorum",
+        };
+        Verdict {
+            answer,
+            reason: format!("{summary}: {why}."),
+            is_final: true,
+        }
+    }
+
+    fn final_if(self, is_final: bool) -> Verdict {
+        Verdict { is_final, ..self }
+    }
+}
+
+/// What is known about the cluster of one database.
+pub struct Evidence<'a> {
+    pub own: &'a MemberStatus,
+    /// The status of the other members that have just replied.
+    pub others: &'a [MemberStatus],
+    /// The members in the view. Empty if there is no view.
+    pub reports: &'a [Member],
+    /// The time from the start of the command until `own` was requested.
+    pub waited: Duration,
+}
+
+impl Evidence<'_> {
+    pub fn verdict(&self) -> Verdict {
+        let own = self.own;
+        let (size, needed) = (own.servers.len(), own.servers.len() / 2 + 1);
+        let others = Vec::from_iter(own.servers.iter().filter(|it| it.id != own.server_id));
+        if others.len() == size || matches!(own.state, MemberState::Left | MemberState::Failed) {
+            return Verdict::new(Answer::NoQuorum, "this node is not a working member");
+        }
+        let is_settled = self.waited >= SETTLE_TIME;
+        let connected = others.iter().filter(|it| self.is_connected(it)).count();
+        if connected + 1 < needed {
+            let why = format!(
+                "this node reaches {connected} of {} other members",
+                others.len()
+            );
+            return Verdict::new(Answer::NoQuorum, &why);
+        }
+        let working = Vec::from_iter(others.iter().copied().filter(|it| self.fault(it).is_none()));
+        if working.len() < needed {
+            let mut why = format!("it needs {needed} of {size} members");
+            for server in &others {
+                if let Some(fault) = self.fault(server) {
+                    why += &format!("; {}: {fault}", client_host(&server.address));
+                }
+            }
+            let why = if size == 1 {
+                "it is the only member"
+            } else {
+                &why
+            };
+            return Verdict::new(Answer::No, why).final_if(is_settled || connected < needed);
+        }
+        if !working
+            .iter()
+            .any(|it| self.votes_for(it, &working) >= needed)
+        {
+            return Verdict::new(Answer::No, "the other members do not reach each other")
+                .final_if(is_settled);
+        }
+        if own.leader.is_none() || self.reports.is_empty() {
+            return Verdict::new(Answer::Unknown, "no leader reports on the members")
+                .final_if(is_settled);
+        }
+        if working.iter().filter(|it| self.is_confirmed(it)).count() < needed {
+            return Verdict::new(
+                Answer::Unknown,
+                "too few members were heard within --timeout",
+            )
+            .final_if(false);
+        }
+        Verdict::new(
+            Answer::Yes,
+            &format!("{} of {size} members would keep the quorum", working.len()),
+        )
+    }
+
+    fn status_of(&self, server: &ServerStatus) -> Option<&MemberStatus> {
+        self.others.iter().find(|it| it.server_id == server.id)
+    }
+
+    /// Returns whether a member may be part of the present quorum, however badly it works.
+    fn is_connected(&self, server: &ServerStatus) -> bool {
+        let is_heard = server
+            .last_message
+            .is_some_and(|age| age < self.own.election_timer);
+        has_connected(self.own, server.id) || (is_heard && has_link(self.own, server))
+    }
+
+    /// Returns why writes cannot depend on a member, or `None` if they can.
+    fn fault(&self, server: &ServerStatus) -> Option<&'static str> {
+        if !self.is_connected(server) {
+            return Some(Impairment::Absent.words());
+        }
+        // The view still has a member as absent for a moment after its return.
+        let impairment = report_of(self.reports, server).and_then(|it| it.impairment);
+        if let Some(impairment) = impairment.filter(|it| *it != Impairment::Absent) {
+            return Some(impairment.words());
+        }
+        if self
+            .status_of(server)
+            .is_some_and(|it| it.state != MemberState::Member)
+        {
+            return Some("does not serve");
+        }
+        (!is_answering(self.own, self.reports, server)).then_some("does not answer")
+    }
+
+    /// Returns how many of `voters` a candidate reaches, including itself: all, unless its status shows otherwise.
+    fn votes_for(&self, candidate: &ServerStatus, voters: &[&ServerStatus]) -> usize {
+        let reaches = |from, to| self.status_of(from).is_none_or(|it| has_link(it, to));
+        let is_reached = |voter| reaches(candidate, voter) && reaches(voter, candidate);
+        voters
+            .iter()
+            .filter(|it| it.id == candidate.id || is_reached(it))
+            .count()
+    }
+
+    /// Returns whether a member has run since the command began. Followers send each other only probes, so the last
+    /// resort is that its connection has outlasted one.
+    fn is_confirmed(&self, server: &ServerStatus) -> bool {
+        self.status_of(server).is_some()
+            || server
+                .last_message
+                .is_some_and(|age| Duration::from_millis(age) < self.waited)
+            || self.waited >= detection_time(self.own)
+    }
+}
+
+fn has_link(status: &MemberStatus, server: &ServerStatus) -> bool {
+    let mut links = status.connections.iter();
+    links.any(|link| link.connected && link.server == Some(server.id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::cluster::quorum::tests::healthy;
+
+    /// Returns the final answer of a follower after some seconds and a change of its evidence about three members.
+    fn answer(
+        seconds: u64,
+        change: fn(&mut MemberStatus, &mut Member, &mut Vec<MemberStatus>),
+    ) -> Option<Answer> {
+        let (mut own, mut others) = (healthy(2), Vec::new());
+        own.state = MemberState::Member;
+        own.servers[2].last_message = None;
+        let mut third = Member {
+            host: "fd00::3".to_owned(),
+            ..Member::default()
+        };
+        change(&mut own, &mut third, &mut others);
+        let evidence = Evidence {
+            own: &own,
+            others: &others,
+            reports: &[third],
+            waited: Duration::from_secs(seconds),
+        };
+        let verdict = evidence.verdict();
+        verdict.is_final.then_some(verdict.answer)
+    }
+
+    fn third_of(own: &MemberStatus) -> MemberStatus {
+        MemberStatus {
+            server_id: own.servers[2].id,
+            ..own.clone()
+        }
+    }
+
+    #[test]
+    fn other_follower_counts_once_it_has_replied_or_outlasted_a_probe() {
+        assert_eq!(answer(1, |_, _, _| {}), None);
+        assert_eq!(answer(9, |_, _, _| {}), Some(Answer::Yes));
+        assert_eq!(
+            answer(1, |own, _, others| others.push(third_of(own))),
+            Some(Answer::Yes)
+        );
+    }
+
+    #[test]
+    fn absent_impaired_and_separated_members_keep_no_quorum() {
+        let no = Some(Answer::No);
+        assert_eq!(answer(0, |own, _, _| own.connections.truncate(1)), no);
+        assert_eq!(answer(0, |own, _, _| own.servers.truncate(2)), no);
+        for (seconds, expected) in [(1, None), (9, no)] {
+            assert_eq!(
+                answer(seconds, |_, third, _| third.impairment =
+                    Some(Impairment::CatchingUp)),
+                expected
+            );
+        }
+        let separated = answer(9, |own, _, others| {
+            others.push(third_of(own));
+            others[0].connections.clear();
+        });
+        assert_eq!(separated, no);
+    }
+
+    #[test]
+    fn isolated_or_removed_node_has_no_quorum_to_lose() {
+        assert_eq!(
+            answer(0, |own, _, _| own.connections.clear()),
+            Some(Answer::NoQuorum)
+        );
+        assert_eq!(
+            answer(0, |own, _, _| own.state = MemberState::Left),
+            Some(Answer::NoQuorum)
+        );
+        assert_eq!(
+            answer(9, |own, _, _| own.leader = None),
+            Some(Answer::Unknown)
+        );
+    }
+}
