@@ -3,12 +3,12 @@
 //! A server without a cluster can send one message that every member accepts, also one that runs `ovsdb-server`: a
 //! request to be added. It is sent to all nodes repeatedly, and its comment contains the report.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
 use std::io;
 use std::time::{Duration, Instant};
 
-use ovsdb_net::address::Host;
+use ovsdb_net::address::{Host, Transport};
 use ovsdb_raft::entry::{ServerId, Servers};
 use ovsdb_raft::node::JoinConnections;
 use ovsdb_raft::wire::message::AddServerRequest;
@@ -87,6 +87,7 @@ pub struct Discovery {
     links: PeerLinks,
     /// The nodes that are dialled.
     others: Vec<Host>,
+    transports: watch::Sender<BTreeMap<Host, Transport>>,
     obstacles: watch::Sender<Obstacles>,
     peers: PeerConnections,
     events: mpsc::Receiver<transport::ConnectionEvent>,
@@ -121,23 +122,39 @@ impl Discovery {
         let peers = PeerConnections::start(local, &[listen], &Servers::new(), sender, transport)?;
         let mut others = nodes.others();
         others.extend(remotes);
-        let dialled: Vec<String> = others.iter().map(|node| addresses.of(node)).collect();
-        peers.set_members(&Servers::new(), &dialled);
         let decision = bootstrap.decision().clone();
         log(&config.db, &decision);
         let links = PeerLinks::new(nodes.clone());
-        Ok(Discovery {
+        let discovery = Discovery {
             config,
             address,
             bootstrap,
             links,
             others,
+            transports: watch::Sender::default(),
             obstacles: watch::Sender::default(),
             peers,
             events,
             next_request: now + REQUEST_INTERVAL,
             steps: VecDeque::from([DiscoveryStep::Decided(decision)]),
-        })
+        };
+        discovery.dial();
+        Ok(discovery)
+    }
+
+    /// Returns the table in which the caller enters the transports of other nodes' members. A node without an entry is
+    /// dialled with the transport of this one.
+    pub fn transports(&self) -> watch::Sender<BTreeMap<Host, Transport>> {
+        self.transports.clone()
+    }
+
+    fn dial(&self) {
+        let (own, transports) = (self.config.addresses, self.transports.borrow());
+        let dialled = Vec::from_iter(self.others.iter().map(|node| {
+            let transport = transports.get(node).copied().unwrap_or(own.transport);
+            MemberAddresses { transport, ..own }.of(node)
+        }));
+        self.peers.set_members(&Servers::new(), &dialled);
     }
 
     /// Returns the id that this server asks to be added by.
@@ -218,6 +235,7 @@ impl Discovery {
                 }
                 () = tokio::time::sleep_until(wake.into()) => {
                     if self.next_request <= Instant::now() {
+                        self.dial();
                         self.send_requests();
                     }
                     self.update(BootstrapEvent::Tick);

@@ -1,5 +1,7 @@
 //! What the view is made from. The program's I/O turns commits, sessions and the reports of members into these types.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::clients::ClientReport;
@@ -167,6 +169,13 @@ pub struct MemberReport {
     /// The loopback address that its own name resolves to, if other nodes have real addresses.
     pub loopback_address: Option<String>,
     pub deployment: Deployment,
+    /// Whether `ovn-ic-db-node` manages it.
+    pub uses_node_script: bool,
+    /// The effective values of the settings that members must share, by variable. Empty from earlier versions.
+    pub settings: BTreeMap<String, String>,
+    /// Whether it makes no reports of its own, and its `_Server` shows a standalone database.
+    #[serde(skip)]
+    pub is_standalone_ovsdb: bool,
     /// The directory of its databases. Empty if it is unknown.
     pub directory: String,
     /// The file of its certificate. Empty if it has none, or if that is unknown.
@@ -289,6 +298,8 @@ pub struct RaftReport {
     pub role: Role,
     /// Whether it has left the cluster, or was removed from it.
     pub has_left: bool,
+    /// Whether its Raft address uses TLS. `None` from earlier versions.
+    pub uses_tls: Option<bool>,
     pub term: u64,
     /// The leader's host.
     pub leader: Option<String>,

@@ -169,14 +169,11 @@ pub fn find_host<'a>(
     equal.or_else(|| known.find(|known| is_same_host(known, host)))
 }
 
-/// Returns whether two addresses lead to the same socket, even if one has a name and the other an IP address.
+/// Returns whether two addresses lead to the same socket, even if one has a name and the other an IP address, or only
+/// one uses TLS.
 pub fn is_same_socket(a: &Address, b: &Address) -> bool {
     let parts = |address: &Address| match address.clone() {
-        Address::Network {
-            transport,
-            host,
-            port,
-        } => Some(((transport, port), host)),
+        Address::Network { host, port, .. } => Some((port, host)),
         Address::Unix(_) => None,
     };
     let both = parts(a).zip(parts(b));
@@ -210,11 +207,8 @@ mod tests {
             .await
             .expect("addresses");
         assert!(is_same_socket(&name, &address("tcp:127.0.0.1:6647")));
-        for other in [
-            "tcp:127.0.0.2:6647",
-            "tcp:127.0.0.1:6648",
-            "ssl:127.0.0.1:6647",
-        ] {
+        assert!(is_same_socket(&name, &address("ssl:127.0.0.1:6647")));
+        for other in ["tcp:127.0.0.2:6647", "tcp:127.0.0.1:6648"] {
             assert!(!is_same_socket(&name, &address(other)), "{other}");
         }
     }

@@ -1,7 +1,7 @@
 //! The addresses, keys and limits with which a member, or the discovery before it, connects to other nodes.
 
 use anyhow::bail;
-use ic_bootstrap::{Discovery, DiscoveryConfig};
+use ic_bootstrap::{Discovery, DiscoveryConfig, LocalFileState};
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_net::tls::SharedTls;
 use ovsdb_raft::node;
@@ -9,16 +9,21 @@ use ovsdb_raft::wire::transport::{self, ListenAddress};
 
 use super::ClusterMember;
 use super::file::LocalFile;
+use super::transports::transport_of;
 use crate::settings::ClusterSettings;
 
 impl ClusterMember {
-    /// Uses the transport that the addresses of an existing cluster name. The settings only apply to new clusters.
+    /// Makes later members of this node use the transport in its file, unless `OVN_IC_DB_RAFT_TLS` is set. The file's own
+    /// member keeps its address in any case.
     pub(super) fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
         let LocalFile::Clustered(file) = local_file else {
             return Ok(());
         };
+        if self.is_transport_set && local_file.state() == LocalFileState::Left {
+            return Ok(());
+        }
         let address = &file.replayed().header.identity.local_address;
-        let Ok(Address::Network { transport, .. }) = address.parse() else {
+        let Some(transport) = transport_of(address) else {
             return Ok(());
         };
         match (transport, &self.tls) {
@@ -28,15 +33,14 @@ impl ClusterMember {
             ),
             (Transport::Tcp, Some(_)) => tracing::warn!(
                 db = self.database.short(),
-                "{}: cluster traffic NOT encrypted ({address}); ENABLE_SSL is for clients",
+                "{}: cluster traffic NOT encrypted ({address}); see docs/user/tls.md#encrypt-the-traffic-between-members",
                 file.path().display()
             ),
             _ => {}
         }
-        self.cluster = self
-            .cluster
-            .take()
-            .map(|cluster| cluster.with_transport(transport));
+        if !self.is_transport_set {
+            self.cluster = self.cluster.take().map(|it| it.with_transport(transport));
+        }
         Ok(())
     }
 
@@ -66,11 +70,18 @@ impl ClusterMember {
     ) -> anyhow::Result<Discovery> {
         let nodes = cluster.nodes.clone();
         let own = local_file.host().unwrap_or_else(|| nodes.own.clone());
+        let mut addresses = cluster.member_addresses(self.database);
+        if let LocalFile::Clustered(file) = local_file
+            && local_file.state() == LocalFileState::Joining
+            && let Some(transport) = transport_of(&file.replayed().header.identity.local_address)
+        {
+            addresses.transport = transport;
+        }
         Ok(Discovery::start(DiscoveryConfig {
             db: self.database.short().to_owned(),
             nodes,
             host: own.clone(),
-            addresses: cluster.member_addresses(self.database),
+            addresses,
             server: local_file.candidate_id(),
             file: local_file.state(),
             remotes: local_file.remotes(),

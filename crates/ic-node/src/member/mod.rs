@@ -16,6 +16,7 @@ pub mod own_contents;
 pub(crate) mod own_name;
 pub mod pending_decisions;
 mod schema_upgrader;
+mod transports;
 mod unjoined;
 
 use std::convert::Infallible;
@@ -50,6 +51,7 @@ use crate::repair::DamagedMember;
 use crate::schemas::Schemas;
 use crate::settings::{ClusterSettings, Settings};
 use crate::tls_rows::TlsRows;
+use crate::transit_switches::agreement;
 use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::SwitchReconciler;
 
@@ -61,7 +63,9 @@ pub struct ClusterMember {
     path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     cluster: Option<ClusterSettings>,
-    /// What the member announces, without facts.
+    /// Whether `OVN_IC_DB_RAFT_TLS` is set, so that the node joins again with that transport after a removal.
+    is_transport_set: bool,
+    /// What the member announces, without the facts about its cluster and schemas.
     features: Announcement,
     schemas: Arc<Schemas>,
     switches: DesiredSwitches,
@@ -97,7 +101,8 @@ impl ClusterMember {
         let mut features = crate::guard::announcement();
         (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         ClusterMember {
-            features,
+            features: agreement::announce(features, &settings.transit_switches),
+            is_transport_set: settings.tls.as_ref().is_some_and(|it| it.is_cluster_set),
             database,
             path: directories.database(database),
             cluster: settings.cluster.clone(),
@@ -262,10 +267,13 @@ impl ClusterMember {
                 None => std::future::pending().await,
             }
         };
-        let found = discovery
-            .run_until(|decision| unjoined.set_decision(decision), may_continue)
-            .await
-            .ok();
+        let learning = self.learn_transports(cluster.nodes.others(), discovery.transports());
+        let search = discovery.run_until(|decision| unjoined.set_decision(decision), may_continue);
+        let found = tokio::select! {
+            biased;
+            found = search => found.ok(),
+            never = learning => match never {},
+        };
         let offset = damaged.as_ref().and_then(DamagedMember::withdraw_request);
         let builder = self.file_builder()?;
         let (file, connections) = match found {
@@ -340,7 +348,7 @@ impl ClusterMember {
                 let database = Arc::clone(database);
                 let switches = self.switches.clone();
                 let reconciler = SwitchReconciler::new(database, switches, self.switch_interval);
-                reconciler.run_while_leader(member.leadership()).await;
+                reconciler.run_while_leader(member).await;
             }
         }
         std::future::pending().await

@@ -138,7 +138,7 @@ mod tests {
             one(),
             number(3, Families::Dual),
         ] {
-            let plan = plan(&wanted, &[]);
+            let plan = plan(&wanted, &[], 0);
             let schema = Arc::clone(with(IcDatabase::Northbound, &[]).schema());
             let empty = mark::new_database(schema, true).expect("a database");
             let version = match plan.operations.is_empty() {

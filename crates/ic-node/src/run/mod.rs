@@ -201,6 +201,7 @@ async fn serve(
         program: VERSION,
         protects_zones: settings.protects_zones,
         startup: startup.clone(),
+        shared_settings: settings.shared(&startup.settings),
         databases: databases.clone(),
         directory: directories.databases.clone(),
         tls: tls.clone(),

@@ -31,6 +31,7 @@ mod flags;
 mod manifest_tests;
 pub mod misspelled;
 mod pod;
+mod shared;
 pub mod startup;
 mod switches;
 mod tls;

@@ -20,8 +20,10 @@ pub struct TlsSettings {
     pub files: Files,
     /// Whether clients without TLS are accepted.
     pub plaintext: Plaintext,
-    /// Whether the members of a new cluster use TLS. For an existing member, the address in its file decides.
+    /// Whether a new member uses TLS. For an existing member, the address in its file decides.
     pub cluster: bool,
+    /// Whether a flag or variable sets `cluster`.
+    pub is_cluster_set: bool,
 }
 
 /// What the settings leave to the rows `SSL` and `Connection` of a database.
@@ -90,6 +92,7 @@ impl TlsSettings {
                 false => Plaintext::Allow,
             },
             cluster: in_cluster.unwrap_or(true),
+            is_cluster_set: in_cluster.is_some(),
         }))
     }
 }

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ovsdb_engine::Version;
-use ovsdb_raft::replica::Leadership;
+use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
 use ovsdb_server::own_transaction;
-use tokio::sync::watch;
+use tokio::time::Instant;
 
+use crate::transit_switches::agreement::kept_by_others;
 use crate::transit_switches::plan::{DesiredSwitches, SwitchPlan, TransitSwitch, plan, plan_marks};
 use ic_schemas::IcDatabase;
 
@@ -24,6 +25,10 @@ pub struct SwitchReconciler {
     interval: Duration,
     /// Whether the switches of earlier Kube-OVN versions have been marked since the start.
     marked: bool,
+    /// The number of switches that other members want to keep.
+    kept: u32,
+    /// Whether the last plan kept switches beyond `TS_NUM`, which is logged only once.
+    keeps_extra: bool,
     /// The error of the last round, which is logged only once, or `None` after a success.
     last_error: Option<String>,
 }
@@ -40,6 +45,8 @@ impl SwitchReconciler {
             wanted,
             interval,
             marked: false,
+            kept: 0,
+            keeps_extra: false,
             last_error: None,
         }
     }
@@ -70,24 +77,29 @@ impl SwitchReconciler {
     }
 
     /// Runs all rounds for a member of a cluster, but only while it is the leader.
-    pub async fn run_while_leader(mut self, mut leadership: watch::Receiver<Leadership>) {
-        let mut started = false;
+    pub async fn run_while_leader(mut self, member: &ClusteredDatabase) {
+        let mut leadership = member.leadership();
+        // The term of the last round, and the time of the first round in that term.
+        let mut tenure = None;
         loop {
             let leads = leadership.wait_for(|leadership| leadership.leading.is_some());
-            if leads.await.is_err() {
+            let Ok(term) = leads.await.map(|leadership| leadership.term) else {
                 return;
-            }
-            if !started {
-                started = true;
-                self.start().await;
+            };
+            let since = match tenure {
+                Some((known, since)) if known == term => since,
+                _ => Instant::now(),
+            };
+            self.kept =
+                (member.node()).map_or(u32::MAX, |node| kept_by_others(node, since.elapsed()));
+            match tenure.replace((term, since)) {
+                None => self.start().await,
+                Some(_) => self.reconcile_and_log().await,
             }
             if !matches!(self.wanted, DesiredSwitches::Number { .. }) {
                 return;
             }
             tokio::time::sleep(self.interval).await;
-            if leadership.borrow().leading.is_some() {
-                self.reconcile_and_log().await;
-            }
         }
     }
 
@@ -114,28 +126,36 @@ impl SwitchReconciler {
     async fn reconcile(&mut self) -> Result<Vec<String>, String> {
         let mut log_lines = Vec::new();
         if !self.marked {
-            log_lines = self.execute(plan_marks).await?;
+            log_lines = self.execute(plan_marks).await?.log_lines;
             self.marked = true;
         }
-        log_lines.extend(self.execute(plan).await?);
+        let kept = self.kept;
+        let done = self
+            .execute(|wanted, present| plan(wanted, present, kept))
+            .await?;
+        log_lines.extend(done.log_lines);
+        if done.keeps_extra && !self.keeps_extra {
+            log_lines.push("keeping transit switches beyond TS_NUM: another member has a higher TS_NUM, or announces none".to_owned());
+        }
+        self.keeps_extra = done.keeps_extra;
         Ok(log_lines)
     }
 
-    /// Makes a plan and executes it, again if the rows change meanwhile. Returns a log line for each change.
+    /// Makes a plan and executes it, again if the rows change meanwhile. Returns the plan that has succeeded.
     async fn execute(
         &self,
-        planned: fn(&DesiredSwitches, &[TransitSwitch]) -> SwitchPlan,
-    ) -> Result<Vec<String>, String> {
+        planned: impl Fn(&DesiredSwitches, &[TransitSwitch]) -> SwitchPlan,
+    ) -> Result<SwitchPlan, String> {
         for _ in 0..MAX_ATTEMPTS {
             let version = self.database.committed().version.clone();
             let present = read_switches(&version)?;
             let plan = planned(&self.wanted, &present);
             if plan.operations.is_empty() {
-                return Ok(Vec::new());
+                return Ok(plan);
             }
             let results = own_transaction::execute(&self.database, &version, plan.params()).await?;
             match own_transaction::first_error(&results)? {
-                None => return Ok(plan.log_lines),
+                None => return Ok(plan),
                 // A `wait` operation failed, as the rows have changed since the plan was made.
                 Some(error) if error == "timed out" => {}
                 Some(error) => return Err(error),

@@ -27,7 +27,7 @@ mod spellings;
 #[cfg(test)]
 pub(crate) mod testing;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,6 +82,8 @@ pub struct InterconnectionConfig {
     pub protects_zones: bool,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
+    /// See [`MemberReport::settings`].
+    pub shared_settings: BTreeMap<String, String>,
     /// The databases with their servers, the northbound one first.
     pub databases: Vec<(IcDatabase, Arc<ObservedServer>)>,
     /// The schema settings, and what became of conversions.
@@ -176,6 +178,7 @@ impl Driver {
             config.databases.clone(),
             config.directory.clone(),
             config.tls.clone(),
+            config.shared_settings,
         );
         let host = reporter.host();
         let [northbound, southbound] = config.client_ports;

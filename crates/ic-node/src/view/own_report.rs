@@ -1,5 +1,6 @@
 //! What this server knows of itself: its databases, its members of their clusters, its disk and its certificate.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,6 +31,8 @@ pub struct OwnReporter {
     host_name: String,
     program: String,
     deployment: Deployment,
+    uses_node_script: bool,
+    settings: BTreeMap<String, String>,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     directory: PathBuf,
     tls: Option<Arc<Tls>>,
@@ -45,12 +48,15 @@ impl OwnReporter {
         servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
         directory: PathBuf,
         tls: Option<Arc<Tls>>,
+        settings: BTreeMap<String, String>,
     ) -> OwnReporter {
         OwnReporter {
             address,
             host_name: host_name(),
             program: program.to_owned(),
             deployment: deployment(),
+            uses_node_script: uses_node_script(),
+            settings,
             servers,
             directory,
             tls,
@@ -149,6 +155,9 @@ impl OwnReporter {
             nodes: Vec::new(),
             loopback_address: None,
             deployment: self.deployment,
+            uses_node_script: self.uses_node_script,
+            settings: self.settings.clone(),
+            is_standalone_ovsdb: false,
             directory: absolute(&self.directory),
             certificate_file: (self.keys())
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
@@ -242,6 +251,12 @@ fn deployment() -> Deployment {
     } else {
         Deployment::Unknown
     }
+}
+
+/// Returns whether `ovn-ic-db-node` manages this server: its container and the package's unit name these files.
+fn uses_node_script() -> bool {
+    std::env::var_os("OVN_IC_DB_CONFIG")
+        .is_some_and(|file| file == "/etc/ovn/ovn-ic-db.env" || file == "/etc/default/ovn-ic-db")
 }
 
 fn host_name() -> String {

@@ -20,7 +20,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clock::{time_of_day, timestamp};
 use super::methods::REPORT;
-use crate::member::membership_query::is_unreachable;
+use crate::member::membership_query::{is_unreachable, server_row};
 
 /// Pause between two questions.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -165,6 +165,8 @@ struct PeerPort {
     client: Option<Client>,
     /// The program behind this connection, if it does not know [`REPORT`].
     other_program: Option<String>,
+    /// Whether that program serves a standalone database.
+    is_standalone: bool,
 }
 
 impl PeerPort {
@@ -186,6 +188,7 @@ impl PeerPort {
             addresses: addresses.collect(),
             client: None,
             other_program: None,
+            is_standalone: false,
         }
     }
 
@@ -209,6 +212,7 @@ impl PeerPort {
             },
             Err(CallError::UnknownMethod) => {
                 self.other_program = Some(self.program().await);
+                self.is_standalone = self.model().await.is_some_and(|it| it == "standalone");
                 self.report_of_other_program(host)
             }
             Err(error) => PeerAnswer::Lost(reason(&error)),
@@ -220,8 +224,21 @@ impl PeerPort {
             host: host.to_owned(),
             program: self.other_program.clone().unwrap_or_default(),
             time: time_of_day(),
+            is_standalone_ovsdb: self.is_standalone,
             ..MemberReport::default()
         }))
+    }
+
+    /// Returns the service model of the southbound database, or `None` if the server does not answer.
+    async fn model(&mut self) -> Option<serde_json::Value> {
+        let database = IcDatabase::Southbound.database();
+        let row = server_row(self.client.as_mut()?, database, &["model"]);
+        timeout(REPLY_TIMEOUT, row)
+            .await
+            .ok()?
+            .ok()?
+            .get("model")
+            .cloned()
     }
 
     /// Returns the program of a member that has no reports: an older version of this one, or `ovsdb-server`.

@@ -47,6 +47,7 @@ pub fn raft_report(member: &MemberStatus, node: Option<&Node>) -> RaftReport {
     RaftReport {
         role,
         has_left: member.state == MemberState::Left,
+        uses_tls: Some(member.address.starts_with("ssl:")),
         term: member.term,
         leader: leader.map(|leader| client_host(&leader.address)),
         last_index,

@@ -38,6 +38,7 @@ const HIDES: &[Rule] = &[
     (&[ZoneGone, NorthboundUnreached], |_| true, &[HostFailing]),
     // The member runs, and removing it would not help.
     (&[PortClosed], |_| true, &[MemberGone]),
+    (&[MemberStandalone], |_| true, &[MemberGone, MemberMissing]),
     (&[RoutesWithheld], |_| true, &[NoSubnet]),
     (&[PortWithheld], |_| true, &[NoPort, NoSubnet, NoPath]),
     // These clients do reach the port.

@@ -236,6 +236,11 @@ impl Observer {
 
     /// Takes the report of a member, or that of this server, which has the observer's times.
     pub fn report(&mut self, now: Timestamp, mut report: MemberReport) {
+        // Its zones, events and findings belong to other databases.
+        if self.members.is_stray(&report) {
+            self.peers.set_lost(now, &report.host);
+            return self.members.set_standalone(now, &report.host);
+        }
         if report.host != self.host {
             report = self.step.reversed().applied(report);
         }

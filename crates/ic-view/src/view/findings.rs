@@ -219,6 +219,10 @@ pub enum FindingKind {
     ConversionFailed,
     /// Members have different schema settings, so that nothing is converted.
     SchemaSettingsDiffer,
+    /// Members differ in other settings that they must share.
+    SettingsDiffer,
+    /// A standalone server runs at the address of a node.
+    MemberStandalone,
     /// The clocks of members differ.
     ClocksDiffer,
     /// A database keeps losing its leader.
@@ -238,7 +242,7 @@ impl FindingKind {
     }
 
     /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 59] = [
+    pub const ALL: [FindingKind; 61] = [
         FindingKind::SubnetOverlap,
         FindingKind::AddressTwice,
         FindingKind::ZoneTwice,
@@ -296,6 +300,8 @@ impl FindingKind {
         FindingKind::PortClosed,
         FindingKind::ConversionFailed,
         FindingKind::SchemaSettingsDiffer,
+        FindingKind::SettingsDiffer,
+        FindingKind::MemberStandalone,
         FindingKind::ClocksDiffer,
         FindingKind::FrequentElections,
     ];

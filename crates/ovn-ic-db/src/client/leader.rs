@@ -28,8 +28,18 @@ const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
 const RESTART_GRACE: Duration = Duration::from_secs(1);
 
 /// The hint for a server that closes a connection without a reply, as the guard does.
-pub(super) const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
+const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
     operator's host. On a member, \"ovn-ic-db guard reader --from ADDRESS\" lets this host read.";
+
+/// Returns the likely reasons why servers have closed their connections without a reply.
+pub(super) fn closing_hint<'a>(servers: impl IntoIterator<Item = &'a Address>) -> String {
+    match servers.into_iter().all(super::remotes::uses_tls) {
+        true => LOCKED_OUT.to_owned(),
+        false => format!(
+            "If the server requires TLS, pass -p, -c and -C, with --host or ssl: addresses. {LOCKED_OUT}"
+        ),
+    }
+}
 
 /// Why a follower is of no use.
 const NO_LEADER: &str = "is not the leader, and does not reach one";
@@ -165,7 +175,7 @@ impl ServerConnection {
                 continue;
             }
             if all_closed {
-                failures += &format!("\n{LOCKED_OUT}");
+                failures += &format!("\n{}", closing_hint(remotes));
             }
             return match best {
                 Some((candidate, remote)) if requirement == LeaderRequirement::Any => {

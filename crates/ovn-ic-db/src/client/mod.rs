@@ -6,6 +6,7 @@ mod leader;
 mod nodes;
 mod remotes;
 pub mod server_status;
+mod tls_first;
 mod transact;
 mod transaction_outcome;
 pub mod view_query;

@@ -73,6 +73,7 @@ impl ServerAddresses {
                 false => {
                     let addresses = addresses.with_other_nodes(environment)?;
                     let addresses = addresses.with_tls_of_rows(flags, environment)?;
+                    let addresses = addresses.with_tls_first(flags, environment)?;
                     addresses.load_keys(&flags.keys, environment)?;
                     Ok(addresses)
                 }
@@ -127,6 +128,7 @@ impl ServerAddresses {
         let mut remotes = ServerAddresses::parse(flags, environment)?;
         if flags.host.is_some() {
             remotes = remotes.with_tls_of_rows(flags, environment)?;
+            remotes = remotes.with_tls_first(flags, environment)?;
         }
         remotes.load_keys(&flags.keys, environment)?;
         Ok(remotes)

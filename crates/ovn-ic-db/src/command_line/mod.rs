@@ -198,7 +198,7 @@ pub enum OutputFormat {
 /// this machine's server.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ServerFlags {
-    /// Hosts of both databases, on ports 6645 and 6646; with TLS if ENABLE_SSL=true
+    /// Hosts of both databases, on ports 6645 and 6646; with TLS if keys are given or ENABLE_SSL=true
     #[arg(long, value_name = "HOST,...", conflicts_with_all = ["nb", "sb"])]
     pub host: Option<String>,
     /// Servers of the northbound database: tcp:HOST:PORT, ssl:HOST:PORT, unix:FILE

@@ -4,6 +4,7 @@ mod check;
 mod client_troubles;
 mod cluster_add;
 mod cluster_commands;
+mod cluster_settings;
 mod console;
 mod control;
 mod copies;

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use rcgen::{CertificateParams, KeyPair};
+use test_harness::cli::Cli;
 use test_harness::client::Client;
 use test_harness::fixtures::tls_rows::{serves_plain, with_tls_rows};
 use test_harness::keys::{create_pki, with_tls};
@@ -99,6 +100,35 @@ fn unusable_tls_files_fail_start_with_advice() -> Result<()> {
     // The default paths.
     let (status, said) = Node::new()?.set("ENABLE_SSL", "true").run_to_end()?;
     ensure!(status == 1 && said.contains("/var/run/tls/key: "), "{said}");
+    Ok(())
+}
+
+#[test]
+fn command_with_keys_tries_tls_first() -> Result<()> {
+    let keys = tempfile::tempdir()?;
+    let own = keys.path().join("own");
+    create_pki(&own)?;
+    create_pki(&keys.path().join("other"))?;
+    // `--host` would need the default ports.
+    let remote_cli = |program: &mut Node| {
+        let cli = Cli::new().at(keys.path()).set("OVN_RUNDIR", keys.path());
+        let mut cli = cli.set("NODE_IPS", "127.0.0.1");
+        for variable in ["OVN_IC_DB_NB_PORT", "OVN_IC_DB_SB_PORT"] {
+            let port = free_port()?.to_string();
+            program.set_variable(variable, &port);
+            cli = cli.set(variable, port);
+        }
+        program.start().map(|()| cli)
+    };
+    let server = || anyhow::Ok(Node::new()?.arguments(&["run"]));
+    let trusting = |ca| format!("status -p own/key -c own/cert -C {ca}/cacert");
+
+    let mut strict = with_tls(server()?, &own).set("OVN_IC_DB_PLAINTEXT", "refuse");
+    let cli = remote_cli(&mut strict)?;
+    cli.wait(&trusting("own"), 0, "Northbound")?;
+    cli.wait("status", 1, "If the server requires TLS")?;
+    remote_cli(&mut with_tls(server()?, &own))?.wait(&trusting("other"), 1, "certificate")?;
+    remote_cli(&mut server()?)?.wait(&trusting("own"), 0, "does not answer with TLS")?;
     Ok(())
 }
 

@@ -29,7 +29,7 @@ use ovsdb_net::address::Address;
 use ovsdb_net::names::is_same_socket;
 
 use super::core::membership::{
-    AddDecision, ReconfigureError, decide_add_request, members_without, predecessor,
+    AddDecision, ReconfigureError, check_quorum, decide_add_request, members_without, predecessor,
     replaced_member,
 };
 use super::pending_requests::ReplyKey;
@@ -190,11 +190,13 @@ impl RunningMember {
         let own_id = self.identity.server_id;
         let known = known_spelling(address, &members, server);
         if let Some(old) = replaced_member(&members, known, own_id, |old| self.is_alive(old))? {
+            members.remove(&old);
+            let answers = |id| self.is_alive(id) && self.wire.peers.is_connected(id);
+            check_quorum(&members, |id| id == own_id || answers(id))?;
             tracing::info!(
                 db = self.db(),
                 "replacing server {old} at {address} by {server}"
             );
-            members.remove(&old);
             change_membership(instance, &members).await?;
         }
         // When a second member is added, openraft rejects proposals until that member's first response. Transactions
@@ -404,13 +406,14 @@ impl Node {
 }
 
 /// Returns the address of `server` as another member at the same socket has it, if there is one. A node that has lost
-/// its disk may return under its IP address instead of its name, or the reverse.
+/// its disk may return under its IP address instead of its name, or the reverse, or with another transport.
 fn known_spelling<'a>(address: &'a str, members: &'a Servers, server: ServerId) -> &'a str {
-    let is_same = |known: &&String| match (known.parse(), address.parse()) {
-        (Ok(known), Ok(address)) => is_same_socket(&known, &address),
-        _ => false,
-    };
+    let is_same = |known: &&String| lead_to_same_socket(known, address);
     let others = members.iter().filter(|(id, _)| **id != server);
     let found = others.map(|(_, known)| known).find(is_same);
     found.map_or(address, String::as_str)
+}
+
+pub(super) fn lead_to_same_socket(a: &str, b: &str) -> bool {
+    matches!((a.parse(), b.parse()), (Ok(a), Ok(b)) if is_same_socket(&a, &b))
 }

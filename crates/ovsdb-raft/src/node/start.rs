@@ -125,7 +125,7 @@ impl Node {
         let replayed = file.replayed();
         let identity = replayed.header.identity.clone();
         let last = replayed.entries.last().index;
-        let (members, unknown) = match &replayed.header.origin {
+        let (members, mut unknown) = match &replayed.header.origin {
             LogStart::Snapshot(snapshot) => {
                 let newest = replayed.entries.servers_at(last);
                 let members = newest.unwrap_or(&snapshot.meta.servers).clone();
@@ -142,6 +142,14 @@ impl Node {
             events,
             first,
         } = connections;
+        for link in peers.links().iter().filter(|link| link.dialled) {
+            // The file may name another transport than the one that has reached this member.
+            for remote in &mut unknown {
+                if members::lead_to_same_socket(remote, &link.address) {
+                    remote.clone_from(&link.address);
+                }
+            }
+        }
         peers.set_members(&members, &unknown);
         let timer = Duration::from_millis(
             replayed

@@ -4,6 +4,8 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use test_harness::client::Client;
 use test_harness::container::writers::Writers;
+use test_harness::manual::Site;
+use test_harness::wait::eventually;
 use test_harness::world::interconnect::Side;
 
 use crate::docker::operations::{prepared_hosts, three_nodes, wait_for_status_line};
@@ -18,12 +20,21 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     site.follow("tls.md#turn-tls-on")?;
     site.follow("tls.md#check")?;
     writers.wait_until_all_write()?;
+    site.follow("tls.md#encrypt-the-traffic-between-members")?;
+    check_members_use_tls(&site)?;
+    writers.wait_until_all_write()?;
     site.follow("tls.md#add-a-zone-later")?;
     site.follow("tls.md#renew-the-certificates")?;
     site.follow("tls.md#check")?;
     // The second time must not take what is left of the first.
     for _ in 0..2 {
         site.follow("tls.md#replace-the-ca")?;
+        // Each zone trusts a single CA at any time, as Incus does.
+        wait_for_zone(&site, "ic-pki-new", 0)?;
+        wait_for_zone(&site, "ic-pki", 0)?;
+        site.follow("tls.md#drop-the-old-ca")?;
+        site.follow("tls.md#check")?;
+        wait_for_zone(&site, "ic-pki.~1~", 1)?;
         writers.wait_until_all_write()?;
     }
     // The writers' connections are too short for the status to list one reliably.
@@ -59,6 +70,23 @@ fn new_cluster_uses_tls_between_its_members() -> Result<()> {
     site.follow("tls.md#create-the-keys")?;
     site.follow("tls.md#start-a-new-cluster-with-tls")?;
     site.follow("tls.md#check")?;
+    check_members_use_tls(&site)
+}
+
+/// Waits until OVN's client, with the zone's files in a directory of `pki`, exits with `status`.
+fn wait_for_zone(site: &Site, directory: &str, status: i32) -> Result<()> {
+    let line = format!(
+        "cd /var/backups/{directory} && \
+         ovsdb-client -p az1.key -c az1.cert -C cacert list-dbs ssl:192.168.65.5:6645"
+    );
+    eventually(|| {
+        let (found, said) = site.run('A', &line)?;
+        ensure!(found == Some(status), "{directory}: {said}");
+        Ok(())
+    })
+}
+
+fn check_members_use_tls(site: &Site) -> Result<()> {
     site.place('C').wait_for_members(3)?;
     let status = site.place('C').status(Side::Southbound)?;
     let members = status.servers.iter();

@@ -48,7 +48,7 @@ pub struct ConflictContext {
     pub path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     pub cluster: Option<ClusterSettings>,
-    /// What the member announces, without facts.
+    /// What the member announces, without the facts about its cluster and schemas.
     pub features: Announcement,
     /// The transit switches that this program generates.
     pub switches: DesiredSwitches,

@@ -110,6 +110,8 @@ pub struct SwitchPlan {
     pub operations: Vec<String>,
     /// One line for the log per changed switch.
     pub log_lines: Vec<String>,
+    /// Whether switches beyond `TS_NUM` are kept for other members.
+    pub keeps_extra: bool,
 }
 
 impl SwitchPlan {
@@ -213,8 +215,9 @@ pub fn plan_marks(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> Switch
     plan
 }
 
-/// Plans the changes from the existing switches `present` to the desired ones.
-pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
+/// Plans the changes from the existing switches `present` to the desired ones. The first `kept` numbered switches are
+/// not deleted.
+pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch], kept: u32) -> SwitchPlan {
     let mut plan = SwitchPlan::default();
     let of_name = |name: &str| present.iter().find(|switch| switch.name == name);
     match wanted {
@@ -253,8 +256,11 @@ pub fn plan(wanted: &DesiredSwitches, present: &[TransitSwitch]) -> SwitchPlan {
                 .filter(|(number, _)| number >= count)
                 .collect();
             extra.sort_by_key(|(number, _)| std::cmp::Reverse(*number));
-            for (_, switch) in extra {
-                plan.delete(switch);
+            for (number, switch) in extra {
+                match number < kept {
+                    true => plan.keeps_extra = true,
+                    false => plan.delete(switch),
+                }
             }
         }
     }

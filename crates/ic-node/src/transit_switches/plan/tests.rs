@@ -114,7 +114,7 @@ fn plan_has_one_log_line_per_change() {
         ),
     ];
     for (wanted, present, log_lines) in cases {
-        let plan = plan(&wanted, &present);
+        let plan = plan(&wanted, &present, 0);
         assert_eq!(plan.log_lines, log_lines, "{wanted:?} {present:?}");
         assert_eq!(
             plan.operations.len(),
@@ -174,7 +174,7 @@ fn special_characters_in_names_are_escaped() {
         explicit: true,
     };
     for present in [vec![], vec![switch("a\"b\\\n", &[("\"", "\\")])]] {
-        let params = plan(&wanted, &present).params();
+        let params = plan(&wanted, &present, 0).params();
         let document = ovsdb::json::Document::parse(params.as_bytes()).expect("JSON");
         assert_eq!(document.root().len(), 3, "{params}");
     }

@@ -61,6 +61,8 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
     issues.extend(super::links::issues(members, now, &list));
     issues.extend(versions(members, now));
     issues.extend(super::schemas::issues(members, now));
+    issues.extend(super::settings::issue(members, now));
+    issues.extend(super::standalone::issues(members, &databases));
     issues.extend(clocks(members, now));
     issues
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::issues::{addresses, issue, what_is_left};
 use super::{Members, RESTART_TIME};
 use crate::contents::compare_names;
-use crate::finding::Issue;
+use crate::finding::{Issue, shell_argument};
 use crate::input::{MemberReport, RaftReport};
 use crate::text::{Text, text};
 use crate::view::{Database, FindingKind, Severity, Subject, Timestamp};
@@ -21,7 +21,7 @@ impl Members {
         self.own_clusters().all(|raft| has_vote(raft, host))
     }
 
-    fn own_clusters(&self) -> impl Iterator<Item = &RaftReport> {
+    pub(super) fn own_clusters(&self) -> impl Iterator<Item = &RaftReport> {
         let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
         databases.filter_map(|database| database.raft.as_ref())
     }
@@ -63,7 +63,7 @@ pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) ->
     // A node that is still receiving its data is not missing, and must stay in the lists.
     let is_adding = (members.joining.keys()).any(|host| !hosts.contains(host));
     match have_changed || (missing.is_empty() && !is_adding) {
-        true => outdated(&reports, &hosts).into_iter().collect(),
+        true => outdated(members, &reports, &hosts).into_iter().collect(),
         false => missing,
     }
 }
@@ -87,7 +87,11 @@ fn common_hosts(members: &Members) -> BTreeSet<&String> {
 }
 
 /// Returns an issue with the new `NODE_IPS`, if that of a member differs from `hosts`.
-fn outdated(reports: &[&MemberReport], hosts: &BTreeSet<&String>) -> Option<Issue> {
+fn outdated(
+    members: &Members,
+    reports: &[&MemberReport],
+    hosts: &BTreeSet<&String>,
+) -> Option<Issue> {
     let outdated = reports
         .iter()
         .filter(|it| hosts.contains(&it.host) && BTreeSet::from_iter(&it.nodes) != *hosts);
@@ -99,9 +103,10 @@ fn outdated(reports: &[&MemberReport], hosts: &BTreeSet<&String>) -> Option<Issu
     hosts.sort_by(|a, b| compare_names(a, b));
     let what = Text::from("The list of nodes is outdated on ");
     let what = addresses(what, &outdated, "and");
+    let assignment = format!("NODE_IPS={}", hosts.join(","));
     let remedy = text!(
         "Set {:code} there. It takes effect with the next restart, which can wait.",
-        format!("NODE_IPS={}", hosts.join(","))
+        assignment
     );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
@@ -112,6 +117,9 @@ fn outdated(reports: &[&MemberReport], hosts: &BTreeSet<&String>) -> Option<Issu
         "If one of these nodes is not meant to be a member, use `ovn-ic-db cluster remove` \
          instead."
     );
+    let set =
+        |host: &&str| members.script_command(host, &format!("set {}", shell_argument(&assignment)));
+    issue.commands = outdated.iter().filter_map(set).collect();
     let subjects = outdated.iter().map(|host| (*host).to_owned());
     issue.subjects = subjects.map(Subject::Member).collect();
     Some(issue)

@@ -16,7 +16,9 @@ mod links;
 mod membership;
 mod quorum;
 pub mod schemas;
+mod settings;
 mod stalls;
+mod standalone;
 pub mod tls;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,6 +61,8 @@ pub struct Members {
     followers: quorum::FollowerHistories,
     /// What the nodes that wait to join have last reported, and when. They are not among the members.
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
+    /// The nodes at which a standalone server answers, and when it last did.
+    standalone: BTreeMap<String, Timestamp>,
 }
 
 /// What is known of a server.
@@ -93,6 +97,7 @@ impl Members {
         if self.servers.len() >= MAX_MEMBERS && !self.servers.contains_key(&report.host) {
             return;
         }
+        self.standalone.remove(&report.host);
         match joining::wait_of(&report) {
             Some(wait) => self
                 .joining
@@ -116,6 +121,7 @@ impl Members {
             return;
         }
         self.joining.remove(host);
+        self.standalone.remove(host);
         let server = self.servers.entry(host.to_owned()).or_default();
         let mut why = why.to_owned();
         wording::shorten(&mut why, 100);
@@ -128,6 +134,7 @@ impl Members {
         let members: BTreeSet<String> = self.raft_hosts();
         let is_clustered = !members.is_empty();
         (self.joining).retain(|_, (reported, _)| now.since(*reported) <= MAX_REPORT_AGE);
+        (self.standalone).retain(|_, reported| now.since(*reported) <= MAX_REPORT_AGE);
         let own = &self.own;
         self.servers.retain(|host, server| {
             host == own || members.contains(host) || (!is_clustered && server.report.is_some())

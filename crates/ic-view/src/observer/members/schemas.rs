@@ -90,6 +90,7 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
     let (kind, key) = (FindingKind::SchemaSettingsDiffer, "schema-settings");
     let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
     issue.effect = Text::from("No database is converted until they are equal.");
+    issue.commands = members.change_commands();
     let hosts = settings.iter().map(|(host, _)| (*host).clone());
     issue.subjects = hosts.map(Subject::Member).collect();
     issue.grace = RESTART_TIME;

@@ -213,6 +213,14 @@ fn all_findings(
             of_members(|it, _| it.databases[0].waiting = Some(JoinWait::default())),
         ),
         (
+            "settings",
+            of_members(|it, _| it.settings = [("TS_NAME".to_owned(), it.host.clone())].into()),
+        ),
+        (
+            "standalone",
+            of_members(|it, _| it.is_standalone_ovsdb = it.host == "b"),
+        ),
+        (
             "schemas",
             of_members(|it, _| {
                 it.schemas = Some(SchemaReport {

@@ -4,23 +4,29 @@ use std::cmp::Reverse;
 
 use ic_view::view::View;
 
-/// Returns the best view with its server: of a server that has leaders before one that has none, then the one with the
-/// newest data. The first of equal ones wins.
+/// Returns the best view with its server: of a member before a standalone server, of a server that has leaders before
+/// one that has none, then the one with the newest data. The first of equal ones wins.
 pub fn best<S>(views: Vec<(S, View)>) -> Option<(S, View)> {
     let ranked = views.into_iter().rev();
     ranked.max_by_key(|(_, view)| rank(view))
 }
 
-/// The databases with a leader, the number of log entries that the server lacks, and the number of its events: a
-/// server that has joined later lacks the earlier ones.
-fn rank(view: &View) -> (usize, Reverse<u64>, usize) {
+/// Whether the server is clustered, the databases with a leader, the number of log entries that it lacks, and the number
+/// of its events: a server that has joined later lacks the earlier ones.
+fn rank(view: &View) -> (bool, usize, Reverse<u64>, usize) {
     let served = view.databases.iter().filter(|database| database.served);
     let member = view
         .members
         .iter()
         .find(|member| member.host == view.server);
     let lag = member.and_then(|member| member.lag).unwrap_or(0);
-    (served.count(), Reverse(lag), view.events.len())
+    let is_clustered = view.databases.iter().any(|database| database.clustered);
+    (
+        is_clustered,
+        served.count(),
+        Reverse(lag),
+        view.events.len(),
+    )
 }
 
 #[cfg(test)]

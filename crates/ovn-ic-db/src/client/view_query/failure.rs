@@ -9,7 +9,7 @@ use ic_node::repair::describe_failed_start;
 use ic_view::terminal;
 use ovsdb_net::address::Address;
 
-use crate::client::leader::LOCKED_OUT;
+use crate::client::leader::closing_hint;
 use crate::screen_output::plain;
 
 /// A server that has not replied.
@@ -89,9 +89,15 @@ impl fmt::Display for NoReply {
                 .any(|sign| it.why.contains(sign));
             has_sign && matches!(it.server, Address::Network { .. })
         };
-        match failures.iter().any(is_closed) {
-            true => write!(out, ". {LOCKED_OUT}"),
-            false => out.write_str("."),
+        let closed = Vec::from_iter(
+            failures
+                .iter()
+                .filter(|it| is_closed(it))
+                .map(|it| &it.server),
+        );
+        match closed.is_empty() {
+            true => out.write_str("."),
+            false => write!(out, ". {}", closing_hint(closed)),
         }
     }
 }

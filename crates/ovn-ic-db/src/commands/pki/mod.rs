@@ -120,14 +120,6 @@ fn create(
     }
     files.write()?;
     text += &format!("{directory}/cacert: CA certificate for all nodes and zones\n");
-    if is_new {
-        let at = shell_word(&flags.directory);
-        let keys = format!("-p {at}/key -c {at}/cert -C {at}/cacert");
-        text += &format!(
-            "\nENABLE_SSL=true ovn-ic-db run {keys}\n\
-             ovn-ic-nbctl --db=ssl:127.0.0.1:6645 {keys} ts-list\n"
-        );
-    }
     Ok(text)
 }
 

@@ -111,6 +111,25 @@ pub(in crate::node) fn replaced_member(
     Ok(Some(old))
 }
 
+/// Checks that the members that remain when one is replaced can commit its removal. A removal applies even if it is
+/// never committed, and putting the member's file back would then no longer restore the quorum.
+///
+/// # Errors
+/// If no majority of them answers.
+pub(in crate::node) fn check_quorum(
+    remaining: &Servers,
+    answers: impl Fn(ServerId) -> bool,
+) -> Result<(), ReconfigureError> {
+    let answering = remaining.keys().filter(|id| answers(**id)).count();
+    match answering * 2 > remaining.len() {
+        true => Ok(()),
+        false => Err(ReconfigureError::Failed(format!(
+            "no quorum to replace the member at its address: {answering} of the other {} members answer",
+            remaining.len()
+        ))),
+    }
+}
+
 /// Returns the members without `target`.
 ///
 /// # Errors
@@ -182,6 +201,14 @@ mod tests {
         assert!(alive.contains("is alive at"), "{alive}");
         let own = replaced("tcp:10.0.0.1:6647", false).expect_err("own address");
         assert!(own.contains("leader's address"), "{own}");
+    }
+
+    #[test]
+    fn replacement_needs_a_majority_of_the_remaining_members() {
+        assert!(check_quorum(&members(), |_| true).is_ok());
+        assert!(check_quorum(&members(), |id| id == A).is_err());
+        let alone = members_without(&members(), B).expect("a member");
+        assert!(check_quorum(&alone, |id| id == A).is_ok());
     }
 
     #[test]

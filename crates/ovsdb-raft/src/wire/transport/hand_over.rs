@@ -18,7 +18,7 @@ use super::config::TransportConfig;
 use super::connection_table::ConnectionTable;
 use super::dial;
 use super::identity::{PeerRejection, check_sender};
-use super::peer_connections::PeerConnections;
+use super::peer_connections::{PeerConnections, is_tls};
 use super::shared::Shared;
 use crate::entry::ServerId;
 use crate::wire::extension::HAND_OVER;
@@ -113,7 +113,9 @@ impl Shared {
         let Some(peer) = peer.filter(|peer| self.is_at(member, peer)) else {
             return reject("the connection does not come from the member's address");
         };
-        if peer.certificate != certificate_at(&state, member) {
+        // While members change to TLS, only one of the two connections may show a certificate.
+        let both_use_tls = is_tls(member) && is_tls(&state.local.address);
+        if both_use_tls && peer.certificate != certificate_at(&state, member) {
             // The member may have got a certificate with another name since this server connected to it.
             if self.hand_over.redials.allow().is_some() {
                 let dialled = state.connections_with(head.from).find(|(_, it)| it.dialled);

@@ -372,7 +372,7 @@ impl PeerConnections {
 }
 
 /// Returns whether connections to an address use TLS.
-fn is_tls(address: &str) -> bool {
+pub(super) fn is_tls(address: &str) -> bool {
     matches!(
         address.parse(),
         Ok(Address::Network {
@@ -394,7 +394,10 @@ fn dial_targets(
         .iter()
         .filter(|(server, _)| **server != local.server)
         .map(|(server, address)| (address, Some(*server)));
-    let all = unknown.iter().map(|address| (address, None)).chain(known);
+    // A joining server knows the members from a snapshot. They may have been replaced since, by servers with other IDs
+    // or transports, so the addresses at which it has found the cluster take precedence.
+    let is_member = members.contains_key(&local.server);
+    let all = known.chain(unknown.iter().map(|address| (address, None)));
     all.filter_map(|(text, server)| match text.parse::<Address>() {
         Ok(address) => Some((address, server)),
         Err(error) => {
@@ -406,7 +409,7 @@ fn dial_targets(
         let is_at = |other: &Address| is_same_socket(address, other);
         // The settings may have the IP address of a member whose address has a name, or the reverse.
         let mut of_members = members.values().filter_map(|text| text.parse().ok());
-        let is_repeated = server.is_none() && of_members.any(|known| is_at(&known));
+        let is_repeated = is_member && server.is_none() && of_members.any(|known| is_at(&known));
         !is_repeated && !own.iter().chain(&state.avoided).any(is_at)
     })
     .collect()

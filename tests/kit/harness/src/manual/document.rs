@@ -40,7 +40,7 @@ impl Step {
     /// Returns whether the command only looks. The manual tells the reader to repeat such a check if it fails at first.
     #[must_use]
     pub fn is_check(&self) -> bool {
-        let prefixes = ["ENABLE_SSL=true ", "docker exec ovn-ic-db "];
+        let prefixes = ["ENABLE_SSL=false ", "docker exec ovn-ic-db "];
         let command = (prefixes.iter()).fold(self.command.as_str(), |command, prefix| {
             command.strip_prefix(prefix).unwrap_or(command)
         });
