@@ -13,6 +13,9 @@ x-node: &node
   image: ${IMAGE:-ovn-ic-db:latest}
   pull_policy: never
   restart: unless-stopped
+  # Docker's default driver keeps the whole log.
+  logging:
+    driver: local
   user: "65534:65534"
   read_only: true
   cap_drop: [ALL]

@@ -11,6 +11,9 @@
 x-node: &node
   image: ${IMAGE:-ovn-ic-db:latest}
   restart: unless-stopped
+  # Docker's default driver keeps the whole log.
+  logging:
+    driver: local
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

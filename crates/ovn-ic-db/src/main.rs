@@ -38,6 +38,13 @@ fn command() -> ExitCode {
     if arguments.get(1).is_some_and(|word| word == SERVER_COMMAND) {
         return ovsdb_compat::main(arguments.split_off(2));
     }
+    // `clap` would offer even a hidden command in completions and suggestions.
+    if arguments
+        .get(1)
+        .is_some_and(|word| word == commands::node_helper::NAME)
+    {
+        return commands::node_helper::main(&arguments[2..]);
+    }
     let line = match command_line::parse(&arguments) {
         Ok(line) => line,
         Err(error) => return report_usage_error(&error, &arguments),

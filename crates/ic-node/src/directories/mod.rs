@@ -146,6 +146,40 @@ impl Directories {
         })
     }
 
+    /// Checks that [`Directories::find`] would succeed, but creates nothing.
+    pub fn check(named: &DirectorySettings) -> Result<(), DirectoryError> {
+        for (purpose, named) in [
+            (Purpose::Databases, &named.databases),
+            (Purpose::Run, &named.run),
+            (Purpose::Logs, &named.logs),
+        ] {
+            // A missing default is created or replaced.
+            let default =
+                Some(Path::new("/").join(purpose.default_path())).filter(|it| !is_missing(it));
+            let Some(directory) = named.clone().or(default) else {
+                continue;
+            };
+            let existing = directory
+                .ancestors()
+                .find(|it| !is_missing(it))
+                .unwrap_or(Path::new("."));
+            let reason = match suspicious_name(&directory).filter(|_| is_missing(&directory)) {
+                Some(reason) => Some(reason.to_owned()),
+                None => check_access(&existing.join("."))
+                    .err()
+                    .map(|it| creation_error(existing, &it)),
+            };
+            if let Some(reason) = reason {
+                return Err(DirectoryError {
+                    directory,
+                    purpose,
+                    reason,
+                });
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the run directory of a server on this machine, for its clients. Does not create it.
     pub fn look_for_run(named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
         look_for(Purpose::Run, named, environment)
@@ -269,15 +303,18 @@ fn create_if_missing(purpose: Purpose, directory: &Path) -> Result<PathBuf, Dire
         return Err(error_for(reason.to_owned()));
     }
     fs::create_dir_all(directory).map_err(|error| error_for(creation_error(directory, &error)))?;
-    // Root needs the check, too: it cannot write to a file system that is mounted read-only.
-    let needed = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
-    accessat(CWD, directory, needed, AtFlags::EACCESS)
-        .map_err(|error| error_for(io::Error::from(error).to_string()))?;
+    check_access(directory).map_err(|error| error_for(error.to_string()))?;
     if directory.is_absolute() {
         return Ok(directory.to_owned());
     }
     let here = env::current_dir().map_err(|error| error_for(error.to_string()))?;
     Ok(here.join(directory))
+}
+
+/// Root needs this check, too: it cannot write to a file system that is mounted read-only.
+fn check_access(directory: &Path) -> io::Result<()> {
+    let needed = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
+    Ok(accessat(CWD, directory, needed, AtFlags::EACCESS)?)
 }
 
 /// Returns why a missing directory is not created: its name contains text that a shell would have replaced or removed.

@@ -8,6 +8,9 @@ use clap::Args;
 /// same error messages.
 #[derive(Debug, Clone, Default, Args)]
 pub struct RunFlags {
+    /// File with lines NAME=VALUE; flags and variables override it [default: without any setting, this node's]
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<OsString>,
     /// Client port of the northbound database; 0 selects a free port [default: 6645]
     #[arg(long, value_name = "PORT")]
     pub nb_port: Option<String>,
@@ -102,6 +105,7 @@ impl RunFlags {
             "--http" => text(&self.http),
             "--log-level" => text(&self.log_level),
             "--log-format" => text(&self.log_format),
+            "--config" => self.config.clone(),
             "--db-dir" => self.db_dir.clone(),
             "--run-dir" => self.run_dir.clone(),
             "--log-dir" => self.log_dir.clone(),

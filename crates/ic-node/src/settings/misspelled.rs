@@ -16,6 +16,8 @@ const NOT_SETTINGS: &[&str] = &["OVN_IC_DB_BIN"];
 const MAX_TYPOS: usize = 2;
 /// Minimum length of a name without the prefix whose typos are looked for. Shorter ones are like too many others.
 const MIN_TYPO_LENGTH: usize = 8;
+/// Maximum length of a name in a file that is compared with the known ones.
+const MAX_NAME_LENGTH: usize = 64;
 
 /// Returns a warning for each unknown variable that starts with `OVN_IC_DB_` or resembles a known one. No warning has a
 /// value, which may be a secret of another program.
@@ -43,6 +45,15 @@ pub fn warnings(set: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<Stri
         }
     };
     names.iter().filter_map(warning).collect()
+}
+
+/// Returns the known variable that a name in a settings file resembles. No other program has variables there, so the
+/// prefix may be missing, and short names can have typos.
+pub fn intended_in_file(name: &str) -> Option<&'static str> {
+    let upper = name.to_ascii_uppercase().replace(['-', '.'], "_");
+    let upper = Some(upper.trim_start_matches('_')).filter(|it| it.len() <= MAX_NAME_LENGTH)?;
+    let found = intended(upper).or_else(|| intended(&format!("{PREFIX}{upper}")));
+    found.filter(|it| super::variables::has_effect(it))
 }
 
 /// Returns the known variable that a name in upper case resembles.

@@ -1,6 +1,7 @@
 //! Settings from command line flags and environment variables, including the variables of the replaced deployment.
 //!
-//! A flag takes precedence over its variable. [`Environment`] removes quotation marks and white space around a value.
+//! A flag takes precedence over its variable, and that over the [`config`] file.
+//! [`Environment`] removes quotation marks and white space around a value.
 //! An empty variable counts as unset, as in shell scripts. The exception is an empty `TS_NAME`, which means no transit
 //! switch.
 
@@ -25,7 +26,9 @@ pub use flags::{KeyFlags, RunFlags};
 pub use ovsdb_daemon::settings::{Environment, SettingError};
 
 mod cluster;
+pub mod config;
 mod console;
+pub mod file;
 mod flags;
 #[cfg(test)]
 mod manifest_tests;
@@ -208,6 +211,22 @@ impl Settings {
             pod,
             warnings,
         })
+    }
+
+    /// Determines the settings of a server that is about to start here.
+    ///
+    /// # Errors
+    /// If a value is invalid, or an address is not this machine's.
+    pub fn for_this_machine(
+        flags: &RunFlags,
+        environment: &Environment<'_>,
+    ) -> Result<Self, SettingError> {
+        let settings = Settings::resolve(flags, environment)?;
+        settings.check_addresses()?;
+        if settings.http.is_some() {
+            http_has_tls(environment)?;
+        }
+        Ok(settings)
     }
 
     /// Checks that this machine has all addresses on which the program listens.

@@ -8,6 +8,7 @@ use ovsdb_server::program_methods::MethodHandler;
 use ovsdb_util::text;
 use serde::{Deserialize, Serialize};
 
+use super::file::Values;
 use super::variables::{VARIABLES, Variable};
 use super::{Environment, RunFlags};
 
@@ -27,6 +28,10 @@ pub struct StartupSettings {
     pub warnings: Vec<String>,
     /// The absolute path of the directory of the log files.
     pub log_directory: String,
+    /// The path of the settings file, or `None` if the server has read none.
+    pub file: Option<String>,
+    /// The known variables in that file, escaped like the settings.
+    pub file_values: Values,
 }
 
 /// A setting. Its value is escaped, and has a placeholder instead of a key.
@@ -41,6 +46,14 @@ pub struct Setting {
 }
 
 impl Setting {
+    /// Returns the values that are not defaults.
+    pub fn given(settings: &[Setting]) -> Values {
+        let given = settings.iter().filter(|it| it.source.is_some());
+        given
+            .map(|it| (it.name.clone(), it.value.clone()))
+            .collect()
+    }
+
     /// Returns all settings of `run`. Other variables are left out.
     pub fn all(flags: &RunFlags, environment: &Environment<'_>) -> Vec<Setting> {
         let mut settings = Vec::new();

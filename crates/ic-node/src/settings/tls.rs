@@ -2,8 +2,9 @@
 
 use std::ffi::OsString;
 use std::path::Path;
+use std::sync::Arc;
 
-use ovsdb_net::tls::Files;
+use ovsdb_net::tls::{Files, Tls};
 use ovsdb_server::admission::Plaintext;
 
 use crate::settings::{KeyFlags, RunFlags};
@@ -51,6 +52,13 @@ impl RowAuthority {
 }
 
 impl TlsSettings {
+    /// Loads the keys, or says why they cannot be used. Blocks.
+    pub fn load(&self) -> Result<Arc<Tls>, String> {
+        Tls::load(self.files.clone()).map_err(|error| {
+            format!("ENABLE_SSL=true: {error} (--private-key, --certificate and --ca-cert name the files)")
+        })
+    }
+
     pub(super) fn resolve(
         flags: &RunFlags,
         sources: &Sources<'_>,

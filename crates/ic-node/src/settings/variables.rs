@@ -1,5 +1,7 @@
 //! The list of environment variables that `run` reads.
 
+use super::config::CONFIG;
+
 /// An environment variable that `run` reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Variable {
@@ -27,6 +29,7 @@ const fn variable(
 ///
 /// A variable that starts with `OVN_IC_DB_` and is not listed here is probably misspelled, and causes a warning.
 pub const VARIABLES: &[Variable] = &[
+    variable(CONFIG, Some("--config"), "unset"),
     variable("OVN_IC_DB_NB_PORT", Some("--nb-port"), "6645"),
     variable("OVN_IC_DB_SB_PORT", Some("--sb-port"), "6646"),
     variable("OVN_IC_DB_NB_RAFT_PORT", Some("--nb-raft-port"), "6647"),
@@ -92,6 +95,32 @@ pub const VARIABLES: &[Variable] = &[
     variable("NODE_IPS", None, "unset"),
     variable("LEADER_IP", None, "unset"),
 ];
+
+/// Variables of libraries that a settings file can set, too. Others could make the program load foreign code.
+pub const PROCESS_VARIABLES: &[&str] = &[
+    "LOCALDOMAIN",
+    "MALLOC_CONF",
+    "NO_COLOR",
+    "RES_OPTIONS",
+    "RUST_BACKTRACE",
+    "TOKIO_WORKER_THREADS",
+    "TZ",
+    "_RJEM_MALLOC_CONF",
+];
+
+pub fn find(name: &str) -> Option<&'static Variable> {
+    VARIABLES.iter().find(|it| it.name == name)
+}
+
+/// Returns whether a variable has an effect in a settings file.
+pub fn has_effect(name: &str) -> bool {
+    name != CONFIG && find(name).is_some() || PROCESS_VARIABLES.contains(&name)
+}
+
+/// Returns whether an empty value turns something off. Otherwise it counts as unset.
+pub fn may_be_empty(name: &str) -> bool {
+    ["TS_NAME", "OVN_IC_DB_HTTP"].contains(&name)
+}
 
 #[cfg(test)]
 mod tests {

@@ -56,6 +56,33 @@ enum WithoutKeys {
     ClosePort,
 }
 
+fn unusable_keys(name: &str, port: u16, error: &str) -> String {
+    format!(
+        "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
+         To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
+         to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
+    )
+}
+
+/// Returns whether the row `SSL` names keys that can be used. Blocks.
+///
+/// # Errors
+/// If the client port cannot open without them.
+pub(crate) fn has_keys(
+    database: IcDatabase,
+    settings: &Settings,
+    version: Version,
+) -> anyhow::Result<bool> {
+    let (rows, port) = (TlsConfig::read(database, version), settings.port(database));
+    let are_needed = rows.has_ssl_row
+        && settings.row_authority == RowAuthority::Full
+        && demand::of(rows.targets(), port) == Some(PlainClients::Nowhere);
+    match rows.load_keys() {
+        Err(error) if are_needed => bail!(unusable_keys(database.database(), port, &error)),
+        keys => Ok(keys.is_ok()),
+    }
+}
+
 /// The client port of one database, and what its rows may decide.
 pub(crate) struct TlsRows {
     database: IcDatabase,
@@ -260,11 +287,7 @@ impl TlsRows {
             Err(error)
                 if plaintext == Plaintext::Refuse && plain_clients == PlainClients::Nowhere =>
             {
-                let why = format!(
-                    "the rows SSL and Connection of {name} ask for TLS only, but the keys cannot be used: {error}. \
-                 To serve port {port} to clients without TLS, set OVN_IC_DB_PLAINTEXT=allow; \
-                 to use other keys, set ENABLE_SSL=true and OVN_IC_DB_PLAINTEXT=refuse"
-                );
+                let why = unusable_keys(name, port, &error);
                 match without_keys {
                     WithoutKeys::Exit => bail!(why),
                     WithoutKeys::ClosePort => tracing::error!("port {port} stays closed: {why}"),

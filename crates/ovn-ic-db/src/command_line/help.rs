@@ -7,7 +7,7 @@ use ic_view::terminal::{WIDTH, wrap};
 
 /// The headings of the program's help, each with its commands.
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("Serve", &["run", "ovsdb-server"]),
+    ("Serve", &["run", "config", "ovsdb-server"]),
     ("Inspect", &["status", "events", "health"]),
     ("Troubleshoot", &["doctor", "trace", "ping", "report"]),
     ("Manage", &["zone", "guard", "cluster", "pki"]),

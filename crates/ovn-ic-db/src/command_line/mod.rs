@@ -8,6 +8,7 @@ use ic_node::settings::{KeyFlags, RunFlags};
 use ic_schemas::IcDatabase;
 
 mod cluster;
+mod config;
 mod doctor;
 mod files;
 mod guard;
@@ -22,6 +23,7 @@ pub use cluster::{
     AddNodeFlags, ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
     TransferLeaderFlags,
 };
+pub use config::ConfigCommand;
 pub use doctor::{AcceptFlags, DoctorCommand, DoctorFlags, RevokeFlags};
 pub use files::{BackupFlags, CheckFlags, CompactFlags, RepairFlags, RestoreFlags};
 pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks, parse_name};
@@ -97,6 +99,9 @@ pub enum Command {
     /// Serve both interconnection databases (the default)
     #[command(after_help = RUN_EXAMPLE)]
     Run(Box<RunFlags>),
+    /// Check the settings before a start
+    #[command(subcommand)]
+    Config(ConfigCommand),
     /// Show which zones are connected, what is wrong, and what to do
     Status(StatusFlags),
     /// Show, remove or release zones

@@ -5,11 +5,13 @@ mod check;
 mod cluster;
 mod compact;
 mod completions;
+mod config;
 mod doctor;
 mod events;
 mod guard;
 mod health;
 mod man;
+pub mod node_helper;
 mod ping;
 mod pki;
 mod preview;
@@ -24,15 +26,37 @@ mod zone;
 
 use std::process::ExitCode;
 
+use ic_node::settings::config::Config;
+use ic_node::settings::{Environment, RunFlags};
+use ovsdb_daemon::program;
+
 use crate::command_line::{Command, CommandLine};
 use crate::screen_output;
+
+/// Applies the file that `OVN_IC_DB_CONFIG` names, so that commands in a container know its nodes and keys. A slip in the
+/// file must not fail the probes of a server that runs.
+fn use_settings_file() {
+    let (flags, variables) = (RunFlags::default(), Environment::of_process());
+    match Config::named(&flags, &variables) {
+        Ok(Some(config)) => Environment::override_process(config.below(&flags, &variables)),
+        Ok(None) => {}
+        Err(error) => _ = program::fail(&format!("warning: {error}"), ExitCode::SUCCESS),
+    }
+}
 
 /// Runs the command, and returns its exit status.
 pub fn dispatch(line: CommandLine) -> ExitCode {
     screen_output::fit_screens();
+    if !matches!(
+        line.command,
+        None | Some(Command::Run(_) | Command::Config(_))
+    ) {
+        use_settings_file();
+    }
     match line.command {
         None => run::main(&line.run),
         Some(Command::Run(flags)) => run::main(&flags),
+        Some(Command::Config(command)) => config::main(&command),
         Some(Command::Status(flags)) => status::main(&flags),
         Some(Command::Zone(command)) => zone::main(&command),
         Some(Command::Events(flags)) => events::main(&flags),

@@ -1,47 +1,80 @@
 //! `ovn-ic-db run`: reads the settings, starts the log and the runtime, and runs the node.
 
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt;
+use std::process::{Command, ExitCode};
 
 use ic_node::directories::Directories;
 use ic_node::member::file::is_clustered;
+use ic_node::settings::config::{Config, Fallback, Selection};
+use ic_node::settings::file::Values;
 use ic_node::settings::startup::{Setting, StartupSettings};
+use ic_node::settings::variables::{self, PROCESS_VARIABLES};
 use ic_node::settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, misspelled};
-use ic_node::{hints, run, zombie_reaper};
+use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;
-use ovsdb_net::tls::Tls;
+use ovsdb_util::text;
+
+/// The program's name, version and commit.
+pub const PROGRAM: &str = concat!("ovn-ic-db ", env!("PROGRAM_VERSION"));
+
+/// Applies the settings file to this process, and returns the values that it contributes.
+fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
+    let variables = Environment::of_process();
+    let selection = Config::select(flags, &variables, Fallback::WithDatabases)?;
+    let Some(config) = &selection.config else {
+        return Ok((selection, Values::new()));
+    };
+    config.check_syntax()?;
+    let applied = config.below(flags, &variables);
+    // Libraries read the real environment, some of them before `main`.
+    let mut missing = applied.clone();
+    missing.retain(|name, value| {
+        PROCESS_VARIABLES.contains(&&**name)
+            && !value.is_empty()
+            && std::env::var_os(name).is_none()
+    });
+    if !missing.is_empty() {
+        let mut again = Command::new(std::env::current_exe()?);
+        return Err(again
+            .args(std::env::args_os().skip(1))
+            .envs(missing)
+            .exec()
+            .into());
+    }
+    Environment::override_process(applied.clone());
+    Ok((selection, applied))
+}
 
 pub fn main(flags: &RunFlags) -> ExitCode {
+    let invalid = ExitCode::from(SettingError::EXIT_STATUS);
+    let (Selection { config, warning }, applied) = match use_file(flags) {
+        Ok(used) => used,
+        Err(error) => return program::fail(&error.to_string(), invalid),
+    };
     let environment = Environment::of_process();
-    let unknown = misspelled::warnings(std::env::vars_os());
-    let settings = match Settings::resolve(flags, &environment) {
+    let mut unknown = misspelled::warnings(std::env::vars_os());
+    unknown.extend(
+        warning
+            .into_iter()
+            .chain(config.iter().flat_map(Config::warnings)),
+    );
+    let settings = match Settings::for_this_machine(flags, &environment) {
         Ok(settings) => settings,
         Err(error) => {
             // A misspelled variable may be why another one is rejected.
             for warning in &unknown {
                 program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
             }
-            let status = ExitCode::from(SettingError::EXIT_STATUS);
-            return program::fail(&error.to_string(), status);
+            let error = config.map_or(error.to_string(), |it| it.locate(&error, &applied));
+            return program::fail(&error, invalid);
         }
     };
-    if let Err(error) = settings.check_addresses() {
-        let status = ExitCode::from(SettingError::EXIT_STATUS);
-        return program::fail(&error.to_string(), status);
-    }
-    let tls = match &settings.tls {
-        None => None,
-        Some(tls) => match Tls::load(tls.files.clone()) {
-            Ok(tls) => Some(tls),
-            Err(error) => {
-                let error = format!(
-                    "ENABLE_SSL=true: {error} (--private-key, --certificate and --ca-cert name the files)"
-                );
-                return program::fail(&error, ExitCode::FAILURE);
-            }
-        },
+    let tls = match settings.tls.as_ref().map(|it| it.load()).transpose() {
+        Ok(tls) => tls,
+        Err(error) => return program::fail(&error, ExitCode::FAILURE),
     };
     let logging = match Logging::start(settings.log_level, settings.log_shape, true) {
         Ok(logging) => logging,
@@ -60,11 +93,27 @@ pub fn main(flags: &RunFlags) -> ExitCode {
             tracing::warn!("{}: the log file cannot be opened: {error}", path.display());
         }
     }
+    // The package's service has rules for `logrotate`.
+    let is_service = ["NOTIFY_SOCKET", "INVOCATION_ID"]
+        .iter()
+        .all(|it| std::env::var_os(it).is_some());
+    let logs = IcDatabase::BOTH.map(|it| (it, directories.log(it)));
+    if !is_service && let Err(error) = log_rotation::start(logging.clone(), logs) {
+        tracing::warn!("the log files will not be rotated: {error}");
+    }
     for note in &directories.notes {
         tracing::info!("{note}");
     }
+    let file_values = config
+        .iter()
+        .flat_map(|it| it.file.values())
+        .filter(|(name, _)| variables::has_effect(name));
     let startup = StartupSettings {
-        program: concat!("ovn-ic-db ", env!("PROGRAM_VERSION")).to_owned(),
+        program: PROGRAM.to_owned(),
+        file: config.as_ref().map(|it| text::path(&it.path)),
+        file_values: file_values
+            .map(|(name, value)| (name, text::value(&value)))
+            .collect(),
         warnings: [environment.warnings(), settings.warnings.clone(), unknown].concat(),
         settings: Setting::all(flags, &environment),
         log_directory: directories.logs.display().to_string(),

@@ -5,9 +5,10 @@
 //! empty databases.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::sync::OnceLock;
 
 /// The characters that are removed at both ends of a value.
 const WHITE_SPACE: [&str; 12] = [
@@ -32,10 +33,21 @@ pub struct Environment<'a> {
     warnings: RefCell<BTreeSet<String>>,
 }
 
+/// The values of a settings file. Changing the real environment of a process is unsafe.
+static OVERRIDES: OnceLock<BTreeMap<String, String>> = OnceLock::new();
+
 impl Environment<'static> {
-    /// Returns a reader for the variables of this process.
+    /// Returns a reader for the variables of this process, with those of [`Environment::override_process`].
     pub fn of_process() -> Environment<'static> {
-        Environment::new(&|name: &str| std::env::var_os(name))
+        Environment::new(&|name: &str| {
+            let value = OVERRIDES.get().and_then(|it| it.get(name));
+            value.map(OsString::from).or_else(|| std::env::var_os(name))
+        })
+    }
+
+    /// Makes these values count as variables of this process. Only the first call has an effect.
+    pub fn override_process(values: BTreeMap<String, String>) {
+        let _ = OVERRIDES.set(values);
     }
 }
 

@@ -23,6 +23,11 @@ pub struct SettingError {
 impl SettingError {
     /// The exit status for a wrong command line or environment.
     pub const EXIT_STATUS: u8 = 2;
+
+    /// Returns the name of the flag or variable.
+    pub fn setting(&self) -> &str {
+        &self.source
+    }
 }
 
 impl fmt::Display for SettingError {

@@ -10,7 +10,7 @@ use ovsdb_file::{Disk, FileSystem, Lock, LogError, Magic, Reader};
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_raft::entry::ServerId;
-use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart};
+use ovsdb_raft::file::{Address, ClusterFile, FileMembership, Identity, LogStart, Replayed};
 use ovsdb_server::service::client_host;
 use ovsdb_server::standalone::{DatabaseFile, OpenError};
 use ovsdb_util::text::shell_word;
@@ -169,31 +169,51 @@ impl LocalFile {
             LocalFile::Standalone(file) => (file.path(), &*file.version().schema().name),
             LocalFile::Clustered(file) => (file.path(), &*file.replayed().header.identity.name),
         };
-        let path = path.display();
-        if name != database.database() {
-            bail!(
-                "{path}: holds the database {name}, not {}; replace it by the right file, or set another directory with --db-dir or OVN_DBDIR",
-                database.database()
-            );
-        }
-        if let (LocalFile::Clustered(file), Some(cluster)) = (self, cluster) {
-            let recorded = &file.replayed().header.identity.local_address;
-            let expected = match recorded.parse() {
-                Ok(Address::Network { transport, .. }) => {
-                    cluster.with_transport(transport).local_address(database)
-                }
-                _ => cluster.local_address(database),
-            };
+        check_name(database, path, name)?;
+        match (self, cluster) {
             // The file of a server that has left its cluster is renamed to a backup, whatever its address is.
-            if self.state() != LocalFileState::Left && !may_be_same(recorded, &expected) {
-                let hint = moved_file_hint(database, file, &expected);
-                bail!(
-                    "{path}: is the file of the member at {recorded}, but this node's address is {expected}; {hint}"
-                );
+            (LocalFile::Clustered(file), Some(cluster)) if self.state() != LocalFileState::Left => {
+                check_address(database, path, file.replayed(), cluster)
             }
+            _ => Ok(()),
         }
-        Ok(())
     }
+}
+
+/// Checks that `name`, which the file at `path` has, is that of `database`.
+pub(crate) fn check_name(database: IcDatabase, path: &Path, name: &str) -> anyhow::Result<()> {
+    if name != database.database() {
+        bail!(
+            "{}: holds the database {name}, not {}; replace it by the right file, or set another directory with --db-dir or OVN_DBDIR",
+            path.display(),
+            database.database()
+        );
+    }
+    Ok(())
+}
+
+/// Checks that a member's file has the address of this node.
+pub(crate) fn check_address(
+    database: IcDatabase,
+    path: &Path,
+    file: &Replayed,
+    cluster: &ClusterSettings,
+) -> anyhow::Result<()> {
+    let recorded = &file.header.identity.local_address;
+    let expected = match recorded.parse() {
+        Ok(Address::Network { transport, .. }) => {
+            cluster.with_transport(transport).local_address(database)
+        }
+        _ => cluster.local_address(database),
+    };
+    if !may_be_same(recorded, &expected) {
+        let hint = moved_file_hint(database, path, file, &expected);
+        bail!(
+            "{}: is the file of the member at {recorded}, but this node's address is {expected}; {hint}",
+            path.display()
+        );
+    }
+    Ok(())
 }
 
 /// Returns whether two addresses lead to the same socket, or have a name that has yet to resolve.
@@ -207,8 +227,13 @@ fn may_be_same(a: &str, b: &str) -> bool {
 
 /// Returns the hint for a member's file whose address is not that of this host. Either the volume was moved to another
 /// host, or the host got another address.
-fn moved_file_hint(database: IcDatabase, file: &ClusterFile, address: &str) -> String {
-    let (path, replayed) = (shell_word(file.path()), file.replayed());
+fn moved_file_hint(
+    database: IcDatabase,
+    path: &Path,
+    replayed: &Replayed,
+    address: &str,
+) -> String {
+    let path = shell_word(path);
     let command = format!("`ovn-ic-db cluster recover --local-address={address} {path}`");
     let Identity {
         server_id,

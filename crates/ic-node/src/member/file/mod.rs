@@ -11,4 +11,5 @@ mod tests;
 
 pub use backup_name::keep;
 pub use local_file::{DamagedFile, LocalFile, is_clustered, open};
+pub(crate) use local_file::{check_address, check_name};
 pub use prepare::{FileBuilder, create_cluster, join_cluster};

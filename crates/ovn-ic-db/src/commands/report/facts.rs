@@ -66,7 +66,7 @@ impl Facts {
         let limit = query.limit;
         let facts = async {
             let servers = selected.of(IcDatabase::Southbound).iter();
-            let settings = servers.map(async |it| (it.clone(), settings(it, limit).await));
+            let settings = servers.map(async |it| (it.clone(), query_settings(it, limit).await));
             let (settings, (view, events), replies) = tokio::join!(
                 join_all(settings),
                 view_and_events(&query),
@@ -96,7 +96,8 @@ impl Facts {
     }
 }
 
-async fn settings(server: &Address, limit: Duration) -> Part<StartupSettings> {
+/// Asks a server what it has started with.
+pub async fn query_settings(server: &Address, limit: Duration) -> Part<StartupSettings> {
     let call = async { Client::connect(server).await?.call(SETTINGS, "[]").await };
     match timeout(limit, call).await.map_err(|_| late(limit))? {
         Ok(reply) => serde_json::from_slice(&reply).map_err(|error| error.to_string()),

@@ -5,6 +5,8 @@ mod logs;
 mod redaction;
 mod sections;
 
+pub use facts::query_settings;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::OpenOptionsExt;

@@ -1,0 +1,65 @@
+//! Finds out whether a server would start, without locking, creating or serving anything. Another server may run meanwhile.
+
+pub mod files;
+mod ports;
+
+use ovsdb_daemon::settings::Environment;
+
+use crate::directories::Directories;
+use crate::settings::config::has_databases;
+use crate::settings::{Settings, TlsSettings};
+
+/// The server that the next one replaces.
+#[derive(Debug, Clone, Copy)]
+pub enum Predecessor<'a> {
+    None,
+    /// A server that has not told its settings, so any port may be one of its own.
+    Unknown,
+    Known(&'a Settings),
+}
+
+/// What speaks against a start.
+#[derive(Debug, Default)]
+pub struct Objections {
+    /// Reasons for which the server would exit.
+    pub errors: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// Checks keys, directories, database files and ports. Blocks.
+pub fn check(
+    settings: &Settings,
+    environment: &Environment<'_>,
+    predecessor: Predecessor<'_>,
+) -> Objections {
+    let mut found = Objections::default();
+    found.errors.extend(
+        settings
+            .tls
+            .as_ref()
+            .map(TlsSettings::load)
+            .and_then(Result::err),
+    );
+    found.errors.extend(
+        Directories::check(&settings.directories)
+            .err()
+            .map(|it| it.to_string()),
+    );
+    let directory_of = |it: &Settings| {
+        Directories::look_for_databases(it.directories.databases.clone(), environment)
+    };
+    let directory = directory_of(settings);
+    files::check(settings, &directory, &mut found);
+    if let Predecessor::Known(running) = predecessor
+        && has_databases(&directory_of(running))
+        && !has_databases(&directory)
+    {
+        found.warnings.push(format!(
+            "{} has no databases; those of the running server are in {}",
+            directory.display(),
+            directory_of(running).display()
+        ));
+    }
+    found.errors.extend(ports::check(settings, predecessor));
+    found
+}

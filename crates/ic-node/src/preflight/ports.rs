@@ -1,0 +1,82 @@
+//! Whether the ports of a server are free, once its predecessor has stopped.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+
+use ic_schemas::IcDatabase;
+use ovsdb_util::text::os_error_text;
+
+use super::Predecessor;
+use crate::settings::Settings;
+
+/// Returns the sockets that a server listens on, each with the variable that sets its port.
+fn sockets(settings: &Settings) -> Vec<(String, SocketAddr)> {
+    let any = IpAddr::from(Ipv4Addr::UNSPECIFIED);
+    let mut all = Vec::from_iter(settings.http.map(|it| ("OVN_IC_DB_HTTP".to_owned(), it)));
+    for database in IcDatabase::BOTH {
+        let prefix = format!("OVN_IC_DB_{}", database.short().to_uppercase());
+        for ip in settings
+            .listen
+            .iter()
+            .copied()
+            .chain(settings.listen.is_empty().then_some(any))
+        {
+            all.push((
+                format!("{prefix}_PORT"),
+                (ip, settings.port(database)).into(),
+            ));
+        }
+        if let Some(cluster) = &settings.cluster {
+            let ip = cluster.nodes.own.ip().unwrap_or(any);
+            all.push((
+                format!("{prefix}_RAFT_PORT"),
+                (ip, cluster.raft_port(database)).into(),
+            ));
+        }
+    }
+    all.retain(|(_, socket)| socket.port() != 0);
+    all
+}
+
+fn overlap(a: SocketAddr, b: SocketAddr) -> bool {
+    a.port() == b.port() && (a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified())
+}
+
+/// Returns an error for each socket that the server could not listen on.
+pub(super) fn check(settings: &Settings, predecessor: Predecessor<'_>) -> Vec<String> {
+    let may_become_free = |name: &str, socket| match predecessor {
+        Predecessor::None => false,
+        Predecessor::Unknown => true,
+        // A member without cluster settings has the Raft ports that its files name.
+        Predecessor::Known(running)
+            if running.cluster.is_none() && name.ends_with("_RAFT_PORT") =>
+        {
+            true
+        }
+        Predecessor::Known(running) => sockets(running).iter().any(|(_, it)| overlap(*it, socket)),
+    };
+    let all = sockets(settings);
+    let error = |(name, socket): &(String, SocketAddr)| {
+        if let Some((other, _)) = all
+            .iter()
+            .find(|(other, it)| other < name && overlap(*it, *socket))
+        {
+            return Some(format!(
+                "{other} and {name} have the same port, {}",
+                socket.port()
+            ));
+        }
+        if may_become_free(name, *socket) {
+            return None;
+        }
+        // The server accepts `::` on a machine without IPv6, too.
+        let ip = Some(socket.ip())
+            .filter(|it| !it.is_unspecified())
+            .unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let error = TcpListener::bind((ip, socket.port())).err()?;
+        Some(format!(
+            "{name}: cannot listen on {socket}: {}",
+            os_error_text(&error)
+        ))
+    };
+    all.iter().filter_map(error).collect()
+}

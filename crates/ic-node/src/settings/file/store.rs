@@ -1,0 +1,113 @@
+//! Reads and changes a settings file on the disk. A reader needs no lock, as a change replaces the whole file at once.
+
+use std::fs::{self, File, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Read, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::path::{Path, PathBuf};
+
+use anyhow::Context;
+use ovsdb_file::{parent_dir, resolve, sync_parent_dir};
+use ovsdb_util::text;
+use serde::{Deserialize, Serialize};
+
+use super::SettingsFile;
+
+/// Maximum size of a file in bytes. A larger one is an error.
+const MAX_SIZE: u64 = 1 << 20;
+
+/// Reads a small file. Returns `None` if there is none, but fails for a broken link: its disk may not be mounted.
+pub fn read_bytes(path: &Path) -> anyhow::Result<Option<Vec<u8>>> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|it| it.take(MAX_SIZE + 1).read_to_end(&mut bytes));
+    let reason = match read {
+        Ok(size) if size as u64 <= MAX_SIZE => return Ok(Some(bytes)),
+        Ok(_) => format!("it is larger than {} MiB", MAX_SIZE >> 20),
+        Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => return Ok(None),
+        Err(error) => text::os_error_text(&error),
+    };
+    anyhow::bail!("{}: cannot be read: {reason}", text::path(path))
+}
+
+/// Reads a settings file. Returns `None` if there is none.
+pub fn read(path: &Path) -> anyhow::Result<Option<SettingsFile>> {
+    Ok(read_bytes(path)?.map(|it| SettingsFile::parse(&it)))
+}
+
+/// Changes or creates a settings file, while other changes wait. Nothing is written if `change` fails.
+pub fn edit<T>(
+    path: &Path,
+    change: impl FnOnce(&mut SettingsFile) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let _lock = lock(path).with_context(|| format!("{}: cannot be locked", text::path(path)))?;
+    let before = read_bytes(path)?;
+    let mut file = SettingsFile::parse(before.as_deref().unwrap_or_default());
+    let result = change(&mut file)?;
+    let after = file.to_bytes();
+    anyhow::ensure!(after.len() as u64 <= MAX_SIZE, "the settings are too large");
+    if before.as_ref() != Some(&after) {
+        write(&resolve(path), &after, Access::of(path))?;
+    }
+    Ok(result)
+}
+
+/// Saves settings as `PATH.EXTENSION`, with the access rights of `path`. Returns the new path.
+pub fn save_copy(path: &Path, extension: &str, file: &SettingsFile) -> anyhow::Result<PathBuf> {
+    let copy = path.with_added_extension(extension);
+    write(&copy, &file.to_bytes(), Access::of(path))?;
+    Ok(copy)
+}
+
+fn lock(path: &Path) -> io::Result<File> {
+    fs::create_dir_all(parent_dir(path))?;
+    let file = OpenOptions::new()
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(path.with_added_extension("lock"))?;
+    file.lock()?;
+    Ok(file)
+}
+
+/// The owner and the mode of a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    user: u32,
+    group: u32,
+    mode: u32,
+}
+
+impl Access {
+    /// Returns those of a file, or `None` if it does not exist.
+    pub fn of(path: &Path) -> Option<Access> {
+        let found = fs::metadata(path).ok()?;
+        Some(Access {
+            user: found.uid(),
+            group: found.gid(),
+            mode: found.mode(),
+        })
+    }
+}
+
+/// Replaces a file atomically and durably. Without `access`, all users can read it.
+pub fn write(path: &Path, bytes: &[u8], access: Option<Access>) -> anyhow::Result<()> {
+    let unfinished = path.with_added_extension("unfinished");
+    let write = || {
+        // An interrupted change may have left it.
+        let _ = fs::remove_file(&unfinished);
+        let mut file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&unfinished)?;
+        file.write_all(bytes)?;
+        fchown(&file, access.map(|it| it.user), access.map(|it| it.group))?;
+        file.set_permissions(Permissions::from_mode(
+            access.map_or(0o644, |it| it.mode & 0o777),
+        ))?;
+        file.sync_all()?;
+        fs::rename(&unfinished, path)?;
+        sync_parent_dir(path)
+    };
+    let written = write().inspect_err(|_| drop(fs::remove_file(&unfinished)));
+    written.with_context(|| format!("{}: cannot be written", text::path(path)))
+}

@@ -1,0 +1,176 @@
+//! `ovn-ic-db config check`: says whether the next start would succeed, and what it would change.
+
+pub mod changes;
+pub mod running;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use ic_node::directories::Directories;
+use ic_node::preflight::{self, Predecessor};
+use ic_node::settings::config::{Config, Fallback, PRESET, with_values};
+use ic_node::settings::file::Values;
+use ic_node::settings::startup::Setting;
+use ic_node::settings::variables::PROCESS_VARIABLES;
+use ic_node::settings::{Environment, RunFlags, SettingError, Settings, misspelled};
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+use ovsdb_util::text;
+
+use super::run::PROGRAM;
+use crate::command_line::ConfigCommand;
+use crate::lock_file;
+
+/// What would happen at the next start.
+#[derive(Debug, Default)]
+pub struct Forecast {
+    pub warnings: Vec<String>,
+    /// Reasons for which the server would exit.
+    pub errors: Vec<String>,
+    /// Whether the settings themselves are valid.
+    is_valid: bool,
+    /// The differences from the running server, or `None` if no server has told its settings.
+    pub changes: Option<Vec<String>>,
+}
+
+/// The inputs of the next start.
+pub struct NextStart<'a> {
+    pub flags: &'a RunFlags,
+    pub variables: &'a dyn Fn(&str) -> Option<OsString>,
+    pub config: Option<&'a Config>,
+    /// Whether the caller knows of a server that will stop first, even if it does not reply.
+    pub replaces_server: bool,
+}
+
+pub fn main(ConfigCommand::Check(flags): &ConfigCommand) -> ExitCode {
+    let invalid = ExitCode::from(SettingError::EXIT_STATUS);
+    let selection = match Config::select(flags, &Environment::of_process(), Fallback::Always) {
+        Ok(selection) => selection,
+        Err(error) => return program::fail(&error.to_string(), invalid),
+    };
+    let config = selection.config.as_ref();
+    let source = config.map_or("none".to_owned(), |it| text::path(&it.path));
+    program::print(&format!("Settings file: {source}\n"));
+    let start = NextStart {
+        flags,
+        variables: &|name| std::env::var_os(name),
+        config,
+        replaces_server: false,
+    };
+    let mut forecast = start.forecast();
+    forecast.warnings.extend(selection.warning);
+    forecast
+        .warnings
+        .extend(misspelled::warnings(std::env::vars_os()));
+    forecast.print();
+    match forecast.changes.as_deref() {
+        None if forecast.is_valid => program::print("No running server has told its settings.\n"),
+        Some([]) => program::print("The running server has the same settings.\n"),
+        _ => ExitCode::SUCCESS,
+    };
+    if forecast.errors.is_empty() {
+        return program::print("The next start would succeed.\n");
+    }
+    program::print("The next start would fail.\n");
+    if forecast.is_valid {
+        ExitCode::FAILURE
+    } else {
+        invalid
+    }
+}
+
+impl Forecast {
+    /// Prints the changes, and on standard error the warnings and errors.
+    pub fn print(&self) {
+        changes::print(
+            "Differences from the running server:",
+            self.changes.as_deref().unwrap_or_default(),
+        );
+        let warnings = self.warnings.iter().map(|it| format!("warning: {it}"));
+        for message in warnings.chain(self.errors.iter().cloned()) {
+            program::fail(&message, ExitCode::FAILURE);
+        }
+    }
+}
+
+impl NextStart<'_> {
+    pub fn forecast(&self) -> Forecast {
+        let mut forecast = Forecast::default();
+        if let Err(error) = self.examine(&mut forecast) {
+            forecast.errors.extend(error.lines().map(str::to_owned));
+        }
+        forecast
+    }
+
+    /// Fills in the forecast. Fails for an invalid setting.
+    fn examine(&self, forecast: &mut Forecast) -> Result<(), String> {
+        let mut applied = Values::new();
+        if let Some(config) = self.config {
+            config.check_syntax().map_err(|it| it.to_string())?;
+            forecast.warnings = config.warnings();
+            applied = config.below(self.flags, &Environment::new(self.variables));
+        }
+        let lookup = |name: &str| {
+            applied
+                .get(name)
+                .map(OsString::from)
+                .or_else(|| (self.variables)(name))
+        };
+        let environment = Environment::new(&lookup);
+        let settings = Settings::for_this_machine(self.flags, &environment).map_err(|error| {
+            self.config
+                .map_or(error.to_string(), |it| it.locate(&error, &applied))
+        })?;
+        forecast.is_valid = true;
+        forecast
+            .warnings
+            .extend([environment.warnings(), settings.warnings.clone()].concat());
+
+        let running = running::settings(&Directories::look_for_run(
+            settings.directories.run.clone(),
+            &environment,
+        ));
+        let mut running_settings = None;
+        if let Some(running) = running {
+            let mut before = given(&running.settings, &running.file_values);
+            let mut after = given(&Setting::all(self.flags, &environment), &applied);
+            running_settings =
+                with_values(&before, |it| Settings::resolve(&RunFlags::default(), it)).ok();
+            // A shell on the host lacks the variable that the image or the service will set again.
+            if lookup(PRESET.0).is_none() && before.get(PRESET.0).is_some_and(|it| it == PRESET.1) {
+                before.remove(PRESET.0);
+            }
+            before.insert("program".to_owned(), running.program);
+            after.insert("program".to_owned(), PROGRAM.to_owned());
+            forecast.changes = Some(changes::between(&before, &after));
+        }
+        let directory =
+            Directories::look_for_databases(settings.directories.databases.clone(), &environment);
+        let file = directory.join(Directories::database_name(IcDatabase::Southbound));
+        let predecessor = match &running_settings {
+            Some(settings) => Predecessor::Known(settings),
+            None if self.replaces_server || !matches!(lock_file::holder(&file), Ok(None)) => {
+                Predecessor::Unknown
+            }
+            None => Predecessor::None,
+        };
+        running::resolve_names(
+            settings
+                .cluster
+                .iter()
+                .flat_map(|it| it.nodes.all.iter().chain([&it.nodes.own])),
+        );
+        let found = preflight::check(&settings, &environment, predecessor);
+        forecast.warnings.extend(found.warnings);
+        forecast.errors = found.errors;
+        Ok(())
+    }
+}
+
+/// Returns the settings that are not defaults, and the file's variables for the process.
+fn given(settings: &[Setting], of_file: &Values) -> Values {
+    let mut values = of_file.clone();
+    values.retain(|name, _| PROCESS_VARIABLES.contains(&&**name));
+    values.extend(Setting::given(settings));
+    values
+}

@@ -1,0 +1,29 @@
+//! Questions to the running server and to the resolver, each with a time limit.
+
+use std::path::Path;
+use std::time::Duration;
+
+use ic_node::directories::Directories;
+use ic_node::settings::startup::StartupSettings;
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+use ovsdb_net::address::{Address, Host};
+use ovsdb_net::names;
+
+use crate::commands::report::query_settings;
+
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Returns the settings of the server with this run directory, or `None` if none tells them.
+pub fn settings(directory: &Path) -> Option<StartupSettings> {
+    let socket = directory.join(Directories::socket_name(IcDatabase::Southbound));
+    let server = Address::Unix(socket.to_string_lossy().into_owned());
+    program::block_on(query_settings(&server, TIMEOUT))
+        .ok()?
+        .ok()
+}
+
+/// Resolves host names, so that [`names`] can compare them. A failure leaves a name unresolved.
+pub fn resolve_names<'a>(hosts: impl Iterator<Item = &'a Host>) {
+    let _ = program::block_on(names::resolve_all(hosts.collect(), TIMEOUT));
+}

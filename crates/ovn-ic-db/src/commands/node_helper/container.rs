@@ -1,0 +1,252 @@
+//! An existing container, as `docker container inspect` describes it, and the settings that it has.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail, ensure};
+use ic_node::settings::config::{CONFIG, PRESET, with_values};
+use ic_node::settings::file::{SettingsFile, Values};
+use ic_node::settings::startup::Setting;
+use ic_node::settings::{RunFlags, tls_enabled, variables};
+use ovsdb_util::text::{self, shell_word};
+use serde_json::Value;
+
+use super::start::IMAGE;
+use crate::command_line::{self, Command};
+
+/// The note with the ID of the container whose settings the file has got. Later changes of the file then count.
+const ADOPTED: &str = "taken-from";
+
+pub struct Container(Value);
+
+impl Container {
+    /// Reads Docker's JSON. Returns `None` for an empty text, which stands for no container.
+    pub fn parse(json: &[u8]) -> Result<Option<Container>> {
+        if json.trim_ascii().is_empty() {
+            return Ok(None);
+        }
+        let value = serde_json::from_slice(json)
+            .context("Docker's description of the container cannot be read")?;
+        Ok(Some(Container(value)))
+    }
+
+    /// Returns the member at a JSON pointer, or null.
+    pub fn get(&self, pointer: &str) -> &Value {
+        self.0.pointer(pointer).unwrap_or(&Value::Null)
+    }
+
+    pub fn text(&self, pointer: &str) -> &str {
+        self.get(pointer).as_str().unwrap_or_default()
+    }
+
+    pub fn list(&self, pointer: &str) -> impl Iterator<Item = &Value> {
+        self.get(pointer).as_array().into_iter().flatten()
+    }
+
+    pub fn texts(&self, pointer: &str) -> impl Iterator<Item = &str> {
+        self.list(pointer).filter_map(Value::as_str)
+    }
+
+    /// Returns whether it runs an image of this program.
+    pub fn is_own(&self) -> bool {
+        self.text("/Config/Labels/org.opencontainers.image.title") == "ovn-ic-db"
+    }
+
+    pub fn variables(&self) -> Values {
+        let pairs = self
+            .texts("/Config/Env")
+            .filter_map(|it| it.split_once('='));
+        pairs
+            .map(|(name, value)| (name.to_owned(), value.to_owned()))
+            .collect()
+    }
+
+    /// Returns whether the script of version 0.2.0 has created it, with the variables that the file had then.
+    fn has_copy_of(&self, file: &SettingsFile) -> bool {
+        self.is_own()
+            && file.note(IMAGE).is_some()
+            && self.texts("/Args").eq(["run"])
+            && self
+                .texts("/HostConfig/Binds")
+                .any(|it| it.ends_with(":/var/run/tls:ro"))
+    }
+
+    fn flags(&self) -> Result<RunFlags> {
+        let words = Vec::from_iter([self.text("/Path")].into_iter().chain(self.texts("/Args")));
+        let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
+        match words[..] {
+            _ if !self.is_own() => return Ok(RunFlags::default()),
+            [script] | [_, script] if is_named(script, "start-ic-db.sh") => {
+                return Ok(RunFlags::default());
+            }
+            [program, ..] if is_named(program, "ovn-ic-db") => {
+                match command_line::parse(&words).map(|it| (it.command, it.run)) {
+                    Ok((None, flags)) => return Ok(flags),
+                    Ok((Some(Command::Run(flags)), _)) => return Ok(*flags),
+                    _ => {}
+                }
+            }
+            _ => {}
+        }
+        bail!(
+            "a new container would lose the command of the container ovn-ic-db, which is not \"ovn-ic-db run\": note its \
+             settings (docker inspect ovn-ic-db), remove it, and give them to \"ovn-ic-db-node set\""
+        )
+    }
+
+    /// Returns its flags and variables as variables.
+    fn settings(&self) -> Result<Values> {
+        let flags = self.flags()?;
+        let mut values = self.variables();
+        let empty = Values::new();
+        values.extend(with_values(&empty, |it| {
+            Setting::given(&Setting::all(&flags, it))
+        }));
+        values.retain(|name, value| {
+            *value = with_values(&empty, |it| it.clean(name, value.as_ref()))
+                .to_string_lossy()
+                .into_owned();
+            (variables::has_effect(name) || name == CONFIG)
+                && (!value.is_empty() || variables::may_be_empty(name))
+                && (&**name, &**value) != PRESET
+        });
+        // Kube-OVN's members never use TLS among themselves.
+        if !self.is_own()
+            && values.contains_key("NODE_IPS")
+            && with_values(&values, tls_enabled) == Ok(true)
+        {
+            values.insert("OVN_IC_DB_RAFT_TLS".to_owned(), "false".to_owned());
+        }
+        Ok(values)
+    }
+
+    /// Adds its settings to the file, once. Fails if the file has other values, except for the `decided` names.
+    pub fn add_settings(
+        &self,
+        path: &Path,
+        file: &mut SettingsFile,
+        decided: &[&str],
+    ) -> Result<()> {
+        if self.get("/Config/Labels/ovn-ic-db.image").is_string() {
+            ensure!(
+                path.exists(),
+                "{} is missing, and the container ovn-ic-db had its settings there: restore the file, or run copy-to on \
+                 another node. While the server runs, \"ovn-ic-db report\" shows them. An empty file selects the defaults",
+                path.display()
+            );
+            return Ok(());
+        }
+        let id = self.text("/Id");
+        if file.note(ADOPTED) == Some(id) {
+            return Ok(());
+        }
+        let (present, mut own) = (file.values(), self.settings()?);
+        if let Some(other) = own.remove(CONFIG).filter(|it| Path::new(it) != path) {
+            bail!(
+                "a new container would lose the settings in {other}: copy them to {}, and remove the container",
+                path.display()
+            );
+        }
+        if self.has_copy_of(file) {
+            // The file has the changes that wait for this start. A container that only looks alike still keeps its TLS.
+            let is_tls = |name: &str| {
+                ["_SSL", "_TLS", "_PLAINTEXT", "_KEY", "_CERT"]
+                    .iter()
+                    .any(|it| name.contains(it))
+            };
+            own.retain(|name, _| is_tls(name) && !present.contains_key(name));
+        }
+        let conflicts = own.iter().filter(|(name, value)| {
+            !decided.contains(&name.as_str()) && present.get(*name).is_some_and(|it| it != *value)
+        });
+        let conflicts = Vec::from_iter(
+            conflicts.map(|(name, value)| shell_word(format!("{name}={}", text::value(value)))),
+        );
+        ensure!(
+            conflicts.is_empty(),
+            "{} contradicts the container ovn-ic-db. Set the values that you want in one command; this one keeps the \
+             container's: ovn-ic-db-node set {}",
+            path.display(),
+            conflicts.join(" ")
+        );
+        own.iter().for_each(|(name, value)| file.set(name, value));
+        file.set_note(ADOPTED, id);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn container(command: &str, variables: &[&str]) -> Container {
+        let words = Vec::from_iter(command.split(' '));
+        let labels = json!({"org.opencontainers.image.title": "ovn-ic-db"});
+        Container(json!({
+            "Id": "1", "Path": words[0], "Args": words[1..], "Config": {"Env": variables, "Labels": labels},
+            "HostConfig": {"Binds": ["/var/run/tls:/var/run/tls:ro"]},
+        }))
+    }
+
+    fn added(container: &Container, text: &str, decided: &[&str]) -> Result<String> {
+        let mut file = SettingsFile::parse(text.as_bytes());
+        container.add_settings(Path::new("file"), &mut file, decided)?;
+        Ok(Vec::from_iter(
+            file.values()
+                .iter()
+                .map(|(name, value)| format!("{name}={value}")),
+        )
+        .join(" "))
+    }
+
+    #[test]
+    fn flags_and_variables_are_added_once() -> Result<()> {
+        let variables = [
+            "PATH=/bin",
+            "ENABLE_SSL=\"true\"\r",
+            "TS_NAME=",
+            "OVN_IC_DB_HTTP=127.0.0.1:6649",
+        ];
+        let running = container("ovn-ic-db --plaintext refuse", &variables);
+        assert_eq!(
+            added(&running, "TS_NUM=2", &[])?,
+            "ENABLE_SSL=true OVN_IC_DB_PLAINTEXT=refuse TS_NAME= TS_NUM=2"
+        );
+        assert_eq!(added(&running, "# taken-from=1", &[])?, "");
+        assert!(
+            added(&running, "ENABLE_SSL=false", &[])
+                .is_err_and(|it| it.to_string().ends_with("set ENABLE_SSL=true"))
+        );
+        assert!(added(&running, "ENABLE_SSL=false", &["ENABLE_SSL"]).is_ok());
+        Ok(())
+    }
+
+    #[test]
+    fn pending_changes_for_a_container_of_the_earlier_script_count() -> Result<()> {
+        let running = container(
+            "ovn-ic-db run",
+            &["TS_NUM=1", "PROTOCOL=dual", "ENABLE_SSL=true"],
+        );
+        assert_eq!(
+            added(&running, "# image=a\nTS_NUM=2", &[])?,
+            "ENABLE_SSL=true TS_NUM=2"
+        );
+        Ok(())
+    }
+
+    #[test]
+    fn settings_that_cannot_be_seen_are_refused() {
+        for command in [
+            "sh -c mine",
+            "ovn-ic-db ovsdb-server",
+            "ovn-ic-db --config=/other",
+        ] {
+            assert!(
+                added(&container(command, &[]), "", &[]).is_err(),
+                "{command}"
+            );
+        }
+        assert!(added(&container("bash start-ic-db.sh", &[]), "", &[]).is_ok());
+    }
+}

@@ -1,0 +1,163 @@
+//! `set` and `unset`. Each change first takes over the settings of a container that was started in another way.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use ic_node::settings::config::{CONFIG, Config, with_values};
+use ic_node::settings::file::{Values, assignment, store};
+use ic_node::settings::{RunFlags, SettingError, Settings, http_has_tls, variables};
+use ovsdb_daemon::program;
+use ovsdb_daemon::settings::{Sources, hosts};
+use ovsdb_util::text;
+
+use super::container::Container;
+use super::start::IMAGE;
+use super::{read, warn};
+
+/// Prints the settings, with those that the container will add. Writes nothing.
+pub fn show(mut config: Config, container: Option<&Container>) -> Result<()> {
+    if let Some(Err(error)) =
+        container.map(|it| it.add_settings(&config.path, &mut config.file, &[]))
+    {
+        warn(&error.to_string());
+    }
+    for (name, value) in config
+        .file
+        .values()
+        .iter()
+        .filter(|(name, _)| variables::has_effect(name))
+    {
+        program::print(&format!("{}\n", assignment(name, &text::value(value))));
+    }
+    if let Some(image) = config.file.note(IMAGE) {
+        program::print(&format!("# {IMAGE}={image}\n"));
+    }
+    warn_of_slips(&config);
+    Ok(())
+}
+
+pub fn adopt(path: &Path, container: Option<&Container>) -> Result<()> {
+    store::edit(path, |file| {
+        container.map_or(Ok(()), |it| it.add_settings(path, file, &[]))
+    })
+}
+
+pub fn simplify(path: &Path) -> Result<()> {
+    store::edit(path, |file| {
+        file.simplify();
+        Ok(())
+    })
+}
+
+pub fn set(path: &Path, container: Option<&Container>, assignments: &[&str]) -> Result<()> {
+    let values = assignments
+        .iter()
+        .map(|it| parse_argument(it))
+        .collect::<Result<Values>>()?;
+    let names = Vec::from_iter(values.keys().map(String::as_str));
+    store::edit(path, |file| {
+        container.map_or(Ok(()), |it| it.add_settings(path, file, &names))?;
+        values
+            .iter()
+            .for_each(|(name, value)| file.set(name, value));
+        // A reboot would apply the value. Settings that only lack another one are completed by the next command.
+        if resolve(&file.values()).is_err() {
+            values
+                .iter()
+                .try_for_each(|(name, value)| check_alone(name, value))
+                .context("nothing was changed")?;
+        }
+        Ok(())
+    })?;
+    warn_of_slips(&read(path)?);
+    Ok(())
+}
+
+pub fn unset(path: &Path, container: Option<&Container>, names: &[&str]) -> Result<()> {
+    store::edit(path, |file| {
+        container.map_or(Ok(()), |it| it.add_settings(path, file, names))?;
+        for name in names {
+            ensure!(
+                file.line_of(name).is_some(),
+                "{} is not set",
+                text::value(name)
+            );
+        }
+        names.iter().for_each(|name| file.unset(name));
+        Ok(())
+    })?;
+    warn_of_slips(&read(path)?);
+    Ok(())
+}
+
+/// Returns whether a text can be the name of a setting.
+pub fn is_name(text: &str) -> bool {
+    !text.is_empty()
+        && text
+            .chars()
+            .all(|it| matches!(it, 'A'..='Z' | '0'..='9' | '_'))
+}
+
+fn parse_argument(argument: &str) -> Result<(String, String)> {
+    let (name, value) = argument
+        .split_once('=')
+        .filter(|(name, _)| is_name(name))
+        .with_context(|| {
+            let start = argument.split(['=', ':', ' ']).next().unwrap_or_default();
+            let name = ic_node::settings::misspelled::intended_in_file(start);
+            let hint = name.map(|it| format!(": {it}=VALUE")).unwrap_or_default();
+            format!("each setting must be NAME=VALUE, with the name in capitals{hint}")
+        })?;
+    let value = with_values(&Values::new(), |it| it.clean(name, value.as_ref()));
+    let value = value.to_string_lossy().into_owned();
+    ensure!(
+        !value.contains(['\n', '\r']),
+        "the value of {name} has several lines"
+    );
+    ensure!(name != CONFIG, "a settings file cannot name another one");
+    Ok((name.to_owned(), value))
+}
+
+/// Reads the settings without looking at this machine.
+pub fn resolve(values: &Values) -> Result<Settings, SettingError> {
+    with_values(values, |it| {
+        http_has_tls(it).and_then(|_| Settings::resolve(&RunFlags::default(), it))
+    })
+}
+
+/// Fails for a value that no other setting could make valid.
+fn check_alone(name: &str, value: &str) -> Result<(), SettingError> {
+    let values = [("ENABLE_SSL", "true"), ("TS_NUM", "1"), (name, value)];
+    let values = values
+        .into_iter()
+        .filter(|it| it.0 != "TS_NUM" || name != "TS_NAME");
+    let values = Values::from_iter(values.map(|(name, value)| (name.to_owned(), value.to_owned())));
+    match ["NODE_IPS", "LOCAL_IP", "POD_IP", "LEADER_IP"]
+        .into_iter()
+        .find(|it| *it == name)
+    {
+        Some(name) => with_values(&values, |environment| {
+            Sources { environment }
+                .variable(name)?
+                .map_or(Ok(()), |it| hosts(&it).map(drop))
+        }),
+        None => resolve(&values).map(drop),
+    }
+}
+
+fn warn_of_slips(config: &Config) {
+    let values = config.file.values();
+    let checked = config
+        .check_syntax()
+        .map_err(|it| it.to_string())
+        .and_then(|()| {
+            config.warnings().iter().for_each(|it| warn(it));
+            let settings = resolve(&values).map_err(|it| config.locate(&it, &values))?;
+            settings.tls.map_or(Ok(()), |it| it.load().map(drop))
+        });
+    if let Err(error) = checked {
+        warn(&format!(
+            "the server would not start with these settings: {error}"
+        ));
+    }
+}

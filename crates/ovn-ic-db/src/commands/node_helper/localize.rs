@@ -1,0 +1,144 @@
+//! Turns the settings of one node into those of another.
+
+use std::net::SocketAddr;
+
+use ic_node::settings::file::Values;
+use ovsdb_net::address::Host;
+
+/// The settings that say who a node is.
+const IDENTITY: [&str; 2] = ["LOCAL_IP", "POD_IP"];
+/// The settings with addresses that a node listens on.
+const LISTENERS: [&str; 3] = ["POD_IP", "OVN_IC_DB_LISTEN", "OVN_IC_DB_HTTP"];
+/// Further settings that can contain a node's address or name.
+const MENTIONS: [&str; 3] = ["LOCAL_IP", "POD_IPS", "OVN_IC_DB_HTTP_NAMES"];
+
+fn parts(list: &str) -> impl Iterator<Item = &str> {
+    list.split(|it: char| it == ',' || it.is_whitespace())
+        .filter(|it| !it.is_empty())
+}
+
+/// Returns the node's own address, or `None` if it has no valid one.
+pub fn own_address(values: &Values) -> Option<Host> {
+    IDENTITY.iter().find_map(|it| Host::parse(values.get(*it)?))
+}
+
+/// Returns the valid entries of `NODE_IPS`.
+pub fn nodes(values: &Values) -> Vec<Host> {
+    values
+        .get("NODE_IPS")
+        .into_iter()
+        .flat_map(|it| parts(it))
+        .filter_map(Host::parse)
+        .collect()
+}
+
+/// Selects the receiver's address: the first of `known` that this machine has and that is in `nodes`. Only one of the two
+/// may be true, as with a node that is yet to be added, or an address that is yet to be configured.
+pub fn select_address(
+    known: &[Host],
+    nodes: &[Host],
+    is_local: impl Fn(&Host) -> bool,
+) -> Option<Host> {
+    let candidates = known.iter().chain(nodes.iter().filter(|it| is_local(it)));
+    // Any other name is only known to `ssh`.
+    let candidates = candidates.filter(|it| !it.is_name() || is_local(it) || nodes.contains(it));
+    candidates
+        .min_by_key(|it| (!is_local(it), !nodes.contains(it)))
+        .cloned()
+}
+
+/// Returns the sender's settings with the receiver's address `to` in place of `from`. If a listener has another of the
+/// sender's addresses, the receiver keeps its `present` value.
+pub fn translate(
+    sent: &Values,
+    present: &Values,
+    (from, to): (&Host, &Host),
+    is_local: impl Fn(&Host) -> bool,
+) -> Values {
+    let mut values = sent.clone();
+    // It may name the receiver, which would then create a cluster.
+    values.remove("LEADER_IP");
+    for (name, value) in &mut values {
+        let is_listener = LISTENERS.contains(&&**name);
+        if !is_listener && !MENTIONS.contains(&&**name) {
+            continue;
+        }
+        let mut is_foreign = false;
+        let translate = |part: &str| {
+            let (host, port) = match part.rsplit_once(':').filter(|_| name == "OVN_IC_DB_HTTP") {
+                Some((host, port)) => (Host::parse(host), port.parse().ok()),
+                None => (Host::parse(part), None),
+            };
+            match (host, port, to.ip()) {
+                (Some(host), Some(port), Some(ip)) if host == *from => {
+                    SocketAddr::new(ip, port).to_string()
+                }
+                (Some(host), None, _) if host == *from => to.to_string(),
+                (host, ..) => {
+                    is_foreign |= host.is_some_and(|it| {
+                        it.ip().is_some_and(|ip| !ip.is_unspecified()) && !is_local(&it)
+                    });
+                    part.to_owned()
+                }
+            }
+        };
+        let translated = Vec::from_iter(parts(value).map(translate)).join(",");
+        *value = present
+            .get(name)
+            .filter(|_| is_listener && is_foreign)
+            .cloned()
+            .unwrap_or(translated);
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use ic_node::settings::file::SettingsFile;
+
+    use super::*;
+
+    fn hosts(list: &str) -> Vec<Host> {
+        parts(list).filter_map(Host::parse).collect()
+    }
+
+    #[test]
+    fn receiver_takes_its_own_address_whatever_ssh_calls_it() {
+        for (known, local, expected) in [
+            ("alias", "10.0.0.2", "10.0.0.2"),
+            ("10.9.0.2", "10.9.0.2 10.0.0.2", "10.0.0.2"),
+            ("10.0.0.3 10.0.0.2", "10.0.0.2 10.0.0.3", "10.0.0.3"),
+            ("10.0.0.3 10.0.0.4", "10.0.0.4", "10.0.0.4"),
+            ("alias", "10.0.0.4", ""),
+        ] {
+            let found = select_address(&hosts(known), &hosts("10.0.0.2 10.0.0.3"), |it| {
+                hosts(local).contains(it)
+            });
+            assert_eq!(found, Host::parse(expected), "{known}");
+        }
+    }
+
+    #[test]
+    fn only_the_senders_own_address_is_replaced() {
+        let values = |text: &str| SettingsFile::parse(text.as_bytes()).values();
+        let present = values("OVN_IC_DB_HTTP=10.9.0.2:80");
+        let nodes = hosts("fd00::1 fd00::2");
+        for (sent, expected) in [
+            ("LOCAL_IP=[FD00:0::1]", "LOCAL_IP=fd00::2"),
+            ("NODE_IPS=fd00::1", "NODE_IPS=fd00::1"),
+            ("LEADER_IP=fd00::2", ""),
+            (
+                "OVN_IC_DB_LISTEN=fd00::1, fd00::11",
+                "OVN_IC_DB_LISTEN=fd00::2,fd00::11",
+            ),
+            ("OVN_IC_DB_HTTP=[fd00::1]:80", "OVN_IC_DB_HTTP=[fd00::2]:80"),
+            ("OVN_IC_DB_HTTP=0.0.0.0:80", "OVN_IC_DB_HTTP=0.0.0.0:80"),
+            ("OVN_IC_DB_HTTP=10.9.0.1:80", "OVN_IC_DB_HTTP=10.9.0.2:80"),
+        ] {
+            assert_eq!(
+                translate(&values(sent), &present, (&nodes[0], &nodes[1]), |_| false),
+                values(expected)
+            );
+        }
+    }
+}

@@ -1,0 +1,136 @@
+//! `ovn-ic-db node-helper FILE VERB ...`: all that `ovn-ic-db-node` needs to know about settings, containers and files.
+//!
+//! The command is not listed, and only that script calls it. A script also calls `check` and `wait` of the versions that it
+//! upgrades or goes back to, so these two keep their arguments and exit statuses. Status 2 comes only from a version
+//! without this command.
+
+mod container;
+mod databases;
+mod edit;
+mod keys;
+mod localize;
+mod options;
+mod start;
+mod transfer;
+
+use std::ffi::OsString;
+use std::io::{Read, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail, ensure};
+use ic_node::directories::Directories;
+use ic_node::settings::Settings;
+use ic_node::settings::config::{Config, database_directory, with_values};
+use ic_node::settings::file::store;
+use ovsdb_daemon::program;
+
+use container::Container;
+
+pub const NAME: &str = "node-helper";
+const SCRIPT: &str = "ovn-ic-db-node";
+/// Maximum size of the standard input in bytes. More is an error.
+const MAX_INPUT: u64 = 16 << 20;
+
+pub fn main(arguments: &[OsString]) -> ExitCode {
+    run(arguments)
+        .unwrap_or_else(|error| program::fail_as(SCRIPT, &format!("{error:#}"), ExitCode::FAILURE))
+}
+
+fn run(arguments: &[OsString]) -> Result<ExitCode> {
+    let words: Option<Vec<&str>> = arguments.iter().map(|it| it.to_str()).collect();
+    let words = words.context("an argument is not UTF-8")?;
+    // The script calls it without arguments to see whether it exists.
+    let Some((path, words)) = words.split_first() else {
+        return Ok(ExitCode::SUCCESS);
+    };
+    let path = Path::new(path);
+    let container = || Container::parse(&input()?);
+    match words {
+        ["check", state, variables @ ..] => {
+            return start::check(path, *state == "running", variables);
+        }
+        ["wait", flags @ ..] => return start::wait(&read(path)?, flags),
+        ["set"] => edit::show(read(path)?, container()?.as_ref()),
+        ["set", assignments @ ..] => edit::set(path, container()?.as_ref(), assignments),
+        ["unset", names @ ..] => edit::unset(path, container()?.as_ref(), names),
+        ["adopt"] => edit::adopt(path, container()?.as_ref()),
+        ["simplify"] => edit::simplify(path),
+        ["options", log_driver] => reply(&options::of(container()?.as_ref(), log_driver)?),
+        ["image"] => reply(&start::recorded_image(&read(path)?.file)),
+        ["image", name, id] => start::record_image(path, name, id),
+        ["remember", copy] => start::remember(&read(path)?, Path::new(copy)),
+        ["revert", copy] => start::revert(path, Path::new(copy)),
+        ["run-directory"] => reply(&[run_directory(&read(path)?)?.display().to_string()]),
+        ["directory"] => reply(&[directory(path)?.display().to_string()]),
+        ["formats"] => reply(&databases::formats(&directory(path)?)),
+        ["set-aside"] => databases::set_aside(&directory(path)?),
+        ["send", keys] => reply(&[transfer::send(&read(path)?, Path::new(keys))?]),
+        ["receive", keys, flags @ ..] => transfer::receive(path, Path::new(keys), flags, &input()?),
+        _ => bail!(
+            "this script and ovn-ic-db have different versions: install both from one image or package"
+        ),
+    }?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads the node's settings. A new node has none.
+fn read(path: &Path) -> Result<Config> {
+    Ok(Config {
+        path: path.to_owned(),
+        file: store::read(path)?.unwrap_or_default(),
+    })
+}
+
+/// Returns the directory of the databases. Fails for any invalid line, which may be the one that names it.
+fn directory(path: &Path) -> Result<PathBuf> {
+    let config = read(path)?;
+    config.check_syntax()?;
+    Ok(database_directory(&config.file.values())?)
+}
+
+fn run_directory(config: &Config) -> Result<PathBuf> {
+    with_values(&config.file.values(), |it| {
+        Ok(Directories::look_for_run(
+            Settings::run_folder(&None, it)?,
+            it,
+        ))
+    })
+}
+
+fn input() -> Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    std::io::stdin()
+        .take(MAX_INPUT + 1)
+        .read_to_end(&mut bytes)?;
+    ensure!(
+        bytes.len() as u64 <= MAX_INPUT,
+        "the input is larger than {} MiB",
+        MAX_INPUT >> 20
+    );
+    Ok(bytes)
+}
+
+/// Prints lines for the script, without escapes.
+fn reply(lines: &[String]) -> Result<()> {
+    Ok(lines
+        .iter()
+        .try_for_each(|line| writeln!(std::io::stdout(), "{line}"))?)
+}
+
+fn warn(warning: &str) {
+    program::fail_as(SCRIPT, &format!("warning: {warning}"), ExitCode::SUCCESS);
+}
+
+/// Creates a directory that only its owner can enter, with the date and a random part after `prefix` in its name.
+fn create_dated_directory(parent: &Path, prefix: &str) -> Result<PathBuf> {
+    let date = jiff::Timestamp::now().strftime("%Y%m%dT%H%M%SZ");
+    let path = parent.join(format!(
+        "{prefix}-{date}-{:.4}",
+        uuid::Uuid::new_v4().to_string()
+    ));
+    let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
+    created.with_context(|| format!("{}: cannot be created", path.display()))?;
+    Ok(path)
+}

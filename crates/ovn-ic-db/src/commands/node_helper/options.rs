@@ -1,0 +1,278 @@
+//! The options of `docker create` that give a new container the mounts, limits and restrictions of the existing one.
+
+use anyhow::{Result, ensure};
+use ic_node::settings::config::CONFIG;
+use ic_node::settings::variables;
+use serde_json::Value;
+
+use super::container::Container;
+
+/// Members of `HostConfig`, each with the option that sets it.
+const KEPT: &[(&str, &str)] = &[
+    ("BlkioWeight", "blkio-weight"),
+    ("CapAdd", "cap-add"),
+    ("CapDrop", "cap-drop"),
+    ("CgroupParent", "cgroup-parent"),
+    ("CpuPeriod", "cpu-period"),
+    ("CpuQuota", "cpu-quota"),
+    ("CpuRealtimePeriod", "cpu-rt-period"),
+    ("CpuRealtimeRuntime", "cpu-rt-runtime"),
+    ("CpuShares", "cpu-shares"),
+    ("CpusetCpus", "cpuset-cpus"),
+    ("CpusetMems", "cpuset-mems"),
+    ("Dns", "dns"),
+    ("DnsOptions", "dns-option"),
+    ("DnsSearch", "dns-search"),
+    ("ExtraHosts", "add-host"),
+    ("GroupAdd", "group-add"),
+    ("Init", "init"),
+    ("LogConfig/Config", "log-opt"),
+    ("LogConfig/Type", "log-driver"),
+    ("Memory", "memory"),
+    ("MemoryReservation", "memory-reservation"),
+    ("MemorySwap", "memory-swap"),
+    ("OomKillDisable", "oom-kill-disable"),
+    ("OomScoreAdj", "oom-score-adj"),
+    ("PidsLimit", "pids-limit"),
+    ("ReadonlyRootfs", "read-only"),
+    ("Runtime", "runtime"),
+    ("SecurityOpt", "security-opt"),
+    ("ShmSize", "shm-size"),
+    ("StorageOpt", "storage-opt"),
+    ("Sysctls", "sysctl"),
+    ("UsernsMode", "userns"),
+];
+
+/// The same for options that are not carried over. With `--rm`, stopping the container would remove the way back.
+const REFUSED: &[(&str, &str)] = &[
+    ("AutoRemove", "rm"),
+    ("BlkioDeviceReadBps", "device-read-bps"),
+    ("BlkioDeviceReadIOps", "device-read-iops"),
+    ("BlkioDeviceWriteBps", "device-write-bps"),
+    ("BlkioDeviceWriteIOps", "device-write-iops"),
+    ("BlkioWeightDevice", "blkio-weight-device"),
+    ("Devices", "device"),
+];
+
+/// The host's directories that a container gets, with their modes.
+const DIRECTORIES: [(&str, &str); 4] = [
+    ("/etc/ovn", ""),
+    (RUN_DIRECTORY, ""),
+    ("/var/log/ovn", ""),
+    ("/var/run/tls", ":ro"),
+];
+/// This directory is always the host's, as its commands need the sockets.
+const RUN_DIRECTORY: &str = "/var/run/ovn";
+
+/// Returns the values for an option: none for a default, and one for each element of a list or map.
+fn values(value: &Value) -> Vec<String> {
+    match value {
+        Value::Null | Value::Bool(false) => Vec::new(),
+        _ if value == 0 || value == "" => Vec::new(),
+        Value::String(text) => vec![text.clone()],
+        Value::Array(list) => list.iter().flat_map(values).collect(),
+        Value::Object(map) => map
+            .iter()
+            .map(|(key, it)| format!("{key}={}", values(it).concat()))
+            .collect(),
+        other => vec![other.to_string()],
+    }
+}
+
+/// Returns the arguments for a new container. `default_log_driver` is Docker's, and counts if there is no container.
+pub fn of(container: Option<&Container>, default_log_driver: &str) -> Result<Vec<String>> {
+    let mut words = container.map_or(Ok(vec!["--network=host".to_owned()]), kept)?;
+    let mut mounts = container.map(mounts).unwrap_or_default();
+    let is_same = |a: &str, b: &str| {
+        a.trim_start_matches("/var").trim_end_matches('/') == b.trim_start_matches("/var")
+    };
+    mounts.retain(|(target, _)| !is_same(target, RUN_DIRECTORY));
+    for (directory, mode) in DIRECTORIES {
+        // Docker cannot create the mount point of a single key in a read-only directory.
+        let has_part = |target: &str| {
+            !mode.is_empty()
+                && target
+                    .rsplit_once('/')
+                    .is_some_and(|it| is_same(it.0, directory))
+        };
+        if !mounts
+            .iter()
+            .any(|(target, _)| is_same(target, directory) || has_part(target))
+        {
+            words.extend(["-v".to_owned(), format!("{directory}:{directory}{mode}")]);
+        }
+    }
+    words.extend(mounts.into_iter().map(|(_, option)| option));
+    // The other drivers bound the log or send it elsewhere, and most of them reject these options.
+    let driver = container.map_or(default_log_driver, |it| {
+        it.text("/HostConfig/LogConfig/Type")
+    });
+    if driver == "json-file" && !words.iter().any(|it| it.starts_with("--log-opt=max-size=")) {
+        words.extend(["--log-opt=max-size=10m", "--log-opt=max-file=3"].map(str::to_owned));
+    }
+    ensure!(
+        !words.iter().any(|it| it.contains('\n')),
+        "a new container would lose a variable, label or mount that has several lines"
+    );
+    Ok(words)
+}
+
+fn kept(container: &Container) -> Result<Vec<String>> {
+    let of_host = |member: &str| container.get(&format!("/HostConfig/{member}"));
+    let refused = REFUSED
+        .iter()
+        .filter(|(member, _)| !values(of_host(member)).is_empty());
+    let mut lost = Vec::from_iter(refused.map(|(_, option)| format!("--{option}")));
+    let network = container.text("/HostConfig/NetworkMode");
+    if network != "host" && !network.starts_with("container:") {
+        lost.push(format!(
+            "--network={network} and --publish (it would serve all addresses of the host)"
+        ));
+    }
+    // Docker keeps the profile's text, but the option takes a file.
+    if container
+        .texts("/HostConfig/SecurityOpt")
+        .any(|it| it.contains('{'))
+    {
+        lost.push("--security-opt seccomp".to_owned());
+    }
+    ensure!(
+        lost.is_empty(),
+        "a new container would lose these options of the container ovn-ic-db: {}. To do without them and its other \
+         options, stop and remove it, and start again; its settings are saved",
+        lost.join(", ")
+    );
+
+    let mut words = vec![format!("--network={network}")];
+    let mut add = |option: &str, values: Vec<String>| {
+        words.extend(values.iter().map(|it| format!("--{option}={it}")))
+    };
+    for (member, option) in KEPT {
+        add(option, values(of_host(member)));
+    }
+    add("user", values(container.get("/Config/User")));
+    add("stop-timeout", values(container.get("/Config/StopTimeout")));
+    add(
+        "memory-swappiness",
+        Vec::from_iter(
+            of_host("MemorySwappiness")
+                .as_u64()
+                .map(|it| it.to_string()),
+        ),
+    );
+    let cpus = of_host("NanoCpus").as_f64().filter(|it| *it > 0.0);
+    add(
+        "cpus",
+        Vec::from_iter(cpus.map(|it| (it / 1e9).to_string())),
+    );
+    let limit = |it: &Value| {
+        format!(
+            "{}={}:{}",
+            values(&it["Name"]).concat(),
+            it["Soft"],
+            it["Hard"]
+        )
+    };
+    add(
+        "ulimit",
+        container.list("/HostConfig/Ulimits").map(limit).collect(),
+    );
+    // Those of another program's container come from its image, or are meant for that program.
+    if container.is_own() {
+        let mut others = container.variables();
+        others
+            .retain(|name, _| !variables::has_effect(name) && !["PATH", CONFIG].contains(&&**name));
+        add(
+            "env",
+            others
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"))
+                .collect(),
+        );
+        let mut labels = values(container.get("/Config/Labels"));
+        labels.retain(|it| {
+            !["org.opencontainers.", "com.docker.", "ovn-ic-db.image="]
+                .iter()
+                .any(|start| it.starts_with(start))
+        });
+        add("label", labels);
+    }
+    Ok(words)
+}
+
+/// Returns the container's mount points, each with the option that mounts it.
+fn mounts(container: &Container) -> Vec<(String, String)> {
+    let mut all = Vec::new();
+    for mount in container.list("/Mounts") {
+        let text = |member: &str| mount[member].as_str().unwrap_or_default();
+        let target = text("Destination");
+        let mode = match text("Mode") {
+            _ if mount["RW"] == false => "ro",
+            "" => "rw",
+            mode => mode,
+        };
+        let option = match text("Type") {
+            "tmpfs" => format!("--tmpfs={target}"),
+            "volume" => format!("--volume={}:{target}:{mode}", text("Name")),
+            _ => format!("--volume={}:{target}:{mode}", text("Source")),
+        };
+        all.push((target.to_owned(), option));
+    }
+    for (target, options) in container
+        .get("/HostConfig/Tmpfs")
+        .as_object()
+        .into_iter()
+        .flatten()
+    {
+        all.retain(|(other, _)| other != target);
+        all.push((
+            target.clone(),
+            format!("--tmpfs={target}:{}", values(options).concat()),
+        ));
+    }
+    all
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn options(description: &Value) -> Result<String> {
+        let container = Container::parse(description.to_string().as_bytes())?;
+        Ok(of(container.as_ref(), "")?.join(" "))
+    }
+
+    #[test]
+    fn limits_and_the_place_of_the_keys_are_kept() -> Result<()> {
+        let description = json!({
+            "Config": {"User": "65534"},
+            "Mounts": [{"Type": "bind", "Source": "/srv/keys", "Destination": "/run/tls", "RW": false}],
+            "HostConfig": {
+                "NetworkMode": "host", "CapDrop": ["ALL"], "Memory": 1024, "CpuShares": 0, "NanoCpus": 1_500_000_000,
+                "Ulimits": [{"Name": "nofile", "Soft": 0, "Hard": 9}], "Tmpfs": {"/run/ovn": ""}, "Privileged": true,
+            },
+        });
+        assert_eq!(
+            options(&description)?,
+            "--network=host --cap-drop=ALL --memory=1024 --user=65534 --cpus=1.5 --ulimit=nofile=0:9 -v /etc/ovn:/etc/ovn \
+             -v /var/run/ovn:/var/run/ovn -v /var/log/ovn:/var/log/ovn --volume=/srv/keys:/run/tls:ro"
+        );
+        Ok(())
+    }
+
+    #[test]
+    fn what_would_be_lost_is_named() {
+        let refused =
+            options(&json!({"HostConfig": {"NetworkMode": "bridge", "AutoRemove": true}}));
+        assert!(refused.is_err_and(|it| it.to_string().contains("--rm, --network=bridge")));
+    }
+
+    #[test]
+    fn only_an_unbounded_log_gets_a_limit() -> Result<()> {
+        assert!(of(None, "json-file")?.concat().contains("max-size"));
+        assert!(!of(None, "journald")?.concat().contains("max-size"));
+        Ok(())
+    }
+}

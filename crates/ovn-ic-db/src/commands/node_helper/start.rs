@@ -1,0 +1,136 @@
+//! The steps of `start`: the check before it, the wait after it, and the way back to the settings that ran.
+
+use std::ffi::OsString;
+use std::path::Path;
+use std::process::{Command, ExitCode};
+use std::time::{Duration, Instant};
+
+use anyhow::Result;
+use ic_node::directories::Directories;
+use ic_node::settings::config::{Config, PRESET};
+use ic_node::settings::file::{SettingsFile, store};
+use ic_node::settings::{RunFlags, variables};
+use ic_schemas::IcDatabase;
+use ovsdb_daemon::program;
+
+use super::run_directory;
+use crate::commands::config::{NextStart, running};
+
+/// The note with the name of the node's image.
+pub const IMAGE: &str = "image";
+/// The note with the image's ID and name. It is outdated if an earlier script has changed the name in [`IMAGE`].
+pub const IMAGE_ID: &str = "image-id";
+/// The exit status of `check` if the running server has these settings and this program.
+const UNCHANGED: u8 = 10;
+/// Time after which `wait` returns to the script, which has the deadline. Each `docker exec` is expensive.
+const WAIT_TIME: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Checks the next start. `variables` are those of the service, as `NAME=VALUE`: the caller's do not reach the server.
+pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
+    let lookup = |name: &str| {
+        let mut all = [PRESET]
+            .into_iter()
+            .chain(variables.iter().filter_map(|it| it.split_once('=')));
+        all.rfind(|it| it.0 == name).map(|it| OsString::from(it.1))
+    };
+    let start = NextStart {
+        flags: &RunFlags::default(),
+        variables: &lookup,
+        config: Some(&Config::read(path)?),
+        replaces_server,
+    };
+    let forecast = start.forecast();
+    forecast.print();
+    Ok(match forecast.changes.as_deref() {
+        _ if !forecast.errors.is_empty() => ExitCode::FAILURE,
+        Some([]) => ExitCode::from(UNCHANGED),
+        _ => ExitCode::SUCCESS,
+    })
+}
+
+/// Repeats `health` with these flags inside a container, until that container's server passes or some time is over.
+pub fn wait(config: &Config, flags: &[&str]) -> Result<ExitCode> {
+    let (directory, start) = (run_directory(config)?, Instant::now());
+    let mut health = Command::new(std::env::current_exe()?);
+    health.arg("health").args(flags);
+    loop {
+        let output = health.output()?;
+        let has_passed = output.status.success();
+        if has_passed && !is_served_from_this_container(&directory) {
+            program::print("unhealthy: the server that replies is not the one in this container\n");
+            return Ok(ExitCode::FAILURE);
+        }
+        if has_passed || start.elapsed() >= WAIT_TIME {
+            program::print(&String::from_utf8_lossy(
+                &[output.stdout, output.stderr].concat(),
+            ));
+            return Ok(ExitCode::from(u8::from(!has_passed)));
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+/// The sockets are shared with the host, but a process outside the container has no ID in it.
+fn is_served_from_this_container(directory: &Path) -> bool {
+    let socket = directory.join(Directories::socket_name(IcDatabase::Southbound));
+    let process = program::block_on(async {
+        tokio::net::UnixStream::connect(socket)
+            .await
+            .ok()?
+            .peer_cred()
+            .ok()?
+            .pid()
+    });
+    matches!(process, Ok(Some(1..)))
+}
+
+/// Writes the values that the running server has read from the file to `copy`, if it tells them.
+pub fn remember(config: &Config, copy: &Path) -> Result<()> {
+    let running = running::settings(&run_directory(config)?);
+    let Some(running) = running.filter(|it| it.file.is_some()) else {
+        return Ok(());
+    };
+    let mut file = SettingsFile::default();
+    file.set_all(&running.file_values);
+    store::write(copy, &file.to_bytes(), None)
+}
+
+/// Gives the file the values of [`remember`], as the previous server would fail with the new ones, too.
+pub fn revert(path: &Path, copy: &Path) -> Result<()> {
+    let Some(before) = store::read(copy)?.map(|it| it.values()) else {
+        return Ok(());
+    };
+    store::edit(path, |file| {
+        let mut values = file.values();
+        values.retain(|name, _| !variables::has_effect(name));
+        values.extend(before);
+        if values != file.values() {
+            let saved = store::save_copy(path, "rejected", file)?;
+            file.set_all(&values);
+            super::warn(&format!(
+                "the previous settings apply again; the new ones are in {}",
+                saved.display()
+            ));
+        }
+        Ok(())
+    })
+}
+
+/// Returns the name of the node's image and its ID, as far as they are known.
+pub fn recorded_image(file: &SettingsFile) -> Vec<String> {
+    let name = file.note(IMAGE).filter(|it| !it.starts_with('-'));
+    let pinned = file.note(IMAGE_ID).and_then(|it| it.split_once(' '));
+    let id = pinned
+        .filter(|it| Some(it.1) == name && !it.0.starts_with('-'))
+        .map(|it| it.0);
+    name.into_iter().chain(id).map(str::to_owned).collect()
+}
+
+pub fn record_image(path: &Path, name: &str, id: &str) -> Result<()> {
+    store::edit(path, |file| {
+        file.set_note(IMAGE, name);
+        file.set_note(IMAGE_ID, &format!("{id} {name}"));
+        Ok(())
+    })
+}

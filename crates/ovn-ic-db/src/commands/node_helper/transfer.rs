@@ -1,0 +1,266 @@
+//! Both ends of `copy-to`. The receiver checks all that it gets before it changes anything.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use ic_node::preflight::files::ExistingFile;
+use ic_node::preflight::{self, Objections};
+use ic_node::settings::config::{Config, database_directory};
+use ic_node::settings::file::{SettingsFile, Values, store};
+use ic_node::settings::variables;
+use ovsdb_daemon::program;
+use ovsdb_file::parent_dir;
+use ovsdb_net::address::Host;
+use ovsdb_net::names;
+use serde::{Deserialize, Serialize};
+
+use super::edit::{is_name, resolve};
+use super::keys::Keys;
+use super::start::{IMAGE, IMAGE_ID};
+use super::{create_dated_directory, localize, warn};
+use crate::commands::config::{changes, running};
+
+/// What a node sends. It is one JSON text, so a part of it is never taken for the whole.
+#[derive(Serialize, Deserialize)]
+struct Message {
+    settings: Values,
+    /// The notes about the image, so that a new node runs the same version.
+    notes: Values,
+    /// The IDs of the sender's clusters. Empty if it has none yet.
+    clusters: BTreeSet<String>,
+    keys: Keys,
+}
+
+impl Message {
+    fn of(file: &SettingsFile) -> Message {
+        let note = |key: &&str| Some((key.to_string(), file.note(key)?.to_owned()));
+        Message {
+            settings: effective(file.values()),
+            notes: [IMAGE, IMAGE_ID].iter().filter_map(note).collect(),
+            clusters: BTreeSet::new(),
+            keys: Keys::default(),
+        }
+    }
+}
+
+/// Drops the variables of other programs, which may be secrets.
+fn effective(mut values: Values) -> Values {
+    values.retain(|name, _| variables::has_effect(name));
+    values
+}
+
+fn cluster_ids(files: &[ExistingFile]) -> BTreeSet<String> {
+    let ids = files
+        .iter()
+        .filter_map(|it| it.member()?.header.identity.cluster_id);
+    ids.map(|it| it.to_string()).collect()
+}
+
+fn is_local(host: &Host) -> bool {
+    names::local_addresses(host).is_ok()
+}
+
+/// Returns the message for the other nodes.
+pub fn send(config: &Config, keys: &Path) -> Result<String> {
+    config.check_syntax()?;
+    config.warnings().iter().for_each(|it| warn(it));
+    let mut message = Message::of(&config.file);
+    let settings =
+        resolve(&message.settings).map_err(|it| anyhow!(config.locate(&it, &message.settings)))?;
+    ensure!(
+        settings.cluster.is_some(),
+        "this node has no LOCAL_IP, so it is not part of a cluster: set NODE_IPS and LOCAL_IP first"
+    );
+    message.clusters = cluster_ids(&ExistingFile::all(&database_directory(&message.settings)?));
+    message.keys = Keys::read(keys)?;
+    Ok(serde_json::to_string(&message)?)
+}
+
+/// Takes a message. `arguments` are the name under which the sender has reached this node, and `--force`.
+pub fn receive(path: &Path, keys: &Path, arguments: &[&str], input: &[u8]) -> Result<()> {
+    let name = arguments.iter().copied().find(|it| *it != "--force");
+    let message = match name {
+        Some(_) => serde_json::from_slice(input).ok(),
+        // The script of version 0.2.0 sends a file that has this node's address already.
+        None => Some(SettingsFile::parse(input))
+            .filter(|it| input.ends_with(b"\n") && it.errors().next().is_none())
+            .map(|it| Message::of(&it)),
+    };
+    let message = message.filter(|it: &Message| it.settings.keys().all(|it| is_name(it)));
+    let message = message.context("the received settings are incomplete; nothing was changed")?;
+    let destination = Destination {
+        path,
+        keys,
+        name,
+        is_forced: arguments.contains(&"--force"),
+    };
+    let label = name.unwrap_or("This node");
+    let lines =
+        store::edit(path, |file| destination.apply(message, file)).context(label.to_owned())?;
+    changes::print(
+        &format!("{label} has changed; settings apply at its next start:"),
+        &lines,
+    );
+    if lines.is_empty() {
+        program::print(&format!("{label} has these settings and keys already.\n"));
+    }
+    Ok(())
+}
+
+/// The node that receives a message.
+struct Destination<'a> {
+    path: &'a Path,
+    keys: &'a Path,
+    name: Option<&'a str>,
+    is_forced: bool,
+}
+
+impl Destination<'_> {
+    /// Changes the keys and `file`, and returns a line for each change.
+    fn apply(&self, message: Message, file: &mut SettingsFile) -> Result<Vec<String>> {
+        let (present, present_keys) = (file.values(), Keys::read(self.keys)?);
+        let keys = message.keys.clone().newer_than(&present_keys)?;
+        let values = self
+            .accept(&message, &present, &keys)
+            .context("nothing was changed")?;
+        let mut lines = changes::between(&effective(present), &values);
+        let before = file.clone();
+        file.set_all(&values);
+        if *file != before && !before.is_empty() {
+            lines.push(format!(
+                "the previous settings are in {}",
+                store::save_copy(self.path, "before", &before)?.display()
+            ));
+        }
+        for (key, value) in &message.notes {
+            file.set_note(key, value);
+        }
+        lines.extend(
+            keys.names()
+                .map(|it| format!("{}: written", self.keys.join(it).display())),
+        );
+        if keys.names().any(|it| self.keys.join(it).exists()) {
+            let copy = create_dated_directory(parent_dir(self.keys), "tls.before")?;
+            present_keys.write(&copy)?;
+            lines.push(format!("the previous keys are in {}", copy.display()));
+        }
+        // The keys come first, as the settings may need them.
+        keys.write(self.keys)?;
+        Ok(lines)
+    }
+
+    /// Returns this node's new settings, or why it refuses them.
+    fn accept(&self, message: &Message, present: &Values, keys: &Keys) -> Result<Values> {
+        let sent = &message.settings;
+        let from = localize::own_address(sent).context("the received settings lack LOCAL_IP")?;
+        let nodes = localize::nodes(sent);
+        ensure!(!nodes.is_empty(), "the received settings lack NODE_IPS");
+        let directory = database_directory(present).or_else(|_| database_directory(sent))?;
+        let files = ExistingFile::all(&directory);
+        let own = self.own_address(&from, &nodes, present, &files)?;
+        let is_listed = |host: &Host| nodes.iter().any(|it| names::is_same_host(it, host));
+        let is_foreign = is_other_cluster(&files, &message.clusters, &own, is_listed);
+        ensure!(
+            !is_foreign || self.is_forced,
+            "the settings are those of another cluster than the databases on {own}. If that is the right host, run \
+             \"ovn-ic-db-node set-aside\" there first, or add --force"
+        );
+
+        let mut values = localize::translate(sent, present, (&from, &own), is_local);
+        if !files.is_empty() && database_directory(&values)? != directory {
+            // The node would start without its databases.
+            for name in ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"] {
+                values.remove(name);
+                values.extend(present.get(name).map(|it| (name.to_owned(), it.clone())));
+            }
+        }
+        match self.check(&values, &directory, keys) {
+            Ok(()) => {}
+            // A new node may get its list of nodes, or keys in another directory, with the next command.
+            Err(error) if self.is_forced || files.is_empty() => {
+                warn(&format!("{own} would not start yet: {error}"))
+            }
+            Err(error) => bail!(
+                "the server would not start with these settings, which --force copies anyway: {error}"
+            ),
+        }
+        Ok(values)
+    }
+
+    fn own_address(
+        &self,
+        from: &Host,
+        nodes: &[Host],
+        present: &Values,
+        files: &[ExistingFile],
+    ) -> Result<Host> {
+        let of_files = files
+            .iter()
+            .filter_map(|it| Host::of_address(&it.member()?.header.identity.local_address));
+        let named = self.name.map_or(Some(from.clone()), Host::parse);
+        let configured = localize::own_address(present);
+        let mut known = Vec::from_iter(
+            configured
+                .clone()
+                .into_iter()
+                .chain(of_files)
+                .chain(named.clone()),
+        );
+        running::resolve_names(known.iter().chain(nodes).chain([from]));
+        let mut nodes = nodes.to_vec();
+        if self.name.is_some() {
+            let is_sender =
+                named.as_ref() == Some(from) || configured.as_ref() == Some(from) && is_local(from);
+            ensure!(!is_sender, "{from} is this node");
+            known.retain(|it| it != from);
+            nodes.retain(|it| it != from);
+        }
+        localize::select_address(&known, &nodes, is_local)
+            .context("the host has no address of NODE_IPS: name it by its IP address")
+    }
+
+    fn check(&self, values: &Values, directory: &Path, keys: &Keys) -> Result<()> {
+        let settings = resolve(values)?;
+        if let Some(tls) = &settings.tls {
+            keys.try_out(self.keys, tls)?;
+        }
+        // The addresses can only be judged once the host has its own.
+        if settings
+            .cluster
+            .as_ref()
+            .is_some_and(|it| is_local(&it.nodes.own))
+        {
+            settings.check_addresses()?;
+        }
+        let mut found = Objections::default();
+        preflight::files::check(&settings, directory, &mut found);
+        found
+            .errors
+            .into_iter()
+            .next()
+            .map_or(Ok(()), |it| Err(anyhow!(it)))
+    }
+}
+
+/// Returns whether the files belong elsewhere than to a cluster with these IDs and nodes.
+fn is_other_cluster(
+    files: &[ExistingFile],
+    ids: &BTreeSet<String>,
+    own: &Host,
+    is_listed: impl Fn(&Host) -> bool,
+) -> bool {
+    let own_ids = cluster_ids(files);
+    if !ids.is_empty() && !own_ids.is_empty() {
+        return ids.is_disjoint(&own_ids);
+    }
+    let members = files
+        .iter()
+        .filter_map(|it| it.member()?.servers())
+        .flat_map(|it| it.values());
+    let others = members
+        .filter_map(|it| Host::of_address(it))
+        .filter(|it| !names::is_same_host(it, own));
+    let others = Vec::from_iter(others);
+    !files.is_empty() && (!is_listed(own) || !others.is_empty() && !others.iter().any(is_listed))
+}
