@@ -171,8 +171,9 @@ $(TARGET)/earlier/%/ovn-ic-db: | $(TARGET)/earlier/%/source
 	mv $(@D)/build/debug/ovn-ic-db $@
 	rm -rf $(@D)/build
 
-upgrade-test: packages test-runner build $(EARLIER_OVN_IC_DB) $(WITHOUT_GUARD) ## upgrade a cluster of the release EARLIER under writers, and go back
-	$(WITH_EARLIER) $(call system_tests,soak::upgrade::)
+upgrade-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) $(WITHOUT_GUARD) ## upgrade a cluster of the release EARLIER under writers, and go back
+	$(WITH_EARLIER) EARLIER_NODE_SCRIPT="$(abspath $(EARLIER_SOURCE))/packaging/ovn-ic-db-node" \
+		$(call system_tests,soak::upgrade::)
 	EARLIER_OVN_IC_DB="$(abspath $(WITHOUT_GUARD))" $(call system_tests,soak::before_guard::)
 
 package-test: packages test-runner build $(EARLIER_SOURCE) $(EARLIER_OVN_IC_DB) ## the Debian package: lintian, the upgrade from EARLIER, and back

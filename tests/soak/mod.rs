@@ -6,6 +6,7 @@ mod days;
 mod differential;
 mod kubernetes;
 mod large_database;
+mod node_script;
 mod package;
 mod packets;
 mod upgrade;

@@ -3,6 +3,8 @@
 use anyhow::Result;
 use test_harness::cluster::Kind;
 
+use crate::docker::operations::prepared_hosts;
+use crate::docker::slips::NodeHost;
 use crate::ovn::cluster::takeover::migrate_both_ways;
 use crate::ovn::cluster::world::zones_stay_current_in_an_upgrade_from;
 
@@ -16,4 +18,32 @@ fn cluster_of_earlier_version_is_upgraded_and_back() -> Result<()> {
 #[ignore = "needs the program of an earlier version: make upgrade-test"]
 fn zones_stay_current_in_an_upgrade_and_back() -> Result<()> {
     zones_stay_current_in_an_upgrade_from(Kind::EarlierOvnIcDb)
+}
+
+#[test]
+#[ignore = "needs the program and the script of an earlier version: make upgrade-test"]
+fn node_of_the_earlier_script_is_upgraded_and_back() -> Result<()> {
+    let (program, script) = (
+        std::env::var("EARLIER_OVN_IC_DB")?,
+        std::env::var("EARLIER_NODE_SCRIPT")?,
+    );
+    let site = prepared_hosts()?;
+    // With this name, the next build of the images removes it.
+    let image = format!("{}-earlier", site.first_image());
+    site.script(&format!(
+        "touch $MACHINE_DIR/several-programs; id=$(docker create ovn-ic-db:latest)
+        docker cp {program} $id:/usr/bin/ovn-ic-db; docker cp {script} $id:/usr/sbin/ovn-ic-db-node
+        docker commit $id {image}; install {script} /usr/local/sbin/
+        ovn-ic-db-node set NODE_IPS=192.168.65.3 LOCAL_IP=192.168.65.3 TS_NUM=1; ovn-ic-db-node start {image}
+        docker exec ovn-ic-db ovn-ic-nbctl ts-add kept; ovn-ic-db-node set TS_NUM=2"
+    ))?;
+    site.follow_on("A", "install.md#prepare-a-host")?;
+    site.script("ovn-ic-db-node start ovn-ic-db:latest")?;
+    site.script(&format!(
+        "runs_with TS_NUM 2; echo \"export TS_NUM='3' # three\" >>$file
+        ovn-ic-db-node start {image}; runs_with TS_NUM 3
+        cmp {program} /usr/local/sbin/ovn-ic-db; cmp {script} /usr/local/sbin/ovn-ic-db-node
+        ovn-ic-db-node start; docker exec ovn-ic-db ovn-ic-nbctl list Transit_Switch kept"
+    ))
+    .map(drop)
 }

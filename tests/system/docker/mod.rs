@@ -3,3 +3,4 @@
 pub mod container;
 pub mod operations;
 pub mod package;
+pub mod slips;

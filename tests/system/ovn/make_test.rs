@@ -69,7 +69,7 @@ fn failed_lint_or_test_fails_the_run() -> Result<()> {
 fn scripts_pass_shellcheck() -> Result<()> {
     let mut command = Command::new(require("shellcheck", "shellcheck")?);
     command.current_dir(repository());
-    command.args(["--external-sources", ".ci/run"]);
+    command.args(["--external-sources", ".ci/run", "packaging/ovn-ic-db-node"]);
     let of_harness = [
         "manual/stand-ins/docker",
         "manual/stand-ins/ssh",

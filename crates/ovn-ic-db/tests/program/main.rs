@@ -5,6 +5,7 @@ mod client_troubles;
 mod cluster_add;
 mod cluster_commands;
 mod cluster_settings;
+mod config;
 mod console;
 mod control;
 mod copies;

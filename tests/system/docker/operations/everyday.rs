@@ -56,18 +56,20 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
     writers.wait_until_all_write()?;
     for (section, image) in [
-        ("upgrade.md#upgrade", site.new_image()),
-        ("upgrade.md#go-back", site.first_image()),
+        ("upgrade.md#upgrade", "ovn-ic-db:0.3.0"),
+        ("upgrade.md#go-back", "ovn-ic-db:latest"),
     ] {
         site.follow(section)?;
-        if image == site.new_image() {
+        if section.ends_with("#upgrade") {
             // A new host must get the version of the others.
             site.run('A', "ovn-ic-db-node copy-to 192.168.65.6")?;
             let (_, settings) = site.run('D', "ovn-ic-db-node set")?;
             ensure!(settings.contains("# image=ovn-ic-db:0.3.0"), "{settings}");
         }
         for machine in "ABC".chars() {
-            let runs = site.container(machine).inspect(".Config.Image")?;
+            let runs = site
+                .container(machine)
+                .inspect(r#"index .Config.Labels "ovn-ic-db.image""#)?;
             ensure!(runs == image, "{machine}: {runs}");
         }
         writers.wait_until_all_write()?;

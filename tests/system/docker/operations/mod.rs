@@ -14,7 +14,7 @@ use test_harness::manual::Site;
 use test_harness::wait::eventually;
 
 /// Prepares host A as the manual says. The command is the same for the others, so they get links to A's files.
-fn prepared_hosts() -> Result<Site> {
+pub fn prepared_hosts() -> Result<Site> {
     let site = Site::new()?;
     site.follow_on("A", "install.md#prepare-a-host")?;
     for file in fs::read_dir(site.place('A').path().join("sbin"))? {

@@ -9,6 +9,7 @@ use test_harness::wait::{eventually, wait_for};
 use test_harness::world::interconnect::Side;
 
 use crate::docker::operations::prepared_hosts;
+use crate::docker::slips::{self, NodeHost};
 
 /// Runs a line on A, which must have this exit status and print this text.
 fn expect(site: &Site, line: &str, status: i32, text: &str) -> Result<()> {
@@ -82,27 +83,29 @@ fn mistakes_are_refused_and_cost_no_data() -> Result<()> {
     let remove = "docker rm --force ovn-ic-db && rm -f /etc/ovn/ovn-ic-db.env";
     expect(&site, remove, 0, "")?;
 
-    let run = format!("{run} -v /etc/ovn:/etc/ovn ovn-ic-db:latest");
-    expect(&site, &format!("{run} ovn-ic-db --nb-port=1234"), 0, "")?;
-    expect(&site, start, 1, "has flags")?;
-    expect(&site, remove, 0, "")?;
-
-    expect(&site, &run, 0, "")?;
+    let limits = "--cap-drop=NET_RAW --ulimit nofile=5000 -e MINE=kept";
+    let command = "ovn-ic-db:latest ovn-ic-db --probe-interval=7";
+    expect(
+        &site,
+        &format!("{run} {limits} -v /etc/ovn:/etc/ovn {command}"),
+        0,
+        "",
+    )?;
     // Process 1 ignores SIGTERM until it has a handler, and Docker would then wait before it kills the process.
     site.container('A').wait_for(&["ovn-ic-db", "health"])?;
-    expect(&site, start, 0, "healthy")?;
-    wait_for_switches(&site, &["ts", "ts1"])?;
-    expect(&site, "ovn-ic-db-node set", 0, "TS_NUM=2")?;
-    expect(&site, "ovn-ic-db-node set node_ips=x", 1, "in capitals")?;
-    expect(&site, "ovn-ic-db-node copy-to 192.168.65.4", 1, "LOCAL_IP")?;
-    expect(&site, "ovn-ic-db-node start no-such:image", 1, "no image")?;
-    expect(&site, "ovn-ic-db health --timeout=120", 0, "healthy")?;
-
-    expect(&site, "ovn-ic-db-node set TS_NUM=many", 0, "")?;
-    expect(&site, start, 1, "TS_NUM")?;
-    expect(&site, "ovn-ic-db-node unset TS_NUM", 0, "")?;
-    expect(&site, "ovn-ic-db-node unset TS_NUM", 1, "is not set")?;
-    expect(&site, "ovn-ic-db-node set ENABLE_TLS=true", 0, "")?;
-    expect(&site, start, 0, "the setting is named ENABLE_SSL")?;
-    wait_for_switches(&site, &["ts", "ts1"])
+    site.script(
+        "docker exec ovn-ic-db ovn-ic-nbctl ts-add kept
+        echo TS_NUM=1 >$file
+        exits 1 'set TS_NUM=2' ovn-ic-db-node start
+        ovn-ic-db-node set TS_NUM=2
+        exits 0 ^healthy ovn-ic-db-node start
+        runs_with OVN_IC_DB_PROBE_INTERVAL 7
+        exits 1 'no image' ovn-ic-db-node start no-such:image",
+    )?;
+    slips::cost_nothing(&site)?;
+    let description = site.container('A').inspect("json .")?;
+    for part in ["NET_RAW", r#""Hard":5000"#, "MINE=kept", r#""max-size""#] {
+        ensure!(description.contains(part), "{part}: {description}");
+    }
+    wait_for_switches(&site, &["kept", "ts", "ts1"])
 }

@@ -50,7 +50,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     site.lose('C')?;
     site.follow("nodes.md#replace-a-node-at-the-same-address")?;
     wait_for_status_line(&site, 'C', |line| line.contains("leader ssl:"))?;
-    let refuses = site.container('C').inspect(".Config.Env")?;
+    let refuses = site.container('C').logs()?;
     ensure!(refuses.contains("OVN_IC_DB_PLAINTEXT=refuse"), "{refuses}");
 
     // The nodes must not look like clients that lack TLS.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use ic_node::directories::Directories;
-use ic_node::settings::config::{Config, PRESET};
-use ic_node::settings::file::{SettingsFile, store};
+use ic_node::settings::config::{Config, PRESET, with_values};
+use ic_node::settings::file::{SettingsFile, Values, store};
 use ic_node::settings::{RunFlags, variables};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
@@ -87,7 +87,10 @@ fn is_served_from_this_container(directory: &Path) -> bool {
 
 /// Writes the values that the running server has read from the file to `copy`, if it tells them.
 pub fn remember(config: &Config, copy: &Path) -> Result<()> {
-    let running = running::settings(&run_directory(config)?);
+    // The new settings may name another directory than the server has.
+    let default = with_values(&Values::new(), |it| Directories::look_for_run(None, it));
+    let running =
+        running::settings(&run_directory(config)?).or_else(|| running::settings(&default));
     let Some(running) = running.filter(|it| it.file.is_some()) else {
         return Ok(());
     };

@@ -141,7 +141,7 @@ impl Destination<'_> {
                 .map(|it| format!("{}: written", self.keys.join(it).display())),
         );
         if keys.names().any(|it| self.keys.join(it).exists()) {
-            let copy = create_dated_directory(parent_dir(self.keys), "tls.before")?;
+            let copy = create_dated_directory(&parent_dir(self.keys), "tls.before")?;
             present_keys.write(&copy)?;
             lines.push(format!("the previous keys are in {}", copy.display()));
         }

@@ -165,12 +165,6 @@ impl Site {
         &self.sandbox.images.ours
     }
 
-    /// The image that the document calls the new one.
-    #[must_use]
-    pub fn new_image(&self) -> &str {
-        &self.sandbox.images.second
-    }
-
     /// A comma list of the machines' addresses.
     #[must_use]
     pub fn hosts(&self, machines: &str) -> String {

@@ -12,9 +12,12 @@ ovn-ic-db-node() {
         cat health.txt
         ;;
     copy-to)
-        local number=${2##*.}
-        sed "s/^NUMBER=.*/NUMBER=$number/; s/^LOCAL_IP=.*/LOCAL_IP=$2/" "$HOME/variables" \
-            >"/run/hosts/db$((number - 100))/variables"
+        local address number
+        for address in "${@:2}"; do
+            number=${address##*.}
+            sed "s/^NUMBER=.*/NUMBER=$number/; s/^LOCAL_IP=.*/LOCAL_IP=$address/" "$HOME/variables" \
+                >"/run/hosts/db$((number - 100))/variables"
+        done
         ;;
     *) echo "the world has no ovn-ic-db-node $*" >&2 && false ;;
     esac
