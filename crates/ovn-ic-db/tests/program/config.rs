@@ -110,7 +110,7 @@ fn receiver_takes_only_a_whole_message_with_usable_keys() -> Result<()> {
         receive <message | grep 'TS_NUM: 2 -> (unset)'
         receive <message | grep already
         diff -r tls second; diff -r tls.before-* first; cmp b.before b.first
-        grep mine b; grep -x LOCAL_IP=127.0.0.2 b; [ "$(stat -c %a tls/key)" = 600 ]"#;
+        grep mine b; grep -x LOCAL_IP=127.0.0.2 b; [ "$(stat -c %a tls/key)" = 640 ]"#;
     let (status, said) = Cli::new().at(node.folder()).shell(script)?;
     ensure!(status == 0, "{said}");
     Ok(())

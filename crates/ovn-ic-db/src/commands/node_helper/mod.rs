@@ -20,9 +20,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
-use ic_node::directories::Directories;
-use ic_node::settings::Settings;
-use ic_node::settings::config::{Config, database_directory, with_values};
+use ic_node::settings::config::{Config, database_directory};
 use ic_node::settings::file::store;
 use ovsdb_daemon::program;
 
@@ -62,7 +60,6 @@ fn run(arguments: &[OsString]) -> Result<ExitCode> {
         ["image", name, id] => start::record_image(path, name, id),
         ["remember", copy] => start::remember(&read(path)?, Path::new(copy)),
         ["revert", copy] => start::revert(path, Path::new(copy)),
-        ["run-directory"] => reply(&[run_directory(&read(path)?)?.display().to_string()]),
         ["directory"] => reply(&[directory(path)?.display().to_string()]),
         ["formats"] => reply(&databases::formats(&directory(path)?)),
         ["set-aside"] => databases::set_aside(&directory(path)?),
@@ -88,15 +85,6 @@ fn directory(path: &Path) -> Result<PathBuf> {
     let config = read(path)?;
     config.check_syntax()?;
     Ok(database_directory(&config.file.values())?)
-}
-
-fn run_directory(config: &Config) -> Result<PathBuf> {
-    with_values(&config.file.values(), |it| {
-        Ok(Directories::look_for_run(
-            Settings::run_folder(&None, it)?,
-            it,
-        ))
-    })
 }
 
 fn input() -> Result<Vec<u8>> {

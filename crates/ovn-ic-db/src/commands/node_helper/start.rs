@@ -1,7 +1,7 @@
 //! The steps of `start`: the check before it, the wait after it, and the way back to the settings that ran.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
@@ -9,11 +9,10 @@ use anyhow::Result;
 use ic_node::directories::Directories;
 use ic_node::settings::config::{Config, PRESET, with_values};
 use ic_node::settings::file::{SettingsFile, Values, store};
-use ic_node::settings::{RunFlags, variables};
+use ic_node::settings::{RunFlags, Settings, variables};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
-use super::run_directory;
 use crate::commands::config::{NextStart, running};
 
 /// The note with the name of the node's image.
@@ -46,6 +45,15 @@ pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<E
         _ if !forecast.errors.is_empty() => ExitCode::FAILURE,
         Some([]) => ExitCode::from(UNCHANGED),
         _ => ExitCode::SUCCESS,
+    })
+}
+
+fn run_directory(config: &Config) -> Result<PathBuf> {
+    with_values(&config.file.values(), |it| {
+        Ok(Directories::look_for_run(
+            Settings::run_folder(&None, it)?,
+            it,
+        ))
     })
 }
 
