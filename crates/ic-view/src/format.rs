@@ -174,6 +174,12 @@ pub fn split_at_columns(text: &str, columns: usize) -> (&str, &str) {
     text.split_at(end.map_or(text.len(), |(index, _)| index))
 }
 
+/// Returns the sentence that counts the broken ones among several equal-cost paths.
+pub fn broken_paths(broken: usize, all: usize) -> String {
+    let verb = if broken == 1 { "is" } else { "are" };
+    format!("{broken} of {all} equal-cost paths {verb} broken.")
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -5,6 +5,9 @@ use ovsdb_util::text::shell_word;
 use crate::finding::shell_argument;
 use crate::view::{Check, View};
 
+/// Maximum number of gateways on which `ping` is suggested. The last suggestion says that there are more.
+const MAX_PINGS: usize = 8;
+
 /// Returns the check of the tunnels from a gateway to one zone, or to all. A gateway is rarely a node, so the command
 /// needs the address of a server, which the rows lack.
 pub fn ping(gateway: &str, zone: Option<&str>) -> Check {
@@ -20,6 +23,23 @@ pub fn ping(gateway: &str, zone: Option<&str>) -> Check {
     }
 }
 
+/// Returns the first of these checks of tunnels, each once. Each gateway needs its own, as `ping` only tries the ports
+/// that are bound to its host, and bypasses that host's firewall.
+pub fn distinct(pings: impl IntoIterator<Item = Check>) -> Vec<Check> {
+    let mut checks: Vec<Check> = Vec::new();
+    for check in pings {
+        if checks.contains(&check) {
+            continue;
+        }
+        if let Some(last) = checks.get_mut(MAX_PINGS - 1) {
+            last.question = "the same here, and on each further active gateway".to_owned();
+            break;
+        }
+        checks.push(check);
+    }
+    checks
+}
+
 /// Returns the check that repeats a command with the databases of two zones.
 pub fn look(command: &[&str]) -> Check {
     let words: Vec<String> = command.iter().map(shell_word).collect();
@@ -32,10 +52,17 @@ pub fn look(command: &[&str]) -> Check {
 
 /// Returns the checks for `doctor`. Empty unless two zones have ports with gateways.
 pub fn checks(view: &View) -> Vec<Check> {
-    let mut gateways =
-        (view.zones.iter()).filter_map(|zone| zone.ports.iter().find_map(|it| it.gateway.as_ref()));
-    match (gateways.next(), gateways.next()) {
-        (Some(gateway), Some(_)) => vec![ping(gateway, None), look(&["doctor"])],
-        _ => Vec::new(),
+    let zones = view
+        .zones
+        .iter()
+        .filter(|zone| zone.ports.iter().any(|it| it.gateway.is_some()));
+    if zones.clone().nth(1).is_none() {
+        return Vec::new();
     }
+    let gateways = zones
+        .flat_map(|zone| &zone.ports)
+        .filter_map(|it| it.gateway.as_ref());
+    let mut checks = distinct(gateways.map(|it| ping(it, None)));
+    checks.push(look(&["doctor"]));
+    checks
 }

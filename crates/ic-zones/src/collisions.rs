@@ -1,4 +1,4 @@
-//! Names and addresses of other zones that a zone has inside too, and ports that its `ovn-ic` has not copied.
+//! Names and addresses of other zones that a zone has inside too.
 //!
 //! `ovn-ic` copies the ports and gateways of all other zones in one transaction for each database. If one of them
 //! violates an index there, none of its changes to that database take effect any more.
@@ -47,7 +47,7 @@ impl Evidence {
             );
             add(&port.zone, what, "name");
         }
-        let nodes = zone.chassis.iter().filter(|it| !it.is_remote);
+        let nodes = zone.southbound.chassis.iter().filter(|it| !it.is_remote);
         let by_name: HashSet<&String> = nodes.clone().map(|it| &it.name).collect();
         let tunnels = nodes.flat_map(|node| node.tunnels.iter().map(move |it| (it, node)));
         let by_tunnel: HashMap<_, _> = tunnels.collect();
@@ -62,14 +62,9 @@ impl Evidence {
                 .iter()
                 .find_map(|it| by_tunnel.get_key_value(it));
             if let Some(((_, address), node)) = same {
-                let host = if node.host.is_empty() {
-                    &node.name
-                } else {
-                    &node.host
-                };
                 let what = text!(
                     "node {:name} has the tunnel address {:address}, as has gateway {:name} of {:name}",
-                    host,
+                    node.host,
                     address,
                     gateway.host,
                     gateway.zone
@@ -85,50 +80,5 @@ impl Evidence {
             }
         }
         faults
-    }
-
-    /// Returns the ports of transit switches that differ between the zone and the interconnection.
-    pub(crate) fn stale_ports(&self, zone: &Zone) -> Vec<Fault> {
-        let mut stale = Vec::new();
-        for (port, _, own) in self.attachments(zone) {
-            let is_current = port.mac == own.mac
-                && port
-                    .networks
-                    .iter()
-                    .all(|it| own.networks.iter().any(|own| own.addr() == it.addr()));
-            if port.mac.is_some() && !is_current {
-                stale.push(text!(
-                    "port {:name} has other addresses than other zones are told",
-                    own.name
-                ));
-            }
-        }
-        let switches: HashSet<_> = self
-            .attachments(zone)
-            .map(|(port, ..)| &port.switch)
-            .collect();
-        for port in self
-            .interconnection
-            .ports
-            .iter()
-            .filter(|it| switches.contains(&it.switch))
-        {
-            let what = match zone.ports.get(&port.name) {
-                _ if port.zone == zone.name => continue,
-                None => "is missing",
-                Some(copy) if port.mac.is_some() && copy.mac != port.mac => "has a former address",
-                Some(_) => continue,
-            };
-            stale.push(text!(
-                "port {:name} of {:name} {}",
-                port.name,
-                port.zone,
-                what
-            ));
-        }
-        stale
-            .into_iter()
-            .map(|what| Fault::out_of_sync(&zone.name, what))
-            .collect()
     }
 }

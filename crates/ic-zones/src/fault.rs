@@ -1,15 +1,20 @@
 //! Causes of lost packets that a zone's databases show, and their findings.
 
 use ic_view::finding::{Issue, key_of};
+use ic_view::format::broken_paths;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Severity, Subject};
+use ic_view::view::{Command, FindingKind, Platform, Severity, Subject};
 use ovsdb_util::text::shell_word;
 
-/// The kinds of findings from the zones. A server never has them, so they are in no metric.
+/// The kinds of findings from the zones. They are in no metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// A port or a chassis inside a zone has the name or the address of one of another zone.
     Collision,
+    /// No tunnel leads to a zone's port. The server has a finding for it, which takes the place of this one.
+    NoGateway,
+    /// A zone does not advertise a subnet that needs a route.
+    NotAdvertised,
     /// An option keeps a zone from learning a route.
     NotLearned,
     /// A zone's databases and the interconnection databases differ without a reason.
@@ -24,12 +29,32 @@ impl Kind {
     pub fn name(self) -> &'static str {
         match self {
             Kind::Collision => "zone_collision",
+            Kind::NoGateway => "no_gateway",
+            Kind::NotAdvertised => "subnet_not_advertised",
             Kind::NotLearned => "route_not_learned",
             Kind::OutOfSync => "zone_out_of_sync",
             Kind::WrongRoute => "wrong_route",
             Kind::PacketLost => "packet_lost",
         }
     }
+}
+
+/// Which packets a fault may be limited to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// All that take the path.
+    Path,
+    /// Those of certain pods, so that others have to be tried.
+    Pods,
+    /// Those that an ACL selects: certain pods or protocols, or a private subnet.
+    Acl,
+}
+
+/// How many of several equal-cost paths are broken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PathCount {
+    pub broken: usize,
+    pub all: usize,
 }
 
 /// Why packets are lost in a zone.
@@ -43,6 +68,9 @@ pub struct Fault {
     pub remedy: Text,
     /// The arguments of `ovn-nbctl` that show it, or that mend it where the rows show that this does no harm.
     pub nbctl: Option<String>,
+    pub scope: Scope,
+    /// `None` if there is only one path, or if no echo has met the fault.
+    pub paths: Option<PathCount>,
 }
 
 impl Fault {
@@ -53,6 +81,8 @@ impl Fault {
             what,
             remedy,
             nbctl: None,
+            scope: Scope::Path,
+            paths: None,
         }
     }
 
@@ -75,13 +105,23 @@ impl Fault {
         self.zones.first().map_or("", String::as_str)
     }
 
-    pub fn commands(&self) -> Vec<Command> {
-        let command = |nbctl| Command::new(self.zone(), format!("ovn-nbctl {nbctl}"));
-        self.nbctl.iter().map(command).collect()
+    pub fn commands(&self, platform: Platform) -> Vec<Command> {
+        let commands = |words| platform.nbctl(self.zone(), |nbctl| format!("{nbctl} {words}"));
+        self.nbctl.iter().flat_map(commands).collect()
+    }
+
+    /// Returns whether other equal-cost paths are not broken.
+    pub fn is_partial(&self) -> bool {
+        self.paths.is_some_and(|it| it.broken < it.all)
+    }
+
+    /// Returns the sentence that counts the broken paths. `None` if there is only one path.
+    pub fn effect(&self) -> Option<Text> {
+        self.paths.map(|it| broken_paths(it.broken, it.all).into())
     }
 
     /// Returns the issue of this fault, which stands for all others of its kind and zone.
-    pub fn into_issue(self, others: &[Fault]) -> Option<Issue> {
+    pub fn into_issue(self, others: &[Fault], platform: Platform) -> Option<Issue> {
         let kind: FindingKind = serde_json::from_value(self.kind.name().into()).ok()?;
         let key = key_of(&self.kind.name().replace('_', "-"), self.zone());
         let mut what = text!("In {:name}, {}", self.zone(), self.what);
@@ -90,7 +130,8 @@ impl Fault {
         }
         let mut issue = Issue::new(kind, Severity::Critical, key, what, self.remedy.clone());
         issue.evidence = "The zone's own databases show it.".into();
-        issue.commands = self.commands();
+        issue.commands = self.commands(platform);
+        issue.effect = self.effect().unwrap_or_default();
         issue.details = others.iter().map(|it| it.what.to_string()).collect();
         issue.subjects = self.zones.into_iter().map(Subject::Zone).collect();
         Some(issue)

@@ -7,6 +7,9 @@ use crate::interconnection::parse_network;
 use crate::tables::{Options, is_on};
 use crate::zone::{Router, RouterPort, Zone};
 
+/// The names of the zone-wide deny list, from OVN 24.09 on and before.
+const DENY_LISTS: [&str; 2] = ["ic-route-denylist", "ic-route-blacklist"];
+
 /// The direction of a route, as the names of OVN's options end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exchange {
@@ -30,7 +33,7 @@ pub fn obstacle(
     if !is_on(&zone.options, &switch) {
         return Some(text!("{:code} is off", switch));
     }
-    for key in ["ic-route-denylist", "ic-route-blacklist"] {
+    for key in DENY_LISTS {
         if let Some(entry) = entries(&zone.options, key).find(|it| it.contains(&prefix)) {
             return Some(text!("{:code} has {:address}", key, entry));
         }
@@ -64,6 +67,30 @@ pub fn obstacle(
             port.name
         )
     })
+}
+
+/// Returns the reason and the remedy, if the zone's release may deny an IPv6 prefix because of an unrelated entry.
+pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
+    let version = zone.options.get("northd_internal_version")?;
+    // The first fix, in 24.03.0, still denies a prefix that has all the one bits of an entry.
+    let year: u32 = version.split('.').next()?.parse().ok()?;
+    if prefix.addr().is_ipv4() || year >= 25 {
+        return None;
+    }
+    let (key, entry) = DENY_LISTS.into_iter().find_map(|key| {
+        let mut entries = entries(&zone.options, key);
+        Some((
+            key,
+            entries.find(|it| it.addr().is_ipv6() && it.prefix_len() <= prefix.prefix_len())?,
+        ))
+    })?;
+    let why = text!(
+        "{:code} has {:address}, which many releases before OVN 25.03 also apply to unrelated IPv6 prefixes",
+        key,
+        entry
+    );
+    let remedy = text!("If the zone's `ovn-ic` runs, upgrade its OVN, or add a route by hand.");
+    Some((why, remedy))
 }
 
 fn entries<'a>(options: &'a Options, key: &str) -> impl Iterator<Item = IpNet> + use<'a> {

@@ -8,17 +8,29 @@ mod fault;
 mod filters;
 pub mod interconnection;
 mod journey;
+mod missing_routes;
 mod ovn_trace;
+mod ports;
+mod probe;
+mod report;
 mod routes;
 mod routing;
+mod sites;
+mod southbound;
 pub mod tables;
 mod trace;
+mod tracer;
 pub mod zone;
 
-pub use doctor::{Examination, examine};
-pub use ovn_trace::{Packet, Tracer};
+pub use doctor::examine;
+pub use ovn_trace::Packet;
+pub use report::Examination;
 pub use trace::refine_trace;
+pub use tracer::{TraceOutput, Tracer};
 
+use fault::Kind;
+use ic_view::text::Text;
+use ic_view::view::Platform;
 use interconnection::{Interconnection, TransitPort};
 use zone::{Router, RouterPort, Zone};
 
@@ -27,9 +39,30 @@ use zone::{Router, RouterPort, Zone};
 pub struct Evidence {
     pub interconnection: Interconnection,
     pub zones: Vec<Zone>,
+    /// A sentence for each database that was asked for, and could not be read.
+    pub failures: Vec<Text>,
 }
 
 impl Evidence {
+    /// Returns whether the databases differ in a way that `ovn-ic` or `ovn-northd` may be about to resolve.
+    pub fn may_be_in_progress(&self) -> bool {
+        let mut faults = self.zones.iter().flat_map(|it| self.row_faults(it));
+        faults.any(|it| matches!(it.kind, Kind::OutOfSync | Kind::NoGateway))
+    }
+
+    /// Disregards what has changed since an earlier reading, as a busy zone always has some change in progress.
+    pub fn keep_lasting(&mut self, earlier: &Evidence) {
+        for zone in &mut self.zones {
+            if let Some(earlier) = earlier.zone(&zone.name) {
+                zone.southbound.keep_lasting(&earlier.southbound);
+            }
+        }
+    }
+
+    fn platform(&self, zone: &str) -> Platform {
+        self.zone(zone).map(Zone::platform).unwrap_or_default()
+    }
+
     fn zone(&self, name: &str) -> Option<&Zone> {
         self.zones.iter().find(|zone| zone.name == name)
     }

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use ic_view::text::{Text, text};
 
-use crate::fault::{Fault, Kind};
+use crate::fault::{Fault, Kind, Scope};
 use crate::interconnection::Mac;
 
 /// Number of connection states that are given. `ovn-trace` takes one for each lookup, and then assumes `est`.
@@ -14,9 +14,6 @@ const ACL_OFFSET: u32 = 1000;
 /// The highest priority of an ACL.
 const MAX_ACL_PRIORITY: u32 = 32_767;
 
-/// Runs `ovn-trace` on the southbound database of the named zone. Returns its output, or `None` if there is none.
-pub type Tracer<'a> = dyn FnMut(&str, &Packet) -> Option<String> + 'a;
-
 /// An ICMP echo or its reply, as it enters a switch.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Packet {
@@ -25,6 +22,8 @@ pub struct Packet {
     pub(crate) source: IpAddr,
     pub(crate) target: IpAddr,
     pub(crate) is_reply: bool,
+    /// Which of several equal-cost paths it takes, from 1. Without it, `ovn-trace` would draw one at random.
+    pub(crate) path: usize,
 }
 
 impl Packet {
@@ -55,7 +54,10 @@ impl Packet {
         let flags = ["--detailed", "--no-friendly-names"]
             .into_iter()
             .chain([state; LOOKUPS]);
-        flags.map(str::to_owned).chain([expression]).collect()
+        flags
+            .map(str::to_owned)
+            .chain([format!("--select-id={}", self.path), expression])
+            .collect()
     }
 }
 
@@ -93,6 +95,10 @@ pub struct Course<'a> {
     pub is_redirected: bool,
     /// The policy that has given it another next hop.
     pub reroute: Option<Flow<'a>>,
+    /// The next hops that routes have given it.
+    pub hops: Vec<IpAddr>,
+    /// The largest number of equal-cost paths that a router has chosen from. 0 if there was no choice.
+    pub paths: usize,
     /// The last ACL that has matched in the last switch.
     acl: Option<Flow<'a>>,
 }
@@ -158,6 +164,17 @@ impl<'a> Course<'a> {
                 course.reroute = last
                     .filter(|it| it.stage == "lr_in_policy")
                     .or(course.reroute);
+                let value = line
+                    .split_once(" = ")
+                    .map_or("", |(_, it)| it.trim_end_matches(';'));
+                if let Some((members, _)) = value
+                    .strip_prefix("select(")
+                    .and_then(|it| it.split_once(')'))
+                {
+                    course.paths = course.paths.max(members.split(',').count());
+                } else if last.is_some_and(|it| it.stage.starts_with("lr_in_ip_routing")) {
+                    course.hops.extend(value.parse::<IpAddr>());
+                }
             }
         }
         course
@@ -166,6 +183,16 @@ impl<'a> Course<'a> {
     /// Returns whether the ingress pipeline of the last switch has dropped the packet.
     pub fn is_dropped_at_ingress(&self) -> bool {
         matches!(self.end, End::Dropped(flow) if flow.stage.starts_with("ls_in_"))
+    }
+
+    /// Returns whether an ACL for a port group, or for this very port, has dropped the packet. Network policies and
+    /// security groups are made of such ACLs.
+    pub fn is_isolated(&self, port: &str) -> bool {
+        let selects_port = |acl: Flow| {
+            acl.condition.contains('@') || acl.condition.contains(&format!("\"{port}\""))
+        };
+        matches!(self.end, End::Dropped(flow) if flow.stage.contains("_acl"))
+            && self.acl.is_some_and(selects_port)
     }
 
     /// Returns the fault of a packet that a flow has dropped. `packet` names it.
@@ -196,12 +223,16 @@ impl<'a> Course<'a> {
                 "See whether the ports on the way are enabled and permit these addresses, and whether ovn-northd runs.",
             ),
         };
-        Fault::new(
-            Kind::PacketLost,
-            zone,
-            text!("{} drops {}", cause, packet),
-            remedy.into(),
-        )
+        let scope = match flow.stage {
+            "lr_in_ip_routing" => Scope::Path,
+            stage if stage.contains("_acl") => Scope::Acl,
+            _ => Scope::Pods,
+        };
+        let what = text!("{} drops {}", cause, packet);
+        Fault {
+            scope,
+            ..Fault::new(Kind::PacketLost, zone, what, remedy.into())
+        }
     }
 }
 
@@ -243,6 +274,7 @@ mod tests {
             source: address,
             target: address,
             is_reply: false,
+            path: 1,
         };
         let expression = packet.arguments().pop().expect("an expression");
         assert!(

@@ -2,14 +2,15 @@
 
 use std::collections::HashSet;
 
-use ic_view::text::{Text, text};
+use ic_view::text::text;
+use ic_view::view::Platform;
 use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
 use crate::filters::{Exchange, obstacle};
 use crate::interconnection::is_link_local;
-use crate::routing::{Decision, disabled, not_learned, wrong_route};
+use crate::routing::{Decision, disabled, wrong_route};
 use crate::tables::is_on;
 use crate::zone::{Router, RouterPort, Zone};
 
@@ -55,15 +56,22 @@ impl Evidence {
                 {
                     continue;
                 }
-                match self.route(zone, (router, port), None, offer.prefix) {
-                    Decision::Transit { .. } | Decision::Unknown | Decision::Connected => {}
-                    Decision::Elsewhere(router, route) if route.prefix == offer.prefix => {
-                        let effect =
-                            text!("keeps the packets for {:name} in this zone", offer.zone);
-                        faults.push(wrong_route(zone, router, route, effect));
+                for branch in self.route(zone, (router, port), None, offer.prefix) {
+                    match branch.decision {
+                        Decision::Transit { .. } | Decision::Unknown | Decision::Connected => {}
+                        Decision::Elsewhere(router, route) if route.prefix == offer.prefix => {
+                            let effect =
+                                text!("keeps the packets for {:name} in this zone", offer.zone);
+                            faults.push(wrong_route(zone, router, route, effect));
+                        }
+                        Decision::Lost(fault)
+                            if by_hand.contains(&offer.prefix)
+                                || branch.routes.iter().any(|it| it.next_hop.is_some()) =>
+                        {
+                            faults.push(fault)
+                        }
+                        _ => faults.push(self.not_learned(zone, (transit, router, port), offer)),
                     }
-                    Decision::Lost(fault) if by_hand.contains(&offer.prefix) => faults.push(fault),
-                    _ => faults.push(not_learned(zone, router, port, offer)),
                 }
             }
         }
@@ -90,7 +98,7 @@ impl Evidence {
         };
         let may_harm = self.attachments(zone).any(|(_, router, _)| {
             // The controller of Kube-OVN would undo the command within a second.
-            router.name == "ovn-cluster"
+            zone.platform() == Platform::KubeOvn
                 || router.has_nat
                 || router.routes.iter().any(|it| !it.is_learned)
                 || self
@@ -130,12 +138,7 @@ impl Evidence {
                     && !advertised.contains(&subnet)
                     && obstacle(zone, router, port, Exchange::Advertise, subnet).is_none()
                 {
-                    let what = text!(
-                        "subnet {:address} of router {:name} is not advertised, although no option excludes it",
-                        subnet,
-                        router.name
-                    );
-                    faults.push(Fault::out_of_sync(&zone.name, what));
+                    faults.extend(self.not_advertised(zone, router, subnet));
                 }
             }
         }
@@ -156,35 +159,5 @@ impl Evidence {
         let networks =
             ports.flat_map(|port| port.networks.iter().map(move |it| (port, it.trunc())));
         networks.filter(|(_, it)| !is_link_local(it.addr()))
-    }
-
-    /// Returns why a zone does not advertise a subnet of a router, as a part of a sentence. `None` if it does.
-    pub(crate) fn why_unadvertised(
-        &self,
-        zone: &Zone,
-        router: &Router,
-        subnet: IpNet,
-    ) -> Option<Text> {
-        let mut offers = self.interconnection.offers.iter();
-        if offers.any(|it| it.zone == zone.name && it.prefix.contains(&subnet)) {
-            return None;
-        }
-        let why = match self
-            .attachments(zone)
-            .find(|(_, it, _)| std::ptr::eq(*it, router))
-        {
-            None => text!(
-                "router {:name} has no port on a transit switch",
-                router.name
-            ),
-            Some((_, _, port)) => obstacle(zone, router, port, Exchange::Advertise, subnet)
-                .unwrap_or_else(|| "no option excludes it".into()),
-        };
-        Some(text!(
-            "{:name} does not advertise {:address}: {}",
-            zone.name,
-            subnet,
-            why
-        ))
     }
 }

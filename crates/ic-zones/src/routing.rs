@@ -1,18 +1,40 @@
 //! Where the routers of a zone send a packet, by the northbound database.
 
+use std::collections::VecDeque;
 use std::net::IpAddr;
+use std::ops::ControlFlow::{self, Break, Continue};
 
 use ic_view::text::{Text, text};
 use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
-use crate::filters::{Exchange, obstacle};
 use crate::interconnection::{Offer, TransitPort};
 use crate::zone::{Route, Router, RouterPort, Zone};
 
 /// Maximum number of routers that a packet is followed through in one zone. After that, its way is unknown.
 const MAX_ROUTERS: usize = 8;
+
+/// Maximum number of equal-cost paths that are followed. The others are unknown.
+pub const MAX_PATHS: usize = 64;
+
+/// One of the equal-cost paths through a zone.
+#[derive(Debug)]
+pub struct Branch<'a> {
+    /// The route that each router on it takes.
+    pub routes: Vec<&'a Route>,
+    pub decision: Decision<'a>,
+}
+
+impl Branch<'_> {
+    /// Returns whether the next hops of a trace are those of this path, as far as both go.
+    pub fn agrees_with(&self, hops: &[IpAddr]) -> bool {
+        self.routes
+            .iter()
+            .zip(hops)
+            .all(|(route, hop)| route.next_hop == Some(*hop))
+    }
+}
 
 /// What the routers of a zone do with a packet.
 #[derive(Debug)]
@@ -27,6 +49,8 @@ pub enum Decision<'a> {
     },
     /// A route leads to a host, or to something else that the rows do not show.
     Elsewhere(&'a Router, &'a Route),
+    /// This router has no route.
+    Unrouted(&'a Router),
     Lost(Fault),
     Unknown,
 }
@@ -73,57 +97,76 @@ impl Router {
 }
 
 impl Evidence {
-    /// Follows a packet that enters a router by a port. Without a source, routes by source do not count.
+    /// Returns each path of a packet that enters a router by a port. Without a source, routes by source do not count.
     pub(crate) fn route<'a>(
         &'a self,
         zone: &'a Zone,
-        (mut router, mut port): (&'a Router, &'a RouterPort),
+        entry: (&'a Router, &'a RouterPort),
         source: Option<IpAddr>,
         target: IpNet,
-    ) -> Decision<'a> {
-        for _ in 0..MAX_ROUTERS {
-            if let Some(fault) = disabled(zone, router, port) {
-                return Decision::Lost(fault);
-            }
-            let Some(routes) = router.lookup(port.table(), source, target) else {
-                return Decision::Connected;
+    ) -> Vec<Branch<'a>> {
+        let mut branches = Vec::new();
+        let mut open = VecDeque::from([(entry, Vec::new())]);
+        while let Some(((router, port), routes)) = open.pop_front() {
+            let paths = branches.len() + open.len();
+            let decision = match (
+                disabled(zone, router, port),
+                router.lookup(port.table(), source, target),
+            ) {
+                (Some(fault), _) => Decision::Lost(fault),
+                (None, None) => Decision::Connected,
+                (None, Some(equal)) if equal.is_empty() => Decision::Unrouted(router),
+                (None, Some(equal))
+                    if routes.len() >= MAX_ROUTERS || paths + equal.len() > MAX_PATHS =>
+                {
+                    Decision::Unknown
+                }
+                (None, Some(equal)) => {
+                    for route in equal {
+                        let routes = [&routes[..], &[route]].concat();
+                        match self.take_route(zone, router, route) {
+                            Continue(next) => open.push_back((next, routes)),
+                            Break(decision) => branches.push(Branch { routes, decision }),
+                        }
+                    }
+                    continue;
+                }
             };
-            if let Some(fault) = routes.iter().find_map(|it| self.dead_end(zone, router, it)) {
-                return Decision::Lost(fault);
-            }
-            let Some(route) = routes.first() else {
-                return Decision::Lost(self.missing_route(zone, router, target));
-            };
-            if route.is_discard {
-                return Decision::Lost(wrong_route(
-                    zone,
-                    router,
-                    route,
-                    "discards the packets".into(),
-                ));
-            }
-            let Some(hop) = route.next_hop else {
-                return Decision::Elsewhere(router, route);
-            };
-            if let Some((from, exit)) = self.exit(zone, router, hop) {
-                return match (
-                    disabled(zone, router, exit),
-                    self.interconnection.port_at(&from.switch, hop),
-                ) {
-                    (Some(fault), _) => Decision::Lost(fault),
-                    (None, Some(to)) => Decision::Transit { route, from, to },
-                    (None, None) => Decision::Unknown,
-                };
-            }
-            let mut others = zone
-                .router_ports()
-                .filter(|(it, _)| !std::ptr::eq(*it, router));
-            match others.find(|(_, it)| it.networks.iter().any(|it| it.addr() == hop)) {
-                Some(next) => (router, port) = next,
-                None => return Decision::Elsewhere(router, route),
-            }
+            branches.push(Branch { routes, decision });
         }
-        Decision::Unknown
+        branches
+    }
+
+    /// Returns where a route ends, or the zone's next router that it leads to.
+    fn take_route<'a>(
+        &'a self,
+        zone: &'a Zone,
+        router: &'a Router,
+        route: &'a Route,
+    ) -> ControlFlow<Decision<'a>, (&'a Router, &'a RouterPort)> {
+        let discard = || wrong_route(zone, router, route, "discards the packets".into());
+        if let Some(fault) = self
+            .dead_end(zone, router, route)
+            .or(route.is_discard.then(discard))
+        {
+            return Break(Decision::Lost(fault));
+        }
+        let Some(hop) = route.next_hop else {
+            return Break(Decision::Elsewhere(router, route));
+        };
+        if let Some((from, exit)) = self.exit(zone, router, hop) {
+            let to = self.interconnection.port_at(&from.switch, hop);
+            return Break(match (disabled(zone, router, exit), to) {
+                (Some(fault), _) => Decision::Lost(fault),
+                (None, Some(to)) => Decision::Transit { route, from, to },
+                (None, None) => Decision::Unknown,
+            });
+        }
+        let mut others = zone
+            .router_ports()
+            .filter(|(it, _)| !std::ptr::eq(*it, router));
+        let next = others.find(|(_, it)| it.networks.iter().any(|it| it.addr() == hop));
+        next.map_or(Break(Decision::Elsewhere(router, route)), Continue)
     }
 
     /// Returns the port on a transit switch by which a router reaches a next hop.
@@ -160,6 +203,14 @@ impl Evidence {
         if !is_dead || (route.is_learned && is_offered()) {
             return None;
         }
+        // A zone that loses its gateway may lose its port with it. The route is right again once that is back.
+        let mut owners = self.zones.iter().filter(|other| {
+            let mut networks = other.router_ports().flat_map(|(_, it)| &it.networks);
+            other.name != zone.name && networks.any(|it| it.trunc() == route.prefix)
+        });
+        if let Some(cause) = owners.find_map(|it| self.missing_gateway(&it.name)) {
+            return Some(cause);
+        }
         let fault = wrong_route(
             zone,
             router,
@@ -172,41 +223,6 @@ impl Evidence {
             fault
         })
     }
-
-    /// Returns why a router has no route to another zone.
-    pub(crate) fn missing_route(&self, zone: &Zone, router: &Router, target: IpNet) -> Fault {
-        let mut own = self
-            .attachments(zone)
-            .filter(|(_, it, _)| std::ptr::eq(*it, router))
-            .peekable();
-        let is_attached = own.peek().is_some();
-        for (transit, _, port) in own {
-            let mut offers = self.interconnection.offers.iter();
-            if let Some(offer) = offers.find(|it| {
-                it.is_for(transit, port) && it.is_connected && it.prefix.contains(&target)
-            }) {
-                return not_learned(zone, router, port, offer);
-            }
-        }
-        let shown = match target.prefix_len() == target.max_prefix_len() {
-            true => target.addr().to_string(),
-            false => target.to_string(),
-        };
-        let mut what = text!(
-            "router {:name} has no route to {:address}",
-            router.name,
-            shown
-        );
-        let remedy = match is_attached {
-            true => "Let the zone of this address advertise its subnet, or add a route by hand.",
-            false => {
-                what = text!("{}, and no port on a transit switch", what);
-                "Connect the router to a transit switch, or to a router that has a port there."
-            }
-        };
-        Fault::new(Kind::WrongRoute, &zone.name, what, remedy.into())
-            .listed_by("lr-route-list", &router.name)
-    }
 }
 
 impl Offer {
@@ -218,30 +234,6 @@ impl Offer {
             && (self.table.is_empty() || self.table == port.table())
             && port.has_network_of(self.next_hop)
     }
-}
-
-/// Returns why a router has not learned a route that it is offered.
-pub fn not_learned(zone: &Zone, router: &Router, port: &RouterPort, offer: &Offer) -> Fault {
-    let what = text!(
-        "router {:name} has not learned {:address} of {:name}",
-        router.name,
-        offer.prefix,
-        offer.zone
-    );
-    let Some(option) = obstacle(zone, router, port, Exchange::Learn, offer.prefix) else {
-        return Fault::out_of_sync(
-            &zone.name,
-            text!("{}, although no option excludes it", what),
-        );
-    };
-    let remedy = "Change this option, or add a route by hand. Kube-OVN sets it from auto-route in the ConfigMap ovn-ic-config, and from its subnets.";
-    Fault::new(
-        Kind::NotLearned,
-        &zone.name,
-        text!("{}: {}", what, option),
-        remedy.into(),
-    )
-    .listed_by("get NB_Global .", "options")
 }
 
 pub fn wrong_route(zone: &Zone, router: &Router, route: &Route, effect: Text) -> Fault {

@@ -10,15 +10,32 @@ use serde_json::{Value, json};
 pub struct Selection {
     pub table: &'static str,
     columns: &'static [&'static str],
-    /// The value of the column `type` that the rows must have. `None` selects all rows.
-    kind: Option<&'static str>,
+    rows: Rows,
+}
+
+/// The rows that a selection returns.
+#[derive(Debug)]
+enum Rows {
+    All,
+    /// Those with this value in the column `type`.
+    OfType(&'static str),
+    /// The logical flows of this stage.
+    OfStage(&'static str),
+}
+
+const fn flows(stage: &'static str) -> Selection {
+    Selection {
+        table: "Logical_Flow",
+        columns: &["match"],
+        rows: Rows::OfStage(stage),
+    }
 }
 
 const fn all(table: &'static str, columns: &'static [&'static str]) -> Selection {
     Selection {
         table,
         columns,
-        kind: None,
+        rows: Rows::All,
     }
 }
 
@@ -35,14 +52,16 @@ pub const NORTHBOUND: Database = Database {
     name: "OVN_Northbound",
     port: 6641,
     selections: &[
-        all("NB_Global", &["name", "options"]),
+        all("NB_Global", &["name", "options", "nb_cfg", "sb_cfg"]),
         all(
             "Logical_Router",
             &[
                 "name",
                 "ports",
                 "static_routes",
+                "policies",
                 "nat",
+                "external_ids",
                 "options",
                 "enabled",
             ],
@@ -59,6 +78,7 @@ pub const NORTHBOUND: Database = Database {
                 "nexthop",
                 "policy",
                 "route_table",
+                "bfd",
                 "external_ids",
             ],
         ),
@@ -78,8 +98,11 @@ pub const NORTHBOUND: Database = Database {
         Selection {
             table: "Logical_Switch_Port",
             columns: &["name", "options"],
-            kind: Some("router"),
+            rows: Rows::OfType("router"),
         },
+        all("Logical_Router_Policy", &["_uuid", "match", "action"]),
+        all("Port_Group", &["ports", "acls"]),
+        all("Load_Balancer", &["name", "vips"]),
     ],
 };
 
@@ -87,8 +110,14 @@ pub const SOUTHBOUND: Database = Database {
     name: "OVN_Southbound",
     port: 6642,
     selections: &[
-        all("Chassis", &["name", "hostname", "other_config"]),
+        all("Chassis", &["_uuid", "name", "hostname", "other_config"]),
         all("Encap", &["chassis_name", "type", "ip"]),
+        all(
+            "Port_Binding",
+            &["_version", "logical_port", "chassis", "mac", "tunnel_key"],
+        ),
+        flows("lr_in_ip_routing"),
+        flows("lr_in_policy"),
     ],
 };
 
@@ -96,7 +125,13 @@ impl Database {
     /// Returns the parameters of the transaction that reads it. It has no other operation than `select`.
     pub fn request(&self) -> String {
         let operations = self.selections.iter().map(|it| {
-            let conditions = Vec::from_iter(it.kind.map(|kind| json!(["type", "==", kind])));
+            let conditions = match it.rows {
+                Rows::All => json!([]),
+                Rows::OfType(kind) => json!([["type", "==", kind]]),
+                Rows::OfStage(stage) => {
+                    json!([["external_ids", "includes", ["map", [["stage-name", stage]]]]])
+                }
+            };
             json!({"op": "select", "table": it.table, "where": conditions, "columns": it.columns})
         });
         Value::from_iter([json!(self.name)].into_iter().chain(operations)).to_string()
@@ -163,6 +198,10 @@ pub(crate) fn string(row: Json<'_>, column: &str) -> String {
 /// Returns the value of an optional boolean column.
 pub(crate) fn boolean(row: Json<'_>, column: &str) -> Option<bool> {
     atoms(row, column).next()?.boolean()
+}
+
+pub(crate) fn integer(row: Json<'_>, column: &str) -> Option<i64> {
+    row.member(column)?.integer()
 }
 
 pub(crate) fn options(row: Json<'_>, column: &str) -> Options {

@@ -2,135 +2,279 @@
 
 use std::net::IpAddr;
 
-use ic_view::text::text;
+use ic_view::format::sentence_list;
+use ic_view::text::{Text, text};
+use ic_view::unseen;
 use ic_view::view::{Answer, Trace};
-use ipnet::IpNet;
 
 use crate::Evidence;
-use crate::doctor::real_ones;
-use crate::interconnection::parse_network;
-use crate::journey::{Host, Journey, Outcome, any_address};
-use crate::ovn_trace::Tracer;
+use crate::fault::{Fault, Kind, Scope};
+use crate::journey::{Journey, Outcome};
+use crate::probe::Probe;
+use crate::sites::{Site, prefer};
+use crate::tracer::{Runs, Tracer, push_new};
+use crate::zone::Zone;
 
-/// Maximum number of pairs of hosts that are tried for the two ends.
-const MAX_PAIRS: usize = 9;
+/// Maximum number of pairs of routers that are tried for the two ends.
+const MAX_ROUTER_PAIRS: usize = 9;
+/// Maximum number of echoes, and of unadvertised subnets, that the notes name.
+const MAX_NAMED: usize = 4;
 
-/// Follows an echo and its reply between the ends of a trace, and corrects its answer.
-pub fn refine_trace<'a>(trace: &mut Trace, evidence: &'a Evidence, tracer: &mut Tracer<'a>) {
+/// Follows echoes and their replies between the ends of a trace, and corrects its answer.
+pub fn refine_trace<'t>(trace: &mut Trace, evidence: &Evidence, tracer: &'t mut Tracer<'t>) {
+    let mut runs = Runs::new(evidence, tracer);
     let mut links = trace
         .ways
         .iter()
         .flat_map(|it| &it.legs)
         .flat_map(|it| &it.links);
     let has_missing_link = trace.answer == Answer::NoPath && links.any(|it| it.is_missing);
-    if has_missing_link {
-        return;
-    }
-    let (sources, targets) = (evidence.hosts_of(&trace.from), evidence.hosts_of(&trace.to));
-    let pairs = sources
-        .iter()
-        .flat_map(|from| targets.iter().map(move |to| (*from, *to)));
-    let pairs = pairs.filter(|(from, to)| {
-        from.zone != to.zone && from.address.is_ipv4() == to.address.is_ipv4()
-    });
-    // Of several hosts that an end may stand for, as in separate VPCs, those with a path are meant.
-    let mut best: Option<(Journey, [Host; 2])> = None;
-    for (from, to) in pairs.take(MAX_PAIRS) {
-        let journey = evidence.journey(tracer, from, to);
-        let has_arrived = journey.outcome == Outcome::Arrived;
-        if best.is_none() || has_arrived || journey.outcome == Outcome::Unknown {
-            best = Some((journey, [from, to]));
-        }
-        if has_arrived {
-            break;
-        }
-    }
-    let Some((journey, ends)) = best else {
-        return;
-    };
-    let between = text!("from {:name} to {:name}", ends[0].zone, ends[1].zone);
-    let notes = ends.iter().filter_map(|host| {
-        evidence.why_unadvertised(evidence.zone(host.zone)?, host.gateway?.0, host.subnet)
-    });
-    let notes: Vec<_> = notes.map(|it| text!("{}.", it)).collect();
-    match &journey.outcome {
-        Outcome::Lost(fault) => {
-            trace.conclude(
-                Answer::NoPath,
-                text!(
-                    "There is no path {} and back: in {:name}, {}.",
-                    between,
-                    fault.zone(),
-                    fault.what
-                ),
-            );
-            // A finding of the view has the remedy for the cause, of which this is the effect.
-            if trace.finding.is_none() {
-                (trace.remedy, trace.commands) = (fault.remedy.clone(), fault.commands());
-            }
-            trace.ways = journey.ways;
-        }
-        Outcome::Arrived
-            if trace.has_path
-                || (journey.is_read
-                    && (trace.finding.is_none() || trace.answer == Answer::NoPath)) =>
+    if !has_missing_link {
+        match evidence
+            .balancer(&trace.to)
+            .or_else(|| evidence.balancer(&trace.from))
         {
-            trace.conclude(
-                Answer::Path,
-                text!("There is a path {}, and back.", between),
-            );
-            (trace.finding, trace.remedy, trace.commands) = Default::default();
-            trace.ways = journey.ways;
+            Some(why) => {
+                conclude_unknown(trace, &why);
+                (trace.finding, trace.commands) = Default::default();
+                trace.remedy = "Trace the address of one of its backends.".into();
+            }
+            None => evidence.follow(trace, &mut runs),
         }
-        _ => {}
     }
-    trace.notes.extend(notes);
-    if journey.is_traced {
-        trace.checks.retain(|it| !it.is_about_zones());
-    }
+    trace.notes.extend([runs.notes, runs.failures].concat());
+}
+
+fn conclude_unknown(trace: &mut Trace, why: &Text) {
+    let text = text!(
+        "It is unknown whether there is a path from {:name} to {:name}: {}.",
+        trace.from,
+        trace.to,
+        why
+    );
+    trace.conclude(Answer::Unknown, text);
 }
 
 impl Evidence {
-    /// Returns the hosts that an end of a trace may stand for.
-    fn hosts_of<'a>(&'a self, end: &str) -> Vec<Host<'a>> {
-        if let Some(zone) = self.zone(end) {
-            let routers = self.attachments(zone).map(|(_, router, _)| router);
-            return routers
-                .flat_map(|it| real_ones(self.samples(zone, it)))
-                .collect();
+    /// Returns why the address of a load balancer is not followed. `None` for any other end.
+    fn balancer(&self, end: &str) -> Option<Text> {
+        let address: IpAddr = end.parse().ok()?;
+        self.zones.iter().find_map(|zone| {
+            let name = zone.balancers.get(&address)?;
+            let is_pod = zone.ports.values().any(|it| it.is_up && it.kind.is_empty() && it.addresses.contains(&address));
+            (!is_pod).then(|| text!("{:address} belongs to the load balancer {:name} in {:name}, and load balancers are not followed", address, name, zone.name))
+        })
+    }
+
+    fn follow(&self, trace: &mut Trace, runs: &mut Runs) {
+        let (sources, targets) = (self.sites_of(&trace.from), self.sites_of(&trace.to));
+        let pairs = sources
+            .iter()
+            .flat_map(|from| targets.iter().map(move |to| (from, to)));
+        let mut pairs: Vec<_> = pairs.filter(|(from, to)| from.zone != to.zone).collect();
+        prefer(&mut pairs, |(from, to)| from.is_neighbor_of(to));
+        let are_zones = [&trace.from, &trace.to]
+            .iter()
+            .all(|it| self.interconnection.zones.contains(it));
+        let probe = self.probe_routers(runs, &pairs, are_zones);
+        // The rows of a zone that advertises nothing say too little. Other findings make them unreliable.
+        let is_reliable =
+            trace.answer != Answer::Unknown || trace.finding.is_none() || is_about_no_subnet(trace);
+        match probe.worst().map(|it| (it, &it.outcome)) {
+            Some((journey, Outcome::Lost(fault))) => self.conclude_lost(trace, &probe, journey, fault),
+            _ if !runs.failures.is_empty() => {
+                if trace.finding.is_none() || is_about_no_subnet(trace) {
+                    conclude_unknown(trace, &"a look into the zones has failed".into());
+                }
+            }
+            Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey),
+            Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
+            None if trace.has_path => trace.notes.push("No echo was followed inside the zones: the ends are not in subnets of two zones' routers.".into()),
+            _ => {}
         }
-        if let Some(name) = self.interconnection.zones.iter().find(|it| *it == end) {
-            return self.assumed_hosts(name);
+        let mut notes = probe.notes();
+        let followed = probe
+            .journeys
+            .iter()
+            .filter(|it| it.outcome.fault().is_none());
+        notes.extend(followed.flat_map(|it| it.gaps.iter().cloned()));
+        notes.extend(self.side_notes(&pairs, &probe));
+        for note in notes {
+            push_new(&mut trace.notes, note);
         }
-        let Some(network) = parse_network(end) else {
-            return Vec::new();
-        };
-        let address: IpAddr = any_address(network);
-        let mut hosts = Vec::new();
-        for zone in &self.zones {
-            for router in &zone.routers {
-                for (port, subnet) in self
-                    .inner_networks(zone, router)
-                    .filter(|it| it.1.contains(&network))
-                {
-                    let found = self.hosts(zone, (router, port), network, 1).into_iter();
-                    hosts.extend(found.map(|it| Host { subnet, ..it }));
+    }
+
+    /// Returns the echoes that decide. Between zones, each two routers on a common switch count. Of several routers
+    /// that an address may be behind, as in separate VPCs, the one with a path is meant.
+    fn probe_routers<'a>(
+        &'a self,
+        runs: &mut Runs,
+        pairs: &[(&Site<'a>, &Site<'a>)],
+        are_zones: bool,
+    ) -> Probe<'a> {
+        let mut result = Probe::default();
+        let rank = |it: &Probe| it.worst().map(|it| it.outcome.rank());
+        for (place, (from, to)) in pairs.iter().enumerate() {
+            let subnets = self.asked_pairs(from, to);
+            if place >= MAX_ROUTER_PAIRS {
+                result.skipped += subnets.len();
+                continue;
+            }
+            let probe = self.probe(runs, &subnets);
+            if are_zones && from.is_neighbor_of(to) {
+                result.extend(probe);
+            } else if rank(&probe) > rank(&result) {
+                result = probe;
+                if rank(&result) == Some(Outcome::Arrived.rank()) {
+                    break;
                 }
             }
         }
-        let offers = self.interconnection.offers.iter();
-        let offers = offers.filter(|it| {
-            it.is_connected && it.prefix.contains(&network) && self.zone(&it.zone).is_none()
-        });
-        hosts.extend(offers.map(|it| Host {
-            zone: &it.zone,
-            address,
-            subnet: it.prefix,
-            gateway: None,
-            port: None,
-        }));
-        let longest = hosts.iter().map(|it| IpNet::prefix_len(&it.subnet)).max();
-        hosts.retain(|it| Some(it.subnet.prefix_len()) == longest);
-        real_ones(hosts)
+        result
     }
+
+    fn conclude_lost(&self, trace: &mut Trace, probe: &Probe, journey: &Journey, fault: &Fault) {
+        let [from, to] = journey.ends;
+        let between = text!("from {:name} to {:name} and back", from.zone, to.zone);
+        let passing: Vec<_> = probe
+            .journeys
+            .iter()
+            .filter(|it| it.outcome == Outcome::Arrived)
+            .collect();
+        let verdict =
+            if fault.is_partial() || passing.iter().any(|it| family(it) == family(journey)) {
+                text!("Only a part of the paths {} works", between)
+            } else if passing.is_empty() {
+                text!("There is no path {}", between)
+            } else {
+                text!("There is no {} path {}", family(journey), between)
+            };
+        trace.conclude(
+            Answer::NoPath,
+            text!("{}: in {:name}, {}.", verdict, fault.zone(), fault.what),
+        );
+        trace.ways.clone_from(&journey.ways);
+        trace.notes.extend(fault.effect());
+        trace.notes.extend(passing_echoes(probe));
+        if fault.scope == Scope::Acl {
+            trace
+                .notes
+                .push("Only ICMP was traced. The ACLs may admit other protocols or ports.".into());
+        }
+        // A finding of the view has the remedy for the cause, unless the zones are routed by hand in spite of it.
+        if trace.remedy.is_empty()
+            || (is_about_no_subnet(trace) && fault.kind != Kind::NotAdvertised)
+        {
+            trace.finding = None;
+        }
+        if trace.finding.is_none() {
+            // While `ovn-northd` is behind, the flow that loses the packet may be outdated, and no change takes effect.
+            let northd = self.zone(fault.zone()).and_then(Zone::northd_fault);
+            let cause = northd
+                .as_ref()
+                .filter(|_| fault.kind == Kind::PacketLost)
+                .unwrap_or(fault);
+            (trace.remedy, trace.commands) = (
+                cause.remedy.clone(),
+                cause.commands(self.platform(cause.zone())),
+            );
+        }
+    }
+
+    /// Returns notes about the ends: unadvertised subnets, an `ovn-northd` that is behind, and ports that are down.
+    fn side_notes(&self, pairs: &[(&Site, &Site)], probe: &Probe) -> Vec<Text> {
+        let Some(shown) = probe.worst() else {
+            return Vec::new();
+        };
+        let pairs = pairs.iter().take(MAX_ROUTER_PAIRS);
+        let subnets = pairs.flat_map(|(from, to)| {
+            to.subnets_apart_from(from)
+                .chain(from.subnets_apart_from(to))
+        });
+        let private = subnets
+            .filter(|it| it.pods > 0 || it.asked.is_some())
+            .filter_map(|it| self.not_advertised(self.zone(it.zone)?, it.gateway?.0, it.prefix));
+        let behind = shown
+            .ends
+            .iter()
+            .filter_map(|it| self.zone(it.zone)?.northd_fault());
+        let faults = private.take(MAX_NAMED).chain(behind).filter(|it| {
+            shown
+                .outcome
+                .fault()
+                .is_none_or(|told| told.what != it.what)
+        });
+        let down = shown.ends.iter().filter_map(|host| {
+            let (name, _) = host.port?;
+            let is_down = !self.zone(host.zone)?.ports.get(name)?.is_up;
+            is_down.then(|| text!("In {:name}, port {:name} is down.", host.zone, name))
+        });
+        faults
+            .map(|it| text!("In {:name}, {}.", it.zone(), it.what))
+            .chain(down)
+            .collect()
+    }
+}
+
+fn conclude_path(trace: &mut Trace, probe: &Probe, journey: &Journey) {
+    let [from, to] = journey.ends;
+    trace.conclude(
+        Answer::Path,
+        text!(
+            "There is a path from {:name} to {:name}, and back.",
+            from.zone,
+            to.zone
+        ),
+    );
+    (trace.finding, trace.remedy, trace.commands) = Default::default();
+    trace.ways.clone_from(&journey.ways);
+    trace.notes.extend(passing_echoes(probe));
+    trace.checks = unseen::distinct(
+        probe
+            .journeys
+            .iter()
+            .flat_map(|it| it.pings.iter().cloned()),
+    );
+    if probe.journeys.iter().any(|it| !it.is_read) {
+        trace
+            .checks
+            .push(unseen::look(&["trace", &trace.from, &trace.to]));
+    }
+}
+
+/// Returns the sentence that names the echoes which `ovn-trace` has followed there and back. `None` if there are none.
+fn passing_echoes(probe: &Probe) -> Option<Text> {
+    let passing = probe
+        .journeys
+        .iter()
+        .filter(|it| it.outcome == Outcome::Arrived && it.is_traced);
+    let mut echoes: Vec<String> = passing
+        .map(|it| format!("from {} to {}", it.ends[0].address, it.ends[1].address))
+        .collect();
+    if echoes.len() > MAX_NAMED {
+        let others = echoes.split_off(MAX_NAMED - 1);
+        echoes.push(format!("between {} more pairs", others.len()));
+    }
+    (!echoes.is_empty()).then(|| {
+        text!(
+            "The logical flows pass an ICMP echo {}, and its reply. No packet was sent.",
+            sentence_list(&echoes)
+        )
+    })
+}
+
+fn family(journey: &Journey) -> &'static str {
+    if journey.ends[0].address.is_ipv4() {
+        "IPv4"
+    } else {
+        "IPv6"
+    }
+}
+
+/// Returns whether the finding of a trace is a `no_subnet`. A trace has only its key.
+fn is_about_no_subnet(trace: &Trace) -> bool {
+    trace
+        .finding
+        .as_ref()
+        .is_some_and(|key| key.starts_with("no-subnet-") || key.starts_with("silent-router-"))
 }

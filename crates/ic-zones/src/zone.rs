@@ -1,15 +1,15 @@
-//! What a zone's own databases contain.
+//! A zone, and what its northbound database contains.
 
 use std::collections::{BTreeMap, HashMap};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
+use ic_view::view::Platform;
 use ipnet::IpNet;
 use ovsdb::json::{Document, Json};
 
 use crate::interconnection::{Mac, parse_mac, parse_network};
-use crate::tables::{
-    NORTHBOUND, Options, SOUTHBOUND, atoms, boolean, is_on, options, string, strings,
-};
+use crate::southbound::Southbound;
+use crate::tables::{NORTHBOUND, Options, atoms, boolean, integer, options, string, strings};
 
 /// A zone.
 #[derive(Debug, Default)]
@@ -22,8 +22,12 @@ pub struct Zone {
     pub(crate) switches: Vec<String>,
     /// The ports of all switches, by name.
     pub(crate) ports: BTreeMap<String, SwitchPort>,
+    /// The name of a load balancer for each virtual address.
+    pub(crate) balancers: BTreeMap<IpAddr, String>,
+    /// The value of `sb_cfg`, if it is behind `nb_cfg`.
+    pub(crate) lagging_counter: Option<i64>,
     /// Empty if the southbound database was not read.
-    pub(crate) chassis: Vec<Chassis>,
+    pub(crate) southbound: Southbound,
 }
 
 #[derive(Debug, Default)]
@@ -32,8 +36,12 @@ pub(crate) struct Router {
     pub options: Options,
     pub is_disabled: bool,
     pub has_nat: bool,
+    /// Whether it has Kube-OVN's mark, or the name of its default router.
+    pub is_of_kube_ovn: bool,
     pub ports: Vec<RouterPort>,
     pub routes: Vec<Route>,
+    /// The matches of the policies that allow packets.
+    pub allowing_policies: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +65,8 @@ pub(crate) struct Route {
     /// Whether the prefix is compared with the source of a packet.
     pub is_by_source: bool,
     pub is_learned: bool,
+    /// Whether BFD takes it out of use while its next hop is down.
+    pub has_bfd: bool,
     /// Empty for the main route table.
     pub table: String,
 }
@@ -70,18 +80,10 @@ pub(crate) struct SwitchPort {
     pub mac: Option<Mac>,
     pub addresses: Vec<IpAddr>,
     pub is_up: bool,
+    /// The number of its port groups that have ACLs, as those of network policies do.
+    pub acl_groups: usize,
     /// The router's port that it is connected to.
     pub router_port: Option<String>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Chassis {
-    pub name: String,
-    pub host: String,
-    /// Whether `ovn-ic` has made it for a gateway of another zone.
-    pub is_remote: bool,
-    /// The type and the address of each tunnel.
-    pub tunnels: Vec<(String, IpAddr)>,
 }
 
 impl RouterPort {
@@ -110,11 +112,17 @@ impl Zone {
             switches,
             ports,
             peers,
+            policies,
+            groups,
+            balancers,
         ] = NORTHBOUND.rows(reply.root())?;
         let global = global.element(0).ok_or("table NB_Global has no row")?;
         let mut zone = Zone {
             name: string(global, "name"),
             options: options(global, "options"),
+            balancers: virtual_addresses(balancers),
+            lagging_counter: integer(global, "sb_cfg")
+                .filter(|it| Some(*it) < integer(global, "nb_cfg")),
             ..Zone::default()
         };
         if zone.name.is_empty() {
@@ -123,12 +131,20 @@ impl Zone {
                     .to_owned(),
             );
         }
+        let mut acl_groups: HashMap<String, usize> = HashMap::new();
+        let groups = groups
+            .elements()
+            .filter(|it| atoms(*it, "acls").next().is_some());
+        for port in groups.flat_map(|it| strings(it, "ports")) {
+            *acl_groups.entry(port).or_default() += 1;
+        }
         let mut ports = by_uuid(ports);
         for (switch, row) in switches.elements().enumerate() {
             zone.switches.push(string(row, "name"));
             for row in strings(row, "ports").filter_map(|id| ports.remove(&id)) {
+                let groups = acl_groups.remove(&string(row, "_uuid")).unwrap_or(0);
                 zone.ports
-                    .insert(string(row, "name"), switch_port(row, switch));
+                    .insert(string(row, "name"), switch_port(row, switch, groups));
             }
         }
         let mut switch_of = HashMap::new();
@@ -140,6 +156,7 @@ impl Zone {
         }
         // Each row is taken once, so that a reply cannot multiply itself by references.
         let (mut router_ports, mut routes) = (by_uuid(router_ports), by_uuid(routes));
+        let mut policies = by_uuid(policies);
         for row in routers.elements() {
             let ports = strings(row, "ports").filter_map(|id| router_ports.remove(&id));
             let mut ports: Vec<_> = ports.map(|it| router_port(it, &switch_of)).collect();
@@ -147,43 +164,32 @@ impl Zone {
             let routes = strings(row, "static_routes").filter_map(|id| route(routes.remove(&id)?));
             let mut routes: Vec<_> = routes.collect();
             routes.sort_by_key(|it| (it.prefix, it.next_hop));
+            let policies = strings(row, "policies").filter_map(|id| policies.remove(&id));
+            let allowing = policies.filter(|it| string(*it, "action") == "allow");
             zone.routers.push(Router {
                 name: string(row, "name"),
                 options: options(row, "options"),
                 is_disabled: boolean(row, "enabled") == Some(false),
+                is_of_kube_ovn: string(row, "name") == "ovn-cluster"
+                    || options(row, "external_ids")
+                        .get("vendor")
+                        .is_some_and(|it| it == "kube-ovn"),
                 has_nat: atoms(row, "nat").next().is_some(),
                 ports,
                 routes,
+                allowing_policies: allowing.map(|it| string(it, "match")).collect(),
             });
         }
         zone.routers.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(zone)
     }
 
-    /// Adds the reply to the request of [`SOUTHBOUND`].
-    ///
-    /// # Errors
-    /// Why it is not the reply of a zone's southbound database.
-    pub fn add_southbound(&mut self, reply: &[u8]) -> Result<(), String> {
-        let reply = Document::parse(reply).map_err(|error| error.to_string())?;
-        let [chassis, encaps] = SOUTHBOUND.rows(reply.root())?;
-        let mut tunnels: HashMap<String, Vec<_>> = HashMap::new();
-        for row in encaps.elements() {
-            let tunnel = string(row, "ip")
-                .parse()
-                .map(|ip| (string(row, "type"), ip));
-            tunnels
-                .entry(string(row, "chassis_name"))
-                .or_default()
-                .extend(tunnel);
+    /// Returns what manages the zone.
+    pub(crate) fn platform(&self) -> Platform {
+        match self.routers.iter().any(|it| it.is_of_kube_ovn) {
+            true => Platform::KubeOvn,
+            false => Platform::Ovn,
         }
-        self.chassis.extend(chassis.elements().map(|row| Chassis {
-            name: string(row, "name"),
-            host: string(row, "hostname"),
-            is_remote: is_on(&options(row, "other_config"), "is-remote"),
-            tunnels: tunnels.remove(&string(row, "name")).unwrap_or_default(),
-        }));
-        Ok(())
     }
 
     /// Returns the router, and its port, that a switch's port is connected to.
@@ -222,7 +228,23 @@ fn by_uuid(rows: Json<'_>) -> HashMap<String, Json<'_>> {
         .collect()
 }
 
-fn switch_port(row: Json<'_>, switch: usize) -> SwitchPort {
+fn virtual_addresses(balancers: Json<'_>) -> BTreeMap<IpAddr, String> {
+    let mut all = Vec::new();
+    for row in balancers.elements() {
+        // The name is copied for each address, so its length is limited.
+        let name = format!("{:.100}", string(row, "name"));
+        for key in options(row, "vips").keys() {
+            let with_port = key.parse().map(|it: SocketAddr| it.ip());
+            let address = with_port.or_else(|_| key.trim_matches(['[', ']']).parse());
+            all.extend(address.map(|it| (it, name.clone())));
+        }
+    }
+    // Several balancers may share an address, and the order of rows is arbitrary.
+    all.sort();
+    all.into_iter().collect()
+}
+
+fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
     let mut entries = strings(row, "dynamic_addresses").chain(strings(row, "addresses"));
     let mac = |entry: &str| entry.split_whitespace().next().and_then(parse_mac);
     let entry = entries.find(|it| mac(it).is_some()).unwrap_or_default();
@@ -233,6 +255,7 @@ fn switch_port(row: Json<'_>, switch: usize) -> SwitchPort {
         mac: mac(&entry),
         addresses: networks.map(|it| it.addr()).collect(),
         is_up: boolean(row, "up") == Some(true),
+        acl_groups,
         router_port: None,
     }
 }
@@ -259,6 +282,7 @@ fn route(row: Json<'_>) -> Option<Route> {
         is_discard: next_hop == "discard",
         is_by_source: string(row, "policy") == "src-ip",
         is_learned: options(row, "external_ids").contains_key("ic-learned-route"),
+        has_bfd: atoms(row, "bfd").next().is_some(),
         table: string(row, "route_table"),
     })
 }

@@ -194,7 +194,8 @@ fn report_shows_what_would_be_withheld() {
         (view.events.iter()).any(|it| it.subject == "guard" && it.what.to_string() == "is off")
     );
     assert!(
-        crate::terminal::doctor(&view, &[]).contains("open to all. See ovn-ic-db guard suggest\n")
+        crate::terminal::doctor(&view, &[], true)
+            .contains("open to all. See ovn-ic-db guard suggest\n")
     );
 }
 

@@ -11,14 +11,21 @@ use crate::kube_ovn;
 use crate::view::{Check, Finding, Severity, View};
 
 /// Returns the screen of `doctor`: all findings with the commands that help, and what was found in order. It ends
-/// with the checks in `further`.
-pub fn doctor(view: &View, further: &[Check]) -> String {
+/// with the checks in `further`. `is_complete` is false if a look into the zones has failed.
+pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
     let mut out = String::new();
     let accepted = match view.accepted_findings().count() {
         0 => String::new(),
         count => format!(" {count} accepted."),
     };
-    write_paragraph(&mut out, &(summary(view) + &accepted), BOLD);
+    let summary = match is_complete {
+        true => summary(view),
+        false => format!(
+            "The state of the zones is unknown, as a look into them has failed. In what was read: {}",
+            summary(view).replacen("No ", "no ", 1)
+        ),
+    };
+    write_paragraph(&mut out, &(summary + &accepted), BOLD);
     if !view.findings.is_empty() {
         out.push('\n');
         let findings: Vec<&Finding> = view.findings.iter().collect();

@@ -382,5 +382,5 @@ proptest! {
 }
 
 fn doctor(view: &crate::view::View) -> String {
-    super::doctor(view, &crate::unseen::checks(view))
+    super::doctor(view, &crate::unseen::checks(view), true)
 }

@@ -149,9 +149,12 @@ pub fn write_checks(out: &mut String, introduction: &str, checks: &[Check]) {
         let own = [at.width() + 2, line.width() + 3, question.width()];
         columns = std::array::from_fn(|place| columns[place].max(own[place]));
     }
+    let mut previous = None;
     for (check, (at, line, question)) in checks.iter().zip(&cells) {
         if 2 + columns.iter().sum::<usize>() > width() {
-            write_item(out, "  ", question);
+            if previous.replace(question) != Some(question) {
+                write_item(out, "  ", question);
+            }
             write_command(out, 4, &check.at, &check.line);
         } else {
             let (first, second) = (columns[0] - at.width(), columns[1] - line.width());

@@ -3,20 +3,20 @@
 use ic_view::text::text;
 use ic_view::view::LinkKind;
 
-use super::{Crossing, Outcome, Walk};
-use crate::fault::{Fault, Kind};
+use super::{Exit, Outcome, Position, Walk};
+use crate::fault::{Fault, Kind, Scope};
 use crate::ovn_trace::{Course, End};
-use crate::routing::Decision;
-use crate::zone::Zone;
+use crate::routing::{Branch, Decision};
 
-impl<'a> Walk<'a, '_> {
+impl<'a> Walk<'a, '_, '_> {
     /// Returns what `ovn-trace` has shown. `None` if the routes have to tell.
     pub(super) fn judge(
         &mut self,
-        zone: &Zone,
+        at: &mut Position<'a>,
         course: &Course,
-        decision: &Decision,
-    ) -> Option<Result<Crossing<'a>, Outcome>> {
+        branch: &Branch,
+    ) -> Option<Exit<'a>> {
+        let zone = at.zone;
         let kind = if self.is_reply {
             "the reply"
         } else {
@@ -25,11 +25,10 @@ impl<'a> Walk<'a, '_> {
         let packet = text!(
             "{} from {:address} to {:address}",
             kind,
-            self.source,
+            at.source,
             self.to.address
         );
-        let lost =
-            |what, remedy: &str| Fault::new(Kind::PacketLost, &zone.name, what, remedy.into());
+        let lost = |what, remedy: &str| Fault::new(Kind::PacketLost, zone, what, remedy.into());
         // A reply belongs to a connection that SNAT has not translated.
         if let Some((address, flow)) = course.snat.filter(|_| !self.is_reply) {
             let what = text!(
@@ -39,17 +38,18 @@ impl<'a> Walk<'a, '_> {
                 address,
                 self.to.zone
             );
-            self.snat = Some(lost(
-                what,
-                "Exempt the subnets of other zones from this rule, or let them have a route to its address.",
-            ));
-            self.source = address;
-            self.link(
+            let remedy = "Exempt the subnets of other zones from this rule, or let them have a route to its address.";
+            at.snat = Some(Fault {
+                scope: Scope::Pods,
+                ..lost(what, remedy)
+            });
+            at.source = address;
+            at.link(
                 LinkKind::Zone,
                 false,
                 text!(
                     "in {:name}, NAT gives it the source {:address}",
-                    zone.name,
+                    zone,
                     address
                 ),
             );
@@ -59,28 +59,44 @@ impl<'a> Walk<'a, '_> {
         if let End::Output(port) = course.end {
             let crossing = transit(course.last_entry).zip(transit(port));
             if crossing.is_some()
-                || (zone.name == self.to.zone && self.to.port.is_some_and(|it| it.0 == port))
+                || (zone == self.to.zone && self.to.port.is_some_and(|it| it.0 == port))
             {
-                self.link(
+                at.link(
                     LinkKind::Zone,
                     false,
                     text!(
                         "in {:name}, it is sent to port {:name} (ovn-trace)",
-                        zone.name,
+                        zone,
                         port
                     ),
                 );
                 return Some(crossing.ok_or(Outcome::Arrived));
             }
         }
-        let is_routed = matches!(decision, Decision::Transit { .. } | Decision::Connected);
+        let is_routed = matches!(
+            branch.decision,
+            Decision::Transit { .. } | Decision::Connected
+        );
         // A packet from a tunnel has passed the transit switch's ingress pipeline in the zone that it comes from. Only
         // `ovn-trace` runs it here again.
-        let is_from_tunnel = transit(course.last_entry).is_some_and(|it| it.zone != zone.name);
+        let is_from_tunnel = transit(course.last_entry).is_some_and(|it| it.zone != zone);
         let fault = match (course.end, course.reroute) {
             _ if course.is_redirected || !is_routed => return None,
             _ if is_from_tunnel && course.is_dropped_at_ingress() => return None,
-            (End::Dropped(flow), _) => course.drop_fault(&zone.name, flow, &packet),
+            (End::Dropped(flow), _) => {
+                let fault = course.drop_fault(zone, flow, &packet);
+                let sample = [self.from, self.to]
+                    .into_iter()
+                    .find(|it| it.zone == zone && it.is_sample);
+                let port = sample
+                    .and_then(|it| it.port)
+                    .filter(|_| transit(course.last_entry).is_none());
+                if port.is_some_and(|(name, _)| course.is_isolated(name)) {
+                    self.journey.isolation.get_or_insert(fault);
+                    return None;
+                }
+                fault
+            }
             (End::Output(_) | End::Unresolved, Some(policy))
                 if transit(course.last_entry).is_none() || course.end != End::Unresolved =>
             {
@@ -97,8 +113,16 @@ impl<'a> Walk<'a, '_> {
                 ),
                 "See whether ovn-northd runs and reaches both databases, and whether two ports have this address.",
             ),
+            (End::Unresolved, None) if !branch.agrees_with(&course.hops) => lost(
+                text!(
+                    "{} is sent to the next hop {:address}, against the routes of the northbound database",
+                    packet,
+                    course.hops.last()?
+                ),
+                "See whether ovn-northd runs and reaches both databases.",
+            ),
             _ => return None,
         };
-        Some(Err(Outcome::Lost(fault)))
+        Some(Err(Outcome::lost(fault)))
     }
 }

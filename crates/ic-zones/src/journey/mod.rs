@@ -1,22 +1,25 @@
-//! Follows an echo and its reply from zone to zone.
+//! Follows an echo and its reply from zone to zone, on each equal-cost path.
 //!
 //! In each zone `ovn-trace` decides, as it knows policies, NAT and ACLs. The northbound routes explain its result, and
 //! stand in where it cannot run. A zone that was not read is taken to have learned what it is offered.
 
 mod judge;
+mod visit;
 
+use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use ic_view::text::{Text, text};
-use ic_view::view::{Leg, Link, LinkKind, Way};
+use ic_view::unseen;
+use ic_view::view::{Check, Leg, Link, LinkKind, Way};
 use ipnet::IpNet;
 
 use crate::Evidence;
-use crate::fault::{Fault, Kind};
+use crate::fault::{Fault, Kind, PathCount};
 use crate::interconnection::{Mac, TransitPort};
-use crate::ovn_trace::{Course, Packet, Tracer};
-use crate::routing::{Decision, wrong_route};
-use crate::zone::{Route, Router, RouterPort, Zone};
+use crate::routing::MAX_PATHS;
+use crate::tracer::{Runs, push_new};
+use crate::zone::{Router, RouterPort};
 
 /// Maximum number of zones that a packet is followed through. After that, its way is unknown.
 const MAX_ZONES: usize = 8;
@@ -31,170 +34,81 @@ pub struct Host<'a> {
     pub gateway: Option<(&'a Router, &'a RouterPort)>,
     /// Its port and Ethernet address. `None` if no port has the address.
     pub port: Option<(&'a str, Mac)>,
+    /// Whether it stands for its subnet, and the user has not asked for this very address.
+    pub is_sample: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     Arrived,
-    Lost(Fault),
-    Unknown,
+    /// The reason is the second half of a sentence.
+    Unknown(Text),
+    Lost(Box<Fault>),
+}
+
+impl Outcome {
+    fn lost(fault: Fault) -> Outcome {
+        Outcome::Lost(Box::new(fault))
+    }
+
+    /// Returns a number that is the lower, the worse the outcome is.
+    pub fn rank(&self) -> u8 {
+        match self {
+            Outcome::Lost(_) => 0,
+            Outcome::Unknown(_) => 1,
+            Outcome::Arrived => 2,
+        }
+    }
+
+    pub fn fault(&self) -> Option<&Fault> {
+        match self {
+            Outcome::Lost(fault) => Some(fault),
+            _ => None,
+        }
+    }
 }
 
 /// An echo and its reply.
 #[derive(Debug)]
-pub struct Journey {
+pub struct Journey<'a> {
+    pub ends: [Host<'a>; 2],
     pub ways: Vec<Way>,
+    /// The worst outcome of all paths.
     pub outcome: Outcome,
     /// Whether each zone on the way was read.
     pub is_read: bool,
     /// Whether `ovn-trace` has followed the packets in each zone.
     pub is_traced: bool,
+    /// Whether `ovn-trace` should have run in a zone, and could not.
+    pub has_failed_look: bool,
+    /// The network policy that isolates a sample. The journey continues past it, to find faults behind it.
+    pub isolation: Option<Fault>,
+    /// Sentences about what was not looked at.
+    pub gaps: Vec<Text>,
+    /// The commands that test the tunnels on the way, from both sides.
+    pub pings: Vec<Check>,
 }
 
-/// The port of another zone that a packet is sent to, and the port that it comes from.
+/// The port that a packet leaves a zone by, and the port of another zone that it is sent to.
 type Crossing<'a> = (&'a TransitPort, &'a TransitPort);
 
-/// One direction, while it is followed.
-struct Walk<'a, 't> {
-    evidence: &'a Evidence,
-    tracer: &'t mut Tracer<'a>,
-    journey: &'t mut Journey,
-    to: Host<'a>,
+/// Where a packet leaves a zone, or how it ends there.
+type Exit<'a> = Result<Crossing<'a>, Outcome>;
+
+/// A packet on one of its paths, in one zone.
+#[derive(Clone)]
+struct Position<'a> {
+    zone: &'a str,
+    /// How it has entered the zone. `None` in the first one.
+    crossing: Option<Crossing<'a>>,
+    zones_passed: usize,
     source: IpAddr,
-    is_reply: bool,
     /// The fault of the last SNAT, which counts if its address has no way back.
     snat: Option<Fault>,
     leg: Leg,
 }
 
-impl Evidence {
-    /// Returns up to `count` hosts in a subnet of a router: ports that are up, then others, or else just an address.
-    pub(crate) fn hosts<'a>(
-        &'a self,
-        zone: &'a Zone,
-        gateway: (&'a Router, &'a RouterPort),
-        subnet: IpNet,
-        count: usize,
-    ) -> Vec<Host<'a>> {
-        let host = |address, port| Host {
-            zone: &zone.name,
-            address,
-            subnet,
-            gateway: Some(gateway),
-            port,
-        };
-        let pods = |is_up| {
-            zone.pods(gateway.1, subnet)
-                .filter(move |(_, it, _)| it.is_up == is_up)
-        };
-        let pods = pods(true).chain(pods(false)).take(count);
-        let mut hosts: Vec<_> = pods
-            .map(|(name, port, address)| host(address, port.mac.map(|it| (name, it))))
-            .collect();
-        if hosts.is_empty() {
-            hosts.push(host(any_address(subnet), None));
-        }
-        hosts
-    }
-
-    pub(crate) fn journey<'a>(
-        &'a self,
-        tracer: &mut Tracer<'a>,
-        from: Host<'a>,
-        to: Host<'a>,
-    ) -> Journey {
-        let mut journey = Journey {
-            ways: Vec::new(),
-            outcome: Outcome::Unknown,
-            is_read: true,
-            is_traced: true,
-        };
-        let mut walk = Walk {
-            evidence: self,
-            tracer,
-            journey: &mut journey,
-            to,
-            source: from.address,
-            is_reply: false,
-            snat: None,
-            leg: Leg::default(),
-        };
-        let mut outcome = walk.follow(from);
-        if outcome == Outcome::Arrived {
-            let snat = walk.snat.take();
-            // `ovn-trace` has no connections, so it cannot undo SNAT: the reply only has to reach the zone.
-            walk.to = match snat {
-                Some(_) => Host {
-                    address: walk.source,
-                    gateway: None,
-                    port: None,
-                    ..from
-                },
-                None => from,
-            };
-            (walk.source, walk.is_reply) = (to.address, true);
-            let may_be_translated =
-                !walk.journey.is_traced && from.gateway.is_some_and(|(router, _)| router.has_nat);
-            outcome = match (walk.follow(to), snat) {
-                (Outcome::Lost(fault), Some(snat)) if fault.kind == Kind::WrongRoute => {
-                    Outcome::Lost(snat)
-                }
-                (Outcome::Lost(fault), None)
-                    if fault.kind == Kind::WrongRoute && may_be_translated =>
-                {
-                    Outcome::Unknown
-                }
-                (outcome, _) => outcome,
-            };
-        }
-        Journey { outcome, ..journey }
-    }
-}
-
-/// Returns an address of a subnet that is unlikely to be its router's.
-pub fn any_address(subnet: IpNet) -> IpAddr {
-    subnet.hosts().take(3).last().unwrap_or(subnet.addr())
-}
-
-impl<'a> Walk<'a, '_> {
-    fn follow(&mut self, from: Host<'a>) -> Outcome {
-        let mut way = Way {
-            from: from.zone.to_owned(),
-            to: self.to.zone.to_owned(),
-            ..Way::default()
-        };
-        let (mut crossing, mut outcome): (Option<Crossing>, _) = (None, Outcome::Unknown);
-        for _ in 0..MAX_ZONES {
-            let zone = crossing.map_or(from.zone, |(_, port)| &port.zone);
-            self.leg = Leg {
-                from: zone.to_owned(),
-                to: zone.to_owned(),
-                ..Leg::default()
-            };
-            let next = self
-                .visit(zone, from, crossing)
-                .and_then(|it| self.cross(it));
-            if let Err(Outcome::Lost(fault)) = &next {
-                self.link(
-                    LinkKind::Zone,
-                    true,
-                    text!("in {:name}, {}", fault.zone(), fault.what),
-                );
-            }
-            way.legs
-                .extend(Some(std::mem::take(&mut self.leg)).filter(|it| !it.links.is_empty()));
-            match next {
-                Ok(next) => crossing = Some(next),
-                Err(end) => {
-                    outcome = end;
-                    break;
-                }
-            }
-        }
-        self.journey.ways.push(way);
-        outcome
-    }
-
+impl Position<'_> {
     fn link(&mut self, kind: LinkKind, is_missing: bool, text: Text) {
         self.leg.links.push(Link {
             kind,
@@ -203,11 +117,145 @@ impl<'a> Walk<'a, '_> {
             since: None,
         });
     }
+}
+
+/// One direction, while it is followed.
+struct Walk<'a, 'w, 't> {
+    evidence: &'a Evidence,
+    runs: &'w mut Runs<'t>,
+    journey: Journey<'a>,
+    from: Host<'a>,
+    to: Host<'a>,
+    is_reply: bool,
+}
+
+impl Evidence {
+    pub(crate) fn journey<'a>(
+        &'a self,
+        runs: &mut Runs,
+        from: Host<'a>,
+        to: Host<'a>,
+    ) -> Journey<'a> {
+        let journey = Journey {
+            ends: [from, to],
+            ways: Vec::new(),
+            outcome: Outcome::Arrived,
+            is_read: true,
+            is_traced: true,
+            has_failed_look: false,
+            isolation: None,
+            gaps: Vec::new(),
+            pings: Vec::new(),
+        };
+        let mut walk = Walk {
+            evidence: self,
+            runs,
+            journey,
+            from,
+            to,
+            is_reply: false,
+        };
+        let (mut outcome, arrivals) = walk.follow();
+        let may_be_translated =
+            !walk.journey.is_traced && from.gateway.is_some_and(|(router, _)| router.has_nat);
+        (walk.from, walk.is_reply) = (to, true);
+        for (address, snat) in arrivals {
+            if outcome.fault().is_some() {
+                break;
+            }
+            // `ovn-trace` has no connections, so it cannot undo SNAT: the reply only has to reach the zone.
+            walk.to = match snat {
+                Some(_) => Host {
+                    address,
+                    gateway: None,
+                    port: None,
+                    ..from
+                },
+                None => from,
+            };
+            let (reply, _) = walk.follow();
+            let is_unrouted = reply.fault().is_some_and(|it| {
+                it.paths.is_none() && matches!(it.kind, Kind::WrongRoute | Kind::NotAdvertised)
+            });
+            let reply = match snat {
+                Some(snat) if is_unrouted => Outcome::lost(snat),
+                None if is_unrouted && may_be_translated => Outcome::Unknown(text!(
+                    "no route leads back to {:address}, but NAT in {:name} may change that address",
+                    address,
+                    from.zone
+                )),
+                _ => reply,
+            };
+            outcome = std::cmp::min_by_key(outcome, reply, Outcome::rank);
+        }
+        Journey {
+            outcome,
+            ..walk.journey
+        }
+    }
+}
+
+impl<'a> Walk<'a, '_, '_> {
+    /// Follows all paths. Returns their worst outcome, and each source that the packet arrives with.
+    fn follow(&mut self) -> (Outcome, Vec<(IpAddr, Option<Fault>)>) {
+        let mut way = Way {
+            from: self.from.zone.to_owned(),
+            to: self.to.zone.to_owned(),
+            ..Way::default()
+        };
+        let (mut outcomes, mut arrivals) = (Vec::new(), Vec::new());
+        let mut open = VecDeque::from([Position {
+            zone: self.from.zone,
+            crossing: None,
+            zones_passed: 0,
+            source: self.from.address,
+            snat: None,
+            leg: Leg::default(),
+        }]);
+        while let Some(mut start) = open.pop_front() {
+            if start.zones_passed >= MAX_ZONES || outcomes.len() + open.len() >= MAX_PATHS {
+                outcomes.push(Outcome::Unknown(text!("the routes lead in a circle, through more than {} zones, or over more than {} paths", MAX_ZONES, MAX_PATHS)));
+                continue;
+            }
+            (start.leg.from, start.leg.to) = (start.zone.to_owned(), start.zone.to_owned());
+            for (mut at, exit) in self.visit(&start) {
+                let exit = exit.and_then(|it| self.cross(&mut at, it));
+                if let Err(Outcome::Lost(fault)) = &exit {
+                    at.link(
+                        LinkKind::Zone,
+                        true,
+                        text!("in {:name}, {}", fault.zone(), fault.what),
+                    );
+                }
+                let leg = std::mem::take(&mut at.leg);
+                if !leg.links.is_empty() {
+                    push_new(&mut way.legs, leg);
+                }
+                match exit {
+                    Ok(crossing) => open.push_back(Position {
+                        zone: &crossing.1.zone,
+                        crossing: Some(crossing),
+                        zones_passed: at.zones_passed + 1,
+                        ..at
+                    }),
+                    Err(outcome) => {
+                        if outcome == Outcome::Arrived {
+                            push_new(&mut arrivals, (at.source, at.snat));
+                        }
+                        outcomes.push(outcome);
+                    }
+                }
+            }
+        }
+        self.journey.ways.push(way);
+        (worst(outcomes), arrivals)
+    }
 
     /// Checks the tunnel between two ports.
-    fn cross(&mut self, (from, to): Crossing<'a>) -> Result<Crossing<'a>, Outcome> {
-        (self.leg.to, self.leg.switch) = (to.zone.clone(), to.switch.clone());
-        self.link(
+    fn cross(&mut self, at: &mut Position, (from, to): Crossing<'a>) -> Exit<'a> {
+        let evidence = self.evidence;
+        (at.leg.to, at.leg.switch) = (to.zone.clone(), to.switch.clone());
+        at.link(
             LinkKind::Switch,
             false,
             text!(
@@ -217,31 +265,30 @@ impl<'a> Walk<'a, '_> {
                 to.name
             ),
         );
-        let gateway = |port: &TransitPort| {
-            let what = text!("port {:name} is bound to no gateway", port.name);
-            let fault = Fault::new(
-                Kind::WrongRoute,
-                &port.zone,
-                what,
-                "Give the router's port a gateway chassis that runs.".into(),
-            );
-            self.evidence
-                .interconnection
-                .gateway(port)
-                .ok_or(Outcome::Lost(fault))
-        };
+        let gateway = |port| evidence.gateway_of(port).map_err(Outcome::Lost);
         let (near, far) = (gateway(from)?, gateway(to)?);
+        for zone in [to, from]
+            .into_iter()
+            .filter_map(|it| evidence.zone(&it.zone))
+        {
+            if let Some(fault) = evidence.stale_binding(zone, to) {
+                let collision = evidence.collisions(zone).into_iter().next();
+                return Err(Outcome::lost(collision.unwrap_or(fault)));
+            }
+        }
         let is_common = |(kind, address): &&(String, IpAddr)| {
             far.tunnels
                 .iter()
                 .any(|it| it.0 == *kind && it.1.is_ipv4() == address.is_ipv4())
         };
-        let (kind, _) = near
-            .tunnels
-            .iter()
-            .find(is_common)
-            .ok_or(Outcome::Unknown)?;
-        self.link(
+        let (kind, _) = near.tunnels.iter().find(is_common).ok_or_else(|| {
+            Outcome::Unknown(text!(
+                "{:name} and {:name} have no kind of tunnel in common",
+                near.host,
+                far.host
+            ))
+        })?;
+        at.link(
             LinkKind::Tunnel,
             false,
             text!(
@@ -251,110 +298,24 @@ impl<'a> Walk<'a, '_> {
                 far.host
             ),
         );
+        self.journey.pings.extend([
+            unseen::ping(&near.host, Some(&to.zone)),
+            unseen::ping(&far.host, Some(&from.zone)),
+        ]);
         Ok((from, to))
     }
+}
 
-    /// Returns where the packet leaves a zone, or how it ends there.
-    fn visit(
-        &mut self,
-        name: &'a str,
-        from: Host<'a>,
-        crossing: Option<Crossing<'a>>,
-    ) -> Result<Crossing<'a>, Outcome> {
-        let (evidence, target) = (self.evidence, self.to.address);
-        let zone = evidence.zone(name);
-        let entry = match crossing {
-            Some((_, port)) => zone.and_then(|it| it.router_behind(&port.name)),
-            None => from.gateway,
-        };
-        let (Some(zone), Some(entry)) = (zone, entry) else {
-            return self.assume(name);
-        };
-        let decision = evidence.route(zone, entry, Some(self.source), target.into());
-        let sender = match crossing {
-            Some((port, _)) => port.mac.map(|mac| (port.name.as_str(), mac)),
-            None => from.port,
-        };
-        // A router answers for its own addresses, and an address without a port is not delivered.
-        let is_traceable = name != self.to.zone || self.to.port.is_some();
-        let packet =
-            sender
-                .zip(entry.1.mac)
-                .filter(|_| is_traceable)
-                .map(|((port, mac), router_mac)| Packet {
-                    port: port.to_owned(),
-                    macs: (mac, router_mac),
-                    source: self.source,
-                    target,
-                    is_reply: self.is_reply,
-                });
-        let output = packet
-            .and_then(|it| (self.tracer)(name, &it))
-            .unwrap_or_default();
-        if let Decision::Transit { route, .. } = &decision {
-            (self.leg.prefix, self.leg.route_table) =
-                (route.prefix.to_string(), route.table.clone());
-            self.leg.next_hop = route.next_hop.map(|it| it.to_string()).unwrap_or_default();
-            self.link(LinkKind::Route, false, route.text());
-        }
-        if let Some(result) = self.judge(zone, &Course::parse(&output), &decision) {
-            return result;
-        }
-        self.journey.is_traced = false;
-        let is_here = name == self.to.zone;
-        match decision {
-            Decision::Transit { from, to, .. } => Ok((from, to)),
-            Decision::Connected if is_here => Err(Outcome::Arrived),
-            _ if is_here && self.to.gateway.is_none() => Err(Outcome::Arrived),
-            Decision::Lost(fault) => Err(Outcome::Lost(fault)),
-            Decision::Elsewhere(router, route) if !is_here => {
-                Err(Outcome::Lost(self.diverted(zone, router, route)))
-            }
-            _ => Err(Outcome::Unknown),
-        }
+/// Returns the worst outcome of equal-cost paths, with the number of broken ones.
+fn worst(outcomes: Vec<Outcome>) -> Outcome {
+    let count = PathCount {
+        broken: outcomes.iter().filter_map(Outcome::fault).count(),
+        all: outcomes.len(),
+    };
+    let worst = outcomes.into_iter().min_by_key(Outcome::rank);
+    let mut worst = worst.unwrap_or_else(|| Outcome::Unknown("no path was followed".into()));
+    if let Outcome::Lost(fault) = &mut worst {
+        fault.paths = (count.all > 1).then_some(count);
     }
-
-    /// Returns the fault of a packet for another zone that takes a route to a host, such as the default route.
-    fn diverted(&self, zone: &Zone, router: &Router, route: &Route) -> Fault {
-        match route.prefix.prefix_len() < self.to.subnet.prefix_len() {
-            true => self
-                .evidence
-                .missing_route(zone, router, self.to.address.into()),
-            false => wrong_route(
-                zone,
-                router,
-                route,
-                text!(
-                    "keeps the packets for {:address} in this zone",
-                    self.to.address
-                ),
-            ),
-        }
-    }
-
-    /// Passes a zone that was not read, by the routes that it is offered.
-    fn assume(&mut self, zone: &'a str) -> Result<Crossing<'a>, Outcome> {
-        (self.journey.is_read, self.journey.is_traced) = (false, false);
-        if zone == self.to.zone {
-            return Err(Outcome::Arrived);
-        }
-        let all = &self.evidence.interconnection;
-        let offer = all
-            .best_offer(zone, self.to.address)
-            .ok_or(Outcome::Unknown)?;
-        (self.leg.prefix, self.leg.next_hop) =
-            (offer.prefix.to_string(), offer.next_hop.to_string());
-        self.link(
-            LinkKind::Route,
-            false,
-            text!(
-                "{:address} via {:address} (offered)",
-                offer.prefix,
-                offer.next_hop
-            ),
-        );
-        let from = all.ports_of(zone).find(|it| it.switch == offer.switch);
-        from.zip(all.port_at(&offer.switch, offer.next_hop))
-            .ok_or(Outcome::Unknown)
-    }
+    worst
 }

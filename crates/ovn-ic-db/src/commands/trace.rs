@@ -15,7 +15,7 @@ use crate::screen_output::{print_json, print_screen};
 /// Exit status for an end that is no address, subnet or zone. Invalid flags have it too.
 const INVALID: u8 = 2;
 
-/// Exit status if the rows cannot show whether there is a path.
+/// Exit status if the rows cannot show whether there is a path, or if a look into the zones has failed.
 const UNKNOWN: u8 = 3;
 
 /// Runs the command. Returns its exit status.
@@ -42,9 +42,6 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
         ic_zones::refine_trace(&mut trace, &reading.evidence, &mut |zone, packet| {
             reading.tracer.trace(zone, packet)
         });
-        trace
-            .notes
-            .extend(reading.notes.into_iter().chain(reading.tracer.notes));
     }
     flags.query.servers.fill_in(&mut trace.checks, &[]);
     let printed = match flags.query.format {

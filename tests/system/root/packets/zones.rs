@@ -85,13 +85,13 @@ fn zones_show_losses(world: &World) -> Result<()> {
     expect(
         world,
         &format!("{trace} {other}"),
-        0,
+        3,
         "does not serve OVN_Northbound",
     )?;
     expect(
         world,
         &format!("PATH=/run/world/bin; {trace}"),
-        0,
+        3,
         "ovn-trace is not installed",
     )
 }

@@ -9,6 +9,7 @@ use super::walk::{Fault, Outcome, Step};
 use crate::contents::Contents;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
+use crate::format::broken_paths;
 use crate::input::RowId;
 use crate::text::{Text, text};
 use crate::view::{Answer, Command, Severity, Trace, Way};
@@ -86,7 +87,7 @@ impl Contents {
         trace.remedy = match inner {
             Some(inner) => text!("Trace a part of it, such as {:address}.", inner),
             None => "See whether its zone advertises routes, and whether it excludes that subnet. Routes that were \
-                     set by hand are not seen."
+                     set by hand are not seen, nor are load balancers."
                 .into(),
         };
         trace
@@ -116,13 +117,10 @@ impl Contents {
         // A missing link decides, even if the other direction is unknown.
         let Some((direction, end)) = open.min_by_key(|(it, _)| it.outcome == Outcome::Unknown)
         else {
-            trace.checks.extend(
-                there
-                    .walk
-                    .steps
-                    .first()
-                    .and_then(|it| self.tunnel_check(it)),
-            );
+            let steps = std::iter::once(there)
+                .chain(back)
+                .flat_map(|it| &it.walk.steps);
+            trace.checks = crate::unseen::distinct(steps.filter_map(|it| self.tunnel_check(it)));
             trace.checks.push(look);
             return trace;
         };
@@ -253,6 +251,16 @@ impl Contents {
             if !notes.contains(&note) {
                 notes.push(note);
             }
+        }
+        if let Some((faulty, _)) = direction
+            .walk
+            .fault()
+            .filter(|_| direction.outcome == Outcome::Broken && is_partial(direction))
+        {
+            let equal = all.iter().filter(|it| it.from.zone == faulty.from.zone);
+            let broken = equal.clone().filter(|it| it.fault.is_some()).count();
+            let count = equal.count();
+            notes.extend((count > 1).then(|| broken_paths(broken, count).into()));
         }
         if all.len() > steps.len() {
             notes.push(text!(

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use ic_node::settings::SettingError;
-use ic_view::text::{Text, text};
+use ic_view::text::text;
 use ic_zones::Evidence;
 use ic_zones::tables::{Database, NORTHBOUND, SOUTHBOUND};
 use ic_zones::zone::Zone;
@@ -32,6 +32,8 @@ const PARALLEL_ZONES: usize = 4;
 const MAX_REPLY: usize = 256 << 20;
 /// Least time to wait for the rows, once a server has answered. `ovsdb-server` takes seconds for a large zone.
 const ROWS_TIMEOUT: Duration = Duration::from_secs(60);
+/// Time after which the zones are read again if they differ from the interconnection, as a change may be on its way.
+const SETTLING_TIME: Duration = Duration::from_secs(2);
 
 /// The zones that a command looks into.
 pub struct ZoneQuery(Vec<ZoneServers>);
@@ -41,8 +43,6 @@ pub struct ZoneQuery(Vec<ZoneServers>);
 pub struct ZoneReading {
     pub evidence: Evidence,
     pub tracer: OvnTrace,
-    /// A sentence for each database that was left out.
-    pub notes: Vec<Text>,
 }
 
 impl ZoneQuery {
@@ -58,24 +58,33 @@ impl ZoneQuery {
         }
     }
 
-    /// Reads the interconnection and all zones.
+    /// Reads the interconnection and all zones, twice if they differ.
     pub fn read(&self, query: &ViewQuery) -> ZoneReading {
+        let first = self.read_once(query);
+        if !first.evidence.may_be_in_progress() {
+            return first;
+        }
+        std::thread::sleep(SETTLING_TIME);
+        let mut second = self.read_once(query);
+        second.evidence.keep_lasting(&first.evidence);
+        second
+    }
+
+    fn read_once(&self, query: &ViewQuery) -> ZoneReading {
         let mut reading = ZoneReading::default();
         let outcome = program::block_on(self.read_into(query, &mut reading));
         if let Err(why) = outcome.map_err(|error| error.to_string()).flatten() {
             reading
-                .notes
+                .evidence
+                .failures
                 .push(text!("No zone was looked into: {}.", why));
         }
         reading
     }
 
     async fn read_into(&self, query: &ViewQuery, reading: &mut ZoneReading) -> Result<(), String> {
-        let ZoneReading {
-            evidence,
-            tracer,
-            notes,
-        } = reading;
+        let ZoneReading { evidence, tracer } = reading;
+        let failures = &mut evidence.failures;
         evidence.interconnection = query.interconnection().await?;
         let zones = stream::iter(&self.0).map(async |servers| {
             let read =
@@ -92,12 +101,12 @@ impl ZoneQuery {
         let mut zones = zones.buffered(PARALLEL_ZONES);
         while let Some((servers, zone, southbound)) = zones.next().await {
             match zone {
-                Err(why) => notes.push(text!("A zone is left out: {}.", why)),
+                Err(why) => failures.push(text!("A zone is left out: {}.", why)),
                 Ok(zone) if !evidence.interconnection.zones.contains(&zone.name) => {
-                    notes.push(text!("{:name} is left out: no zone of this name is registered in the interconnection.", zone.name));
+                    failures.push(text!("{:name} is left out: no zone of this name is registered in the interconnection.", zone.name));
                 }
                 Ok(zone) if evidence.zones.iter().any(|it| it.name == zone.name) => {
-                    notes.push(text!("Two of the given databases have the name {:name}. The second one is left out.", zone.name));
+                    failures.push(text!("Two of the given databases have the name {:name}. The second one is left out.", zone.name));
                 }
                 Ok(mut zone) => {
                     match southbound
@@ -108,7 +117,7 @@ impl ZoneQuery {
                             server,
                             servers.keys.as_ref().map(|it| &it.0),
                         ),
-                        Err(why) => notes.push(text!(
+                        Err(why) => failures.push(text!(
                             "The southbound database of {:name} is left out: {}.",
                             zone.name,
                             why

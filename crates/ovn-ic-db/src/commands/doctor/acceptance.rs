@@ -19,7 +19,7 @@ use crate::screen_output::{print_json, print_screen};
 /// Accepts a finding. Returns the exit status.
 pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
-    let view = zones::view(&query, &flags.zones)?;
+    let (view, _) = zones::view(&query, &flags.zones)?;
     let finding = find_finding(&view, &flags.key).map_err(|error| fail(&error))?;
     let key = finding.key.as_str();
     let former = view.accepted.iter().find(|it| it.key == key);

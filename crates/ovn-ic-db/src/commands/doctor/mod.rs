@@ -17,7 +17,7 @@ use crate::client::view_query::ViewQuery;
 use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat};
 use crate::screen_output::{print_json, print_screen};
 
-/// Exit status if there are warnings, but no critical findings. 2 stands for invalid flags.
+/// Exit status if there are warnings or a look has failed, but nothing is critical. 2 stands for invalid flags.
 const WARNINGS_ONLY: u8 = 3;
 
 /// Runs the command. Returns its exit status.
@@ -35,7 +35,7 @@ pub fn main(flags: &DoctorFlags) -> ExitCode {
 
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
 fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
-    let view = match ViewQuery::from_flags(&flags.query)
+    let (view, is_complete) = match ViewQuery::from_flags(&flags.query)
         .and_then(|query| zones::view(&query, &flags.zones))
     {
         Ok(view) => view,
@@ -48,21 +48,22 @@ fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
             let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
             flags.query.servers.fill_in(&mut further, &view.members);
-            print_screen(&(answers + &terminal::doctor(&view, &further)))
+            print_screen(&(answers + &terminal::doctor(&view, &further, is_complete)))
         }
         OutputFormat::Json => print_json(&json!({
             "findings": view.findings, "pending": view.pending, "accepted": view.accepted,
-            "checks": view.checks, "notes": view.notes, "roll_call": roll_call
+            "checks": view.checks, "notes": view.notes, "roll_call": roll_call,
+            "is_complete": is_complete
         })),
     };
-    exit_status(&view.findings)
+    exit_status(&view.findings, is_complete)
 }
 
-fn exit_status(findings: &[Finding]) -> ExitCode {
+fn exit_status(findings: &[Finding], is_complete: bool) -> ExitCode {
     // Critical findings are the smallest.
     match findings.iter().map(|finding| finding.severity).min() {
-        None => ExitCode::SUCCESS,
+        None if is_complete => ExitCode::SUCCESS,
         Some(Severity::Critical) => ExitCode::FAILURE,
-        Some(Severity::Warning) => ExitCode::from(WARNINGS_ONLY),
+        Some(Severity::Warning) | None => ExitCode::from(WARNINGS_ONLY),
     }
 }

@@ -20,7 +20,7 @@ const MAX_EVENTS: usize = 200;
 
 /// Returns all sections with their headings, without colours, control characters and keys.
 pub fn all(facts: &Facts) -> String {
-    let doctor = |view: &View| terminal::doctor(view, &[]);
+    let doctor = |view: &View| terminal::doctor(view, &[], true);
     let status = shown(&facts.view, terminal::status) + &facts.failed_start;
     let servers = facts.summaries.each_ref().map(all_servers::screen);
     let sections = [

@@ -1,0 +1,154 @@
+//! Finds the zone that causes a missing route: the one that should learn it, or the one that should advertise it.
+
+use ic_view::text::{Text, text};
+use ipnet::IpNet;
+
+use crate::Evidence;
+use crate::fault::{Fault, Kind};
+use crate::filters::{Exchange, ipv6_deny_bug, obstacle};
+use crate::interconnection::{Offer, TransitPort};
+use crate::journey::Host;
+use crate::tables::is_on;
+use crate::zone::{Router, RouterPort, Zone};
+
+impl Evidence {
+    /// Returns why a router has no route to a host of another zone.
+    pub(crate) fn missing_route(&self, zone: &Zone, router: &Router, to: &Host) -> Fault {
+        if let Some(cause) = [to.zone, &zone.name]
+            .into_iter()
+            .find_map(|it| self.missing_gateway(it))
+        {
+            return cause;
+        }
+        let own: Vec<_> = self
+            .attachments(zone)
+            .filter(|(_, it, _)| std::ptr::eq(*it, router))
+            .collect();
+        for attachment @ (transit, _, port) in own.iter().copied() {
+            let mut offers = self.interconnection.offers.iter();
+            if let Some(offer) = offers.find(|it| {
+                it.is_for(transit, port) && it.is_connected && it.prefix.contains(&to.address)
+            }) {
+                return self.not_learned(zone, attachment, offer);
+            }
+        }
+        // A zone that does not learn needs a route by hand, whatever the other one advertises.
+        if !own.is_empty()
+            && is_on(&zone.options, "ic-route-learn")
+            && let Some((owner, (far_router, _))) = self.zone(to.zone).zip(to.gateway)
+            && let Some(cause) = self.not_advertised(owner, far_router, to.subnet)
+        {
+            return cause;
+        }
+        let mut what = text!(
+            "router {:name} has no route to {:address}",
+            router.name,
+            to.address
+        );
+        let remedy = if own.is_empty() {
+            what = text!("{}, and no port on a transit switch", what);
+            "Connect the router to a transit switch, or to a router that has a port there."
+        } else {
+            "Add a route by hand, or let this zone learn routes and the other one advertise its subnet."
+        };
+        Fault::new(Kind::WrongRoute, &zone.name, what, remedy.into())
+            .listed_by("lr-route-list", &router.name)
+    }
+
+    /// Returns why a router has not learned a route that it is offered.
+    pub(crate) fn not_learned(
+        &self,
+        zone: &Zone,
+        (transit, router, port): (&TransitPort, &Router, &RouterPort),
+        offer: &Offer,
+    ) -> Fault {
+        let what = text!(
+            "router {:name} has not learned {:address} of {:name}",
+            router.name,
+            offer.prefix,
+            offer.zone
+        );
+        let option = obstacle(zone, router, port, Exchange::Learn, offer.prefix)
+            .map(|it| (it, option_remedy(zone)));
+        if let Some(cause) = option.or_else(|| ipv6_deny_bug(zone, offer.prefix)) {
+            return by_option(Kind::NotLearned, zone, &what, cause);
+        }
+        let far = self.interconnection.port_at(&offer.switch, offer.next_hop);
+        self.without_option(zone, &what, far.into_iter().chain([transit]))
+    }
+
+    /// Returns why a zone does not advertise a subnet of a router. `None` if it does.
+    pub(crate) fn not_advertised(
+        &self,
+        zone: &Zone,
+        router: &Router,
+        subnet: IpNet,
+    ) -> Option<Fault> {
+        let mut offers = self.interconnection.offers.iter();
+        if offers.any(|it| it.zone == zone.name && it.prefix == subnet) {
+            return None;
+        }
+        let what = text!(
+            "subnet {:address} of router {:name} is not advertised",
+            subnet,
+            router.name
+        );
+        let is_of_family = |it: &IpNet| it.addr().is_ipv4() == subnet.addr().is_ipv4();
+        let own = self.attachments(zone).filter(|(_, it, port)| {
+            std::ptr::eq(*it, router) && port.networks.iter().any(is_of_family)
+        });
+        let ports = own.map(|(transit, _, port)| {
+            (
+                transit,
+                obstacle(zone, router, port, Exchange::Advertise, subnet),
+            )
+        });
+        let Some((transit, option)) = ports.min_by_key(|(_, option)| option.is_some()) else {
+            let what = text!(
+                "{}: the router has no port of that address family on a transit switch",
+                what
+            );
+            let remedy =
+                "Give the router such a port, or route the subnet through a router that has one.";
+            return Some(Fault::new(
+                Kind::NotAdvertised,
+                &zone.name,
+                what,
+                remedy.into(),
+            ));
+        };
+        let option = option.map(|it| (it, option_remedy(zone)));
+        Some(match option.or_else(|| ipv6_deny_bug(zone, subnet)) {
+            Some(cause) => by_option(Kind::NotAdvertised, zone, &what, cause),
+            None => self.without_option(zone, &what, [transit]),
+        })
+    }
+
+    /// Returns the fault of a route that no option excludes. `ovn-ic` is only suspected if its ports have gateways.
+    fn without_option<'a>(
+        &self,
+        zone: &Zone,
+        what: &Text,
+        ports: impl IntoIterator<Item = &'a TransitPort>,
+    ) -> Fault {
+        match ports.into_iter().find_map(|it| self.gateway_of(it).err()) {
+            Some(cause) => *cause,
+            None => Fault::out_of_sync(
+                &zone.name,
+                text!("{}, although no option excludes it", what),
+            ),
+        }
+    }
+}
+
+fn by_option(kind: Kind, zone: &Zone, what: &Text, (why, remedy): (Text, Text)) -> Fault {
+    Fault::new(kind, &zone.name, text!("{}: {}", what, why), remedy)
+        .listed_by("get NB_Global .", "options")
+}
+
+fn option_remedy(zone: &Zone) -> Text {
+    zone.platform().remedy(
+        text!("Change this option through Kube-OVN, or add a route by hand. `auto-route` in the ConfigMap `ovn-ic-config` turns learning and advertising on, and `disableInterConnection` puts a subnet on the deny list."),
+        "Change this option, or add a route by hand.".into(),
+    )
+}

@@ -1,0 +1,113 @@
+//! Merges what the zones show into the server's view, so that each cause has one finding.
+
+use std::collections::{BTreeMap, HashSet};
+
+use ic_view::acceptance::StoredAcceptance;
+use ic_view::text::{Text, text};
+use ic_view::view::{Finding, FindingKind, Severity, Subject, View};
+
+use crate::Evidence;
+use crate::fault::{Fault, Kind};
+
+/// The result of comparing the zones with the interconnection.
+#[derive(Debug, Default)]
+pub struct Examination {
+    /// Whether each database was read, and each run of `ovn-trace` has succeeded. The notes have the errors.
+    pub is_complete: bool,
+    pub(crate) faults: Vec<Fault>,
+    /// The zones that answer the echoes of all their neighbors.
+    pub(crate) reached_zones: HashSet<String>,
+    pub(crate) checks: Vec<Text>,
+    pub(crate) notes: Vec<Text>,
+}
+
+impl Examination {
+    /// Adds the findings, checks and notes to a view. Acceptances hold for them as for those of the server.
+    pub fn add_to(mut self, view: &mut View, evidence: &Evidence) {
+        self.end_no_subnet(view);
+        let mut groups: BTreeMap<(String, Kind), Vec<Fault>> = BTreeMap::new();
+        let mut seen = HashSet::new();
+        for fault in self.faults {
+            if seen.insert((fault.zone().to_owned(), fault.what.to_string())) {
+                groups
+                    .entry((fault.zone().to_owned(), fault.kind))
+                    .or_default()
+                    .push(fault);
+            }
+        }
+        // The causes come first, as the server's findings do.
+        let mut groups: Vec<_> = groups.values().filter_map(|it| it.split_first()).collect();
+        groups.retain(|(first, _)| !confirm(view, evidence, first));
+        groups.sort_by_key(|(first, _)| first.kind);
+        for (first, others) in groups {
+            if let Some(issue) = first
+                .clone()
+                .into_issue(others, evidence.platform(first.zone()))
+            {
+                add(view, evidence, issue.into_finding(view.time));
+            }
+        }
+        view.findings.sort_by_key(|it| it.severity);
+        for (finding, number) in view.findings.iter_mut().zip(1..) {
+            finding.number = number;
+        }
+        view.checks.extend(self.checks);
+        view.notes.extend(self.notes);
+    }
+
+    /// Removes the findings about zones that advertise nothing, and are reached all the same.
+    fn end_no_subnet(&mut self, view: &mut View) {
+        let is_ended = |finding: &mut Finding| {
+            let mut zones = finding.subjects.iter().filter_map(Subject::zone).peekable();
+            finding.kind == FindingKind::NoSubnet
+                && zones.peek().is_some()
+                && zones.all(|it| self.reached_zones.contains(it))
+        };
+        for findings in [&mut view.findings, &mut view.pending] {
+            let ended = findings.extract_if(.., is_ended);
+            self.checks
+                .extend(ended.map(|it| text!("{}, but the routes by hand work.", it.what)));
+        }
+    }
+}
+
+/// Returns whether the server has a finding for the same cause as a fault. If that is still pending, it counts from now
+/// on, as the zones show that packets are lost.
+fn confirm(view: &mut View, evidence: &Evidence, fault: &Fault) -> bool {
+    use FindingKind::{NoGateway, NoPort, NoSubnet, NoSwitch, SwitchDeleted};
+    let kinds: &[FindingKind] = match fault.kind {
+        Kind::NoGateway => &[NoGateway, NoPort, NoSwitch, SwitchDeleted],
+        Kind::NotAdvertised => &[NoSubnet],
+        _ => return false,
+    };
+    let is_same = |it: &Finding| {
+        kinds.contains(&it.kind) && it.severity == Severity::Critical && it.is_about(fault.zone())
+    };
+    let pending: Vec<Finding> = view.pending.extract_if(.., |it| is_same(it)).collect();
+    for finding in pending {
+        add(view, evidence, finding);
+    }
+    let Some(finding) = view.findings.iter_mut().find(|it| is_same(it)) else {
+        return view.accepted_findings().any(is_same);
+    };
+    // The server can only list the possible reasons.
+    if fault.kind == Kind::NotAdvertised {
+        finding.evidence = text!("In {:name}, {}.", fault.zone(), fault.what);
+    }
+    true
+}
+
+fn add(view: &mut View, evidence: &Evidence, finding: Finding) {
+    let mut stored = evidence.interconnection.acceptances.iter();
+    let is_accepted = stored.any(|(key, value)| {
+        *key == finding.key && StoredAcceptance::from_value(value).covers(&finding)
+    });
+    match view
+        .accepted
+        .iter_mut()
+        .find(|it| is_accepted && it.key == finding.key)
+    {
+        Some(acceptance) => acceptance.finding = Some(finding),
+        None => view.findings.push(finding),
+    }
+}

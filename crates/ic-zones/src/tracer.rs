@@ -1,0 +1,156 @@
+//! Asks `ovn-trace` for each equal-cost path of a packet, and decides whether its output can be trusted.
+
+use std::collections::HashSet;
+use std::io;
+
+use ic_view::text::{Text, text};
+
+use crate::Evidence;
+use crate::ovn_trace::{Course, End, Packet};
+use crate::routing::MAX_PATHS;
+use crate::zone::Zone;
+
+/// Number of runs after which no further subnets are tried. Each run reads the whole southbound database.
+const MAX_RUNS: usize = 240;
+
+/// Runs `ovn-trace` on the southbound database of the named zone.
+pub type Tracer<'a> = dyn FnMut(&str, &Packet) -> io::Result<TraceOutput> + 'a;
+
+/// What `ovn-trace` has printed before it exited with 0.
+#[derive(Debug)]
+pub struct TraceOutput {
+    pub output: String,
+    pub errors: String,
+}
+
+/// The runs of `ovn-trace` for one command.
+pub struct Runs<'t> {
+    tracer: &'t mut Tracer<'t>,
+    count: usize,
+    /// The zones that are not tried again.
+    failed_zones: HashSet<String>,
+    /// A sentence for each look that has failed, including the databases that could not be read.
+    pub failures: Vec<Text>,
+    /// Sentences about warnings that do not change the result.
+    pub notes: Vec<Text>,
+}
+
+impl<'t> Runs<'t> {
+    pub fn new(evidence: &Evidence, tracer: &'t mut Tracer<'t>) -> Runs<'t> {
+        Runs {
+            tracer,
+            count: 0,
+            failed_zones: HashSet::new(),
+            failures: evidence.failures.clone(),
+            notes: Vec::new(),
+        }
+    }
+
+    pub fn is_exhausted(&self) -> bool {
+        self.count >= MAX_RUNS
+    }
+
+    /// Returns the output for each equal-cost path. `None` if a run has failed, with the reason among the failures.
+    pub fn all_paths(&mut self, zone: &Zone, mut packet: Packet) -> Option<Vec<String>> {
+        if !zone.southbound.is_read || self.failed_zones.contains(&zone.name) {
+            return None;
+        }
+        let (mut outputs, mut paths) = (Vec::new(), 1);
+        while outputs.len() < paths {
+            packet.path = outputs.len() + 1;
+            match self.run(&zone.name, &packet) {
+                Ok((output, count)) => {
+                    paths = paths.max(count);
+                    outputs.push(output);
+                }
+                Err(error) => {
+                    self.failed_zones.insert(zone.name.clone());
+                    push_new(&mut self.failures, failure(&zone.name, &error));
+                    return None;
+                }
+            }
+        }
+        Some(outputs)
+    }
+
+    /// Returns the output for one path, and the number of paths that it shows.
+    fn run(&mut self, zone: &str, packet: &Packet) -> io::Result<(String, usize)> {
+        self.count += 1;
+        let TraceOutput { output, errors } = (self.tracer)(zone, packet)?;
+        let Course { end, paths, .. } = Course::parse(&output);
+        // It exits with 0 also if it does not know the port.
+        if !output.starts_with("# ") || end == End::Unreadable {
+            let why = output
+                .lines()
+                .next()
+                .or(errors.lines().last())
+                .unwrap_or("no output");
+            return Err(io::Error::other(format!("{why:.300}")));
+        }
+        if paths > MAX_PATHS {
+            return Err(io::Error::other(format!(
+                "there are more than {MAX_PATHS} equal-cost paths"
+            )));
+        }
+        // A skipped flow can show a drop that does not happen, or hide one. But `ovn-controller` also skips a flow that
+        // names a missing set, so the trace is right then.
+        let (dangling, unread): (Vec<_>, Vec<_>) = errors
+            .lines()
+            .filter_map(skipped_flow)
+            .partition(|(_, why)| {
+                why.contains("expecting address set name")
+                    || why.contains("expecting port group name")
+            });
+        if let Some((flow, why)) = unread.into_iter().min() {
+            let cause = match why.starts_with("actions") {
+                true => "it may be of another release of OVN than the zone",
+                false => {
+                    "an ACL or a policy has an invalid match, or ovn-trace is older than the zone's OVN"
+                }
+            };
+            return Err(io::Error::other(format!(
+                "{flow:.200}: parsing {why:.200}; {cause}"
+            )));
+        }
+        if let Some((_, why)) = dangling.into_iter().min() {
+            let note = text!(
+                "In {:name}, an ACL or a policy has no effect, as it names a set that does not exist: parsing {}.",
+                zone,
+                format!("{why:.200}")
+            );
+            push_new(&mut self.notes, note);
+        }
+        Ok((output, paths))
+    }
+}
+
+/// Returns the flow and the reason in a line such as `TIME|1|ovntrace|WARN|FLOW: parsing actions failed (WHY)`.
+fn skipped_flow(line: &str) -> Option<(&str, &str)> {
+    let message = line.split_once("|WARN|").map_or(line, |(_, it)| it);
+    let (flow, why) = message.rsplit_once(": parsing ")?;
+    (why.starts_with("actions failed") || why.starts_with("expression failed"))
+        .then_some((flow, why))
+}
+
+fn failure(zone: &str, error: &io::Error) -> Text {
+    let unseen = "so NAT, policies and ACLs were not looked at";
+    match error.kind() {
+        io::ErrorKind::NotFound => text!(
+            "`ovn-trace` is not installed, {}. The full image and Debian's ovn-common have it.",
+            unseen
+        ),
+        _ => text!(
+            "`ovn-trace` has failed for {:name}, {} there: {}.",
+            zone,
+            unseen,
+            error.to_string()
+        ),
+    }
+}
+
+/// Appends an item unless the list has it.
+pub fn push_new<T: PartialEq>(list: &mut Vec<T>, item: T) {
+    if !list.contains(&item) {
+        list.push(item);
+    }
+}
