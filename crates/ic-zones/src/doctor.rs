@@ -16,7 +16,7 @@ use crate::zone::Zone;
 
 /// Maximum number of directions between two routers in which echoes are followed. A note counts the others.
 const MAX_DIRECTIONS: usize = 30;
-/// Maximum number of notes about echoes that were not followed all the way.
+/// Maximum number of notes about echoes that were not followed all the way, and about private subnets.
 const MAX_GAPS: usize = 4;
 
 /// Compares each zone with the interconnection, and follows echoes between each two of them.
@@ -49,16 +49,19 @@ impl Evidence {
         let mut faults = self.collisions(zone);
         // A collision explains all that `ovn-ic` has not copied.
         let collides = !faults.is_empty();
-        let has_routers = !zone.routers.is_empty();
-        faults.extend(zone.northd_fault().filter(|_| has_routers));
-        faults.extend(
-            [
-                self.stale_ports(zone),
-                self.route_faults(zone),
-                self.unadvertised(zone),
-            ]
-            .concat(),
-        );
+        if !zone.routers.is_empty() {
+            let has_gateway = self
+                .interconnection
+                .gateways
+                .iter()
+                .any(|it| it.zone == zone.name);
+            faults.extend(self.missing_gateway(&zone.name).filter(|_| !has_gateway));
+            faults.extend(zone.northd_fault());
+        }
+        faults.extend(self.stale_ports(zone));
+        faults.extend(self.route_faults(zone));
+        let overdue = self.overdue_subnets(zone).into_iter();
+        faults.extend(overdue.filter_map(|(router, it)| self.not_advertised(zone, router, it)));
         faults.retain(|it| !(collides && it.kind == Kind::OutOfSync));
         faults
     }
@@ -88,6 +91,7 @@ impl Examination {
             .filter(|to| unread.iter().any(|it| it.is_neighbor_of(to)));
         let mut unproven: HashSet<&str> = unproven.map(|it| it.zone).collect();
         let (mut all, mut count, mut traced) = (Probe::default(), 0, 0);
+        let mut private = Vec::new();
         for (from, to) in directions.filter(|(from, to)| from.zone != to.zone) {
             let pairs = evidence.routed_pairs(from, to);
             count += usize::from(!pairs.is_empty());
@@ -100,10 +104,27 @@ impl Examination {
             } else if from.is_neighbor_of(to) {
                 unproven.insert(to.zone);
             }
+            if from.is_neighbor_of(to) && private.len() < MAX_GAPS {
+                evidence
+                    .private_subnets(to, from)
+                    .take(MAX_GAPS - private.len())
+                    .for_each(|it| push_new(&mut private, it));
+            }
             all.extend(probe);
         }
         self.reached_zones
             .retain(|it| !unproven.contains(it.as_str()));
+        let losses = all
+            .journeys
+            .iter()
+            .filter_map(|it| it.outcome.fault())
+            .chain(&self.faults);
+        private.retain(|subnet| !losses.clone().any(|it| it.zone() == subnet.zone()));
+        self.notes.extend(
+            private
+                .iter()
+                .map(|it| text!("In {:name}, {}.", it.zone(), it.what)),
+        );
         if traced > 0 {
             self.checks.push(text!("By ovn-trace, an ICMP echo between sample pods and its reply pass in {} of {} between zones.", traced, counted(count, "direction")));
         }

@@ -116,7 +116,7 @@ impl Fault {
     }
 
     /// Returns the sentence that counts the broken paths. `None` if there is only one path.
-    pub fn effect(&self) -> Option<Text> {
+    pub fn path_count(&self) -> Option<Text> {
         self.paths.map(|it| broken_paths(it.broken, it.all).into())
     }
 
@@ -131,7 +131,10 @@ impl Fault {
         let mut issue = Issue::new(kind, Severity::Critical, key, what, self.remedy.clone());
         issue.evidence = "The zone's own databases show it.".into();
         issue.commands = self.commands(platform);
-        issue.effect = self.effect().unwrap_or_default();
+        // The terminal shows no effect, and an acceptance must not depend on the count.
+        if let Some(count) = self.path_count() {
+            issue.remedy = text!("{} {}", count, issue.remedy);
+        }
         issue.details = others.iter().map(|it| it.what.to_string()).collect();
         issue.subjects = self.zones.into_iter().map(Subject::Zone).collect();
         Some(issue)

@@ -92,7 +92,12 @@ fn confirm(view: &mut View, evidence: &Evidence, fault: &Fault) -> bool {
     };
     // The server can only list the possible reasons.
     if fault.kind == Kind::NotAdvertised {
-        finding.evidence = text!("In {:name}, {}.", fault.zone(), fault.what);
+        finding.remedy = text!(
+            "In {:name}, {}. {}",
+            fault.zone(),
+            fault.what,
+            finding.remedy
+        );
     }
     true
 }

@@ -119,8 +119,8 @@ impl Evidence {
     }
 
     /// Returns the subnets of a zone's routers that it does not advertise, although no option excludes them.
-    pub(crate) fn unadvertised(&self, zone: &Zone) -> Vec<Fault> {
-        let mut faults = Vec::new();
+    pub(crate) fn overdue_subnets<'a>(&'a self, zone: &'a Zone) -> Vec<(&'a Router, IpNet)> {
+        let mut subnets = Vec::new();
         let offers = self
             .interconnection
             .offers
@@ -138,11 +138,11 @@ impl Evidence {
                     && !advertised.contains(&subnet)
                     && obstacle(zone, router, port, Exchange::Advertise, subnet).is_none()
                 {
-                    faults.extend(self.not_advertised(zone, router, subnet));
+                    subnets.push((router, subnet));
                 }
             }
         }
-        faults
+        subnets
     }
 
     /// Returns the networks of a router that are not those of transit switches.

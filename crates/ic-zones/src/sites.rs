@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 use ipnet::IpNet;
 
 use crate::Evidence;
+use crate::fault::Fault;
 use crate::interconnection::{TransitPort, parse_network};
 use crate::zone::{Route, Router, RouterPort, Zone};
 
@@ -30,6 +31,7 @@ pub struct Subnet<'a> {
     pub gateway: Option<(&'a Router, &'a RouterPort)>,
     /// The number of pods on its switch.
     pub pods: usize,
+    /// Whether the zone advertises it, or should by its options.
     pub is_advertised: bool,
 }
 
@@ -44,7 +46,7 @@ impl<'a> Site<'a> {
     }
 
     /// Returns its subnets without those that the other router has too, such as Kube-OVN's `join`.
-    pub fn subnets_apart_from(&self, other: &Site) -> impl Iterator<Item = Subnet<'a>> {
+    fn subnets_apart_from(&self, other: &Site) -> impl Iterator<Item = Subnet<'a>> {
         let ports = other.router.iter().flat_map(|it| &it.ports);
         let common: HashSet<IpNet> = ports
             .flat_map(|it| &it.networks)
@@ -85,6 +87,12 @@ impl Evidence {
             .iter()
             .filter(|it| it.zone == name && it.is_connected && !it.is_withheld);
         let mut advertised: Vec<IpNet> = offers.map(|it| it.prefix).collect();
+        let overdue = self
+            .zone(name)
+            .into_iter()
+            .flat_map(|it| self.overdue_subnets(it));
+        advertised.extend(overdue.map(|(_, it)| it));
+        advertised.sort();
         advertised.dedup();
         let subnet = |prefix, gateway, pods| Subnet {
             zone: name,
@@ -180,6 +188,17 @@ impl Evidence {
             shared => shared,
         };
         pair_up(&subnets(from, to), &subnets(to, from))
+    }
+
+    /// Returns why subnets in use are not advertised, where the other site has no route to them either.
+    pub(crate) fn private_subnets(&self, site: &Site, other: &Site) -> impl Iterator<Item = Fault> {
+        let is_private = move |it: &Subnet| {
+            (it.pods > 0 || it.asked.is_some())
+                && !it.is_advertised
+                && !self.has_route(other, site, it)
+        };
+        let subnets = site.subnets_apart_from(other).filter(is_private);
+        subnets.filter_map(|it| self.not_advertised(self.zone(it.zone)?, it.gateway?.0, it.prefix))
     }
 
     /// Returns the subnets of a site that another one is meant to reach.

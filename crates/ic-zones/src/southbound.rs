@@ -166,9 +166,11 @@ impl Zone {
         let macs = remote
             .map(|(name, it)| (name, it.mac))
             .chain(self.router_ports().map(|(_, it)| (&it.name, it.mac)));
-        let changed = macs.filter_map(|(name, mac)| {
-            (bindings.get(name)?.mac? != mac?).then(|| Untranslated::Address(name.clone()))
+        let changed = macs.filter(|(name, mac)| {
+            let bound = bindings.get(*name).and_then(|it| it.mac);
+            bound.zip(*mac).is_some_and(|(bound, mac)| bound != mac)
         });
+        let changed = changed.map(|(name, _)| Untranslated::Address(name.clone()));
         missing
             .cloned()
             .map(Untranslated::Port)

@@ -9,7 +9,7 @@ use ic_view::view::{Answer, Trace};
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind, Scope};
-use crate::journey::{Journey, Outcome};
+use crate::journey::{Host, Journey, Outcome};
 use crate::probe::Probe;
 use crate::sites::{Site, prefer};
 use crate::tracer::{Runs, Tracer, push_new};
@@ -78,16 +78,15 @@ impl Evidence {
             .all(|it| self.interconnection.zones.contains(it));
         let probe = self.probe_routers(runs, &pairs, are_zones);
         // The rows of a zone that advertises nothing say too little. Other findings make them unreliable.
-        let is_reliable =
-            trace.answer != Answer::Unknown || trace.finding.is_none() || is_about_no_subnet(trace);
+        let has_finding = trace.finding.is_some() && !trace.has_path && !is_about_no_subnet(trace);
+        let is_reliable = trace.answer != Answer::Unknown || !has_finding;
+        let has_failed = !runs.failures.is_empty();
         match probe.worst().map(|it| (it, &it.outcome)) {
             Some((journey, Outcome::Lost(fault))) => self.conclude_lost(trace, &probe, journey, fault),
-            _ if !runs.failures.is_empty() => {
-                if trace.finding.is_none() || is_about_no_subnet(trace) {
-                    conclude_unknown(trace, &"a look into the zones has failed".into());
-                }
-            }
-            Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey),
+// A finding of the server stands, whatever the failed look would have shown.
+_ if has_failed && has_finding => {}
+_ if has_failed => conclude_unknown(trace, &"a look into the zones has failed".into()),
+            Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey, are_zones),
             Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
             None if trace.has_path => trace.notes.push("No echo was followed inside the zones: the ends are not in subnets of two zones' routers.".into()),
             _ => {}
@@ -154,7 +153,7 @@ impl Evidence {
             text!("{}: in {:name}, {}.", verdict, fault.zone(), fault.what),
         );
         trace.ways.clone_from(&journey.ways);
-        trace.notes.extend(fault.effect());
+        trace.notes.extend(fault.path_count());
         trace.notes.extend(passing_echoes(probe));
         if fault.scope == Scope::Acl {
             trace
@@ -181,19 +180,16 @@ impl Evidence {
         }
     }
 
-    /// Returns notes about the ends: unadvertised subnets, an `ovn-northd` that is behind, and ports that are down.
+    /// Returns notes about the ends: unadvertised subnets, and an `ovn-northd` that is behind.
     fn side_notes(&self, pairs: &[(&Site, &Site)], probe: &Probe) -> Vec<Text> {
         let Some(shown) = probe.worst() else {
             return Vec::new();
         };
         let pairs = pairs.iter().take(MAX_ROUTER_PAIRS);
-        let subnets = pairs.flat_map(|(from, to)| {
-            to.subnets_apart_from(from)
-                .chain(from.subnets_apart_from(to))
+        let private = pairs.flat_map(|(from, to)| {
+            self.private_subnets(to, from)
+                .chain(self.private_subnets(from, to))
         });
-        let private = subnets
-            .filter(|it| it.pods > 0 || it.asked.is_some())
-            .filter_map(|it| self.not_advertised(self.zone(it.zone)?, it.gateway?.0, it.prefix));
         let behind = shown
             .ends
             .iter()
@@ -204,26 +200,36 @@ impl Evidence {
                 .fault()
                 .is_none_or(|told| told.what != it.what)
         });
-        let down = shown.ends.iter().filter_map(|host| {
-            let (name, _) = host.port?;
-            let is_down = !self.zone(host.zone)?.ports.get(name)?.is_up;
-            is_down.then(|| text!("In {:name}, port {:name} is down.", host.zone, name))
-        });
         faults
             .map(|it| text!("In {:name}, {}.", it.zone(), it.what))
-            .chain(down)
             .collect()
     }
 }
 
-fn conclude_path(trace: &mut Trace, probe: &Probe, journey: &Journey) {
+fn conclude_path(trace: &mut Trace, probe: &Probe, journey: &Journey, are_zones: bool) {
     let [from, to] = journey.ends;
+    // Dual-stack zones may exchange the routes of one family only.
+    let has_other_family = |host: &Host| {
+        let mut networks = host.gateway.iter().flat_map(|(_, port)| &port.networks);
+        networks.any(|it| it.addr().is_ipv4() != host.address.is_ipv4())
+    };
+    let is_one_of_two = are_zones
+        && journey.ends.iter().all(has_other_family)
+        && probe
+            .journeys
+            .iter()
+            .all(|it| family(it) == family(journey));
+    let limit = match is_one_of_two {
+        true => text!(", for {} only", family(journey)),
+        false => Text::new(),
+    };
     trace.conclude(
         Answer::Path,
         text!(
-            "There is a path from {:name} to {:name}, and back.",
+            "There is a path from {:name} to {:name}, and back{}.",
             from.zone,
-            to.zone
+            to.zone,
+            limit
         ),
     );
     (trace.finding, trace.remedy, trace.commands) = Default::default();

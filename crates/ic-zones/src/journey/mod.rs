@@ -188,6 +188,16 @@ impl Evidence {
             };
             outcome = std::cmp::min_by_key(outcome, reply, Outcome::rank);
         }
+        // The logical flows deliver to a port whether or not a node has it.
+        for host in [from, to].iter().filter(|it| !it.is_sample) {
+            if let Some((zone, (name, _))) = self.zone(host.zone).zip(host.port)
+                && zone.ports.get(name).is_some_and(|it| !it.is_up)
+                && outcome == Outcome::Arrived
+            {
+                outcome =
+                    Outcome::Unknown(text!("port {:name} in {:name} is not up", name, host.zone));
+            }
+        }
         Journey {
             outcome,
             ..walk.journey

@@ -38,7 +38,7 @@ impl<'a> Walk<'a, '_, '_> {
             let Some(branch) = own.or(branches.first()) else {
                 continue;
             };
-            let mut at = start.along(branch);
+            let mut at = own.map_or_else(|| start.clone(), |it| start.along(it));
             let exit = self.judge(&mut at, course, branch).unwrap_or_else(|| {
                 let exit = self.by_routes(zone, branch);
                 if !matches!(exit, Err(Outcome::Lost(_))) {
@@ -50,8 +50,10 @@ impl<'a> Walk<'a, '_, '_> {
         }
         // OVN 25.03.0 gives equal learned routes a flow each, and a node may use another one than `ovn-trace`. So the
         // remaining routes count too, unless a policy overrides them all, or BFD has taken them out of use.
-        let do_routes_decide =
-            courses.iter().all(|it| it.reroute.is_none()) && exits.iter().any(|(_, it)| it.is_ok());
+        let do_routes_decide = courses
+            .iter()
+            .all(|it| it.paths == 0 && it.reroute.is_none())
+            && exits.iter().any(|(_, it)| it.is_ok());
         let translated = exits.first().map(|(at, _)| (at.source, at.snat.clone()));
         for branch in &branches {
             let is_left = branches.len() > 1
