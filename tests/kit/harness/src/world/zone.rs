@@ -108,7 +108,11 @@ impl Zone {
     /// # Errors
     /// If a conversion fails, or a program does not start.
     pub fn upgrade(&mut self) -> Result<()> {
-        self.kill();
+        self.daemons.iter_mut().rev().for_each(Daemon::kill9);
+        // A killed server can leave half a record, which `ovsdb-tool convert` rejects.
+        for server in &mut self.servers {
+            server.terminate()?;
+        }
         for (stem, server, ctl) in [
             ("nb", &self.servers[0], &mut self.nbctl),
             ("sb", &self.servers[1], &mut self.sbctl),
