@@ -150,8 +150,11 @@ impl Discovery {
 
     fn dial(&self) {
         let (own, transports) = (self.config.addresses, self.transports.borrow());
+        // A node with an outdated setting must not add a plain Raft port to a cluster that has none.
+        let has_plain_member = transports.values().any(|it| *it == Transport::Tcp);
         let dialled = Vec::from_iter(self.others.iter().map(|node| {
-            let transport = transports.get(node).copied().unwrap_or(own.transport);
+            let learned = transports.get(node).filter(|_| has_plain_member);
+            let transport = learned.copied().unwrap_or(own.transport);
             MemberAddresses { transport, ..own }.of(node)
         }));
         self.peers.set_members(&Servers::new(), &dialled);

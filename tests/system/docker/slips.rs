@@ -61,6 +61,9 @@ pub fn cost_nothing(host: &impl NodeHost) -> Result<()> {
         exits 1 'is not set' ovn-ic-db-node unset ENABLE_TLS
         exits 1 incomplete ovn-ic-db-node receive
         exits 1 LOCAL_IP ovn-ic-db-node copy-to 192.168.65.4
+        mv $file $file.lost
+        exits 1 'is missing' ovn-ic-db-node start
+        mv $file.lost $file
         echo TS_NUM=many >>$file
         exits 1 'line [0-9]*: TS_NUM=many' ovn-ic-db-node start
         [ $(instance) = $before ]"#,

@@ -13,13 +13,13 @@ use super::transports::transport_of;
 use crate::settings::ClusterSettings;
 
 impl ClusterMember {
-    /// Makes later members of this node use the transport in its file, unless `OVN_IC_DB_RAFT_TLS` is set. The file's own
+    /// Makes later members of this node use the transport in its file, unless `OVN_IC_DB_RAFT_TLS` is true. The file's own
     /// member keeps its address in any case.
     pub(super) fn adopt_transport(&mut self, local_file: &LocalFile) -> anyhow::Result<()> {
         let LocalFile::Clustered(file) = local_file else {
             return Ok(());
         };
-        if self.is_transport_set && local_file.state() == LocalFileState::Left {
+        if self.rejoins_with_tls && local_file.state() == LocalFileState::Left {
             return Ok(());
         }
         let address = &file.replayed().header.identity.local_address;
@@ -38,7 +38,7 @@ impl ClusterMember {
             ),
             _ => {}
         }
-        if !self.is_transport_set {
+        if !self.rejoins_with_tls {
             self.cluster = self.cluster.take().map(|it| it.with_transport(transport));
         }
         Ok(())

@@ -63,8 +63,8 @@ pub struct ClusterMember {
     path: PathBuf,
     /// The cluster settings, or `None` if only the database file makes this node a member.
     cluster: Option<ClusterSettings>,
-    /// Whether `OVN_IC_DB_RAFT_TLS` is set, so that the node joins again with that transport after a removal.
-    is_transport_set: bool,
+    /// Whether `OVN_IC_DB_RAFT_TLS` is set to true, so that the node joins again with TLS after a removal.
+    rejoins_with_tls: bool,
     /// What the member announces, without the facts about its cluster and schemas.
     features: Announcement,
     schemas: Arc<Schemas>,
@@ -102,7 +102,10 @@ impl ClusterMember {
         (features.features).extend(settings.hand_over.then(|| HAND_OVER.to_owned()));
         ClusterMember {
             features: agreement::announce(features, &settings.transit_switches),
-            is_transport_set: settings.tls.as_ref().is_some_and(|it| it.is_cluster_set),
+            rejoins_with_tls: settings
+                .tls
+                .as_ref()
+                .is_some_and(|it| it.is_cluster_set && it.cluster),
             database,
             path: directories.database(database),
             cluster: settings.cluster.clone(),

@@ -21,7 +21,7 @@ pub enum Predecessor<'a> {
 /// What speaks against a start.
 #[derive(Debug, Default)]
 pub struct Objections {
-    /// Reasons for which the server would exit.
+    /// Reasons for which the server would exit, or would lack the data of the running one.
     pub errors: Vec<String>,
     pub warnings: Vec<String>,
 }
@@ -54,8 +54,8 @@ pub fn check(
         && has_databases(&directory_of(running))
         && !has_databases(&directory)
     {
-        found.warnings.push(format!(
-            "{} has no databases; those of the running server are in {}",
+        found.errors.push(format!(
+            "{} has no databases; those of the running server are in {}. To change the directory, first stop the server and move them",
             directory.display(),
             directory_of(running).display()
         ));

@@ -75,6 +75,16 @@ fn files_of_a_member_refuse_another_address_and_another_cluster() -> Result<()> 
         nodes[1].path("file").display()
     );
     cli.expect(&copy, 1, "another cluster")?;
+    cli.expect(
+        "node-helper rebuilt set NODE_IPS=127.0.0.1,127.0.0.2 LOCAL_IP=127.0.0.2 OVN_DBDIR=none",
+        0,
+        "",
+    )?;
+    cli.expect(
+        "node-helper rebuilt send tls | ovn-ic-db node-helper file receive tls 127.0.0.1",
+        1,
+        "run copy-to on a member",
+    )?;
     cli.expect(&format!("{copy} --force"), 0, "")?;
     cli.expect(
         "node-helper file directory",
@@ -110,9 +120,22 @@ fn receiver_takes_only_a_whole_message_with_usable_keys() -> Result<()> {
         receive <message | grep 'TS_NUM: 2 -> (unset)'
         receive <message | grep already
         diff -r tls second; diff -r tls.before-* first; cmp b.before b.first
-        grep mine b; grep -x LOCAL_IP=127.0.0.2 b; [ "$(stat -c %a tls/key)" = 640 ]"#;
+        grep mine b; grep -x LOCAL_IP=127.0.0.2 b; [ "$(stat -c %a tls/key)" = 640 ]
+        chmod 710 second; helper a send second | helper b receive new 127.0.0.2; [ "$(stat -c %a new)" = 710 ]"#;
     let (status, said) = Cli::new().at(node.folder()).shell(script)?;
     ensure!(status == 0, "{said}");
+    Ok(())
+}
+
+#[test]
+fn check_reads_the_environment_files_of_the_service() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    fs::write(directory.path().join("file"), "TS_NUM=2\n")?;
+    fs::write(directory.path().join("extra"), "TS_NUM=many\n")?;
+    let check = "node-helper file check stopped TS_NUM=3 'extra (ignore_errors=no)'";
+    Cli::new()
+        .at(directory.path())
+        .expect(check, 1, "TS_NUM=many")?;
     Ok(())
 }
 

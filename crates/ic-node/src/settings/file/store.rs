@@ -1,8 +1,10 @@
 //! Reads and changes a settings file on the disk. A reader needs no lock, as a change replaces the whole file at once.
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{
+    DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt, chown, fchown,
+};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
@@ -85,6 +87,17 @@ impl Access {
             group: found.gid(),
             mode: found.mode(),
         })
+    }
+
+    /// Creates a directory with this owner and mode, unless it exists.
+    pub fn create_directory(self, path: &Path) -> io::Result<()> {
+        if path.exists() {
+            return Ok(());
+        }
+        fs::create_dir_all(parent_dir(path))?;
+        DirBuilder::new().mode(0o700).create(path)?;
+        chown(path, Some(self.user), Some(self.group))?;
+        fs::set_permissions(path, Permissions::from_mode(self.mode & 0o777))
     }
 }
 

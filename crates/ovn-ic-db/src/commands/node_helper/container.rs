@@ -74,7 +74,9 @@ impl Container {
         let words = Vec::from_iter([self.text("/Path")].into_iter().chain(self.texts("/Args")));
         let is_named = |word: &str, name: &str| word.rsplit('/').next() == Some(name);
         match words[..] {
-            _ if !self.is_own() => return Ok(RunFlags::default()),
+            _ if !self.is_own() && !words.iter().any(|it| contains_setting(it)) => {
+                return Ok(RunFlags::default());
+            }
             [script] | [_, script] if is_named(script, "start-ic-db.sh") => {
                 return Ok(RunFlags::default());
             }
@@ -154,6 +156,11 @@ impl Container {
                     .any(|it| name.contains(it))
             };
             own.retain(|name, _| is_tls(name) && !present.contains_key(name));
+            for name in own.keys().filter(|it| !decided.contains(&it.as_str())) {
+                super::warn(&format!(
+                    "keeping {name} of the container; to drop it: ovn-ic-db-node unset {name}"
+                ));
+            }
         }
         let conflicts = own.iter().filter(|(name, value)| {
             !decided.contains(&name.as_str()) && present.get(*name).is_some_and(|it| it != *value)
@@ -172,6 +179,18 @@ impl Container {
         file.set_note(ADOPTED, id);
         Ok(())
     }
+}
+
+/// Returns whether a part of another program's command sets one of the server's variables, or keys for TLS.
+fn contains_setting(command: &str) -> bool {
+    command
+        .split(|it: char| it.is_whitespace() || ";&(\"'".contains(it))
+        .any(|word| {
+            word.split_once('=')
+                .is_some_and(|(name, _)| variables::has_effect(name))
+                || word.starts_with("--")
+                    && (word.contains("-ssl-") || word.contains("private-key"))
+        })
 }
 
 #[cfg(test)]
@@ -248,5 +267,13 @@ mod tests {
             );
         }
         assert!(added(&container("bash start-ic-db.sh", &[]), "", &[]).is_ok());
+        for (script, is_refused) in [
+            ("cd /kube-ovn;ENABLE_SSL=true bash start-ic-db.sh", true),
+            ("ovn-ctl --ovn-ic-nb-db-ssl-key=/k start_ic_ovsdb", true),
+            ("LANG=C bash start-ic-db.sh", false),
+        ] {
+            let other = Container(json!({"Id": "1", "Path": "sh", "Args": ["-c", script]}));
+            assert_eq!(added(&other, "", &[]).is_err(), is_refused, "{script}");
+        }
     }
 }

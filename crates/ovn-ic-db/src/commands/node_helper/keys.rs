@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 use ic_node::settings::TlsSettings;
 use ic_node::settings::file::store::{self, Access};
-use ovsdb_file::{parent_dir, resolve};
+use ovsdb_file::resolve;
 use serde::{Deserialize, Serialize};
 
 use super::create_dated_directory;
@@ -23,6 +23,8 @@ pub struct Keys(BTreeMap<PathBuf, KeyFile>);
 struct KeyFile {
     bytes: Vec<u8>,
     access: Access,
+    /// The access to its directories, innermost first. They may be all that keeps a key private.
+    directories: Vec<Access>,
 }
 
 impl Keys {
@@ -38,9 +40,18 @@ impl Keys {
             } else if path.is_file()
                 && let (Some(bytes), Some(access)) = (store::read_bytes(&path)?, Access::of(&path))
             {
+                let above = path
+                    .ancestors()
+                    .skip(1)
+                    .take_while(|it| it.starts_with(directory));
+                let directories = above.filter_map(Access::of).collect();
                 keys.0.insert(
                     path.strip_prefix(directory)?.to_owned(),
-                    KeyFile { bytes, access },
+                    KeyFile {
+                        bytes,
+                        access,
+                        directories,
+                    },
                 );
             }
         }
@@ -74,7 +85,10 @@ impl Keys {
     pub fn write(&self, directory: &Path) -> Result<()> {
         for (name, file) in &self.0 {
             let path = directory.join(name);
-            fs::create_dir_all(parent_dir(&path))?;
+            let above = Vec::from_iter(path.ancestors().skip(1).zip(&file.directories));
+            for (parent, access) in above.into_iter().rev() {
+                access.create_directory(parent)?;
+            }
             store::write(&path, &file.bytes, Access::of(&path).or(Some(file.access)))?;
         }
         Ok(())

@@ -25,14 +25,26 @@ const UNCHANGED: u8 = 10;
 const WAIT_TIME: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Checks the next start. `variables` are those of the service, as `NAME=VALUE`: the caller's do not reach the server.
+/// Returns the variables of the service. Each of `entries` is `NAME=VALUE`, or a line of systemd's `EnvironmentFiles`.
+fn service_variables(path: &Path, entries: &[&str]) -> Result<Values> {
+    let mut values = Values::from([(PRESET.0.to_owned(), PRESET.1.to_owned())]);
+    for entry in entries {
+        if let Some((file, _)) = entry.rsplit_once(" (ignore_errors=") {
+            // The unit of version 0.2.0 names the settings file itself.
+            if Path::new(file) != path {
+                values.extend(store::read(Path::new(file))?.unwrap_or_default().values());
+            }
+        } else if let Some((name, value)) = entry.split_once('=') {
+            values.insert(name.to_owned(), value.to_owned());
+        }
+    }
+    Ok(values)
+}
+
+/// Checks the next start with the variables of the service: the caller's do not reach the server.
 pub fn check(path: &Path, replaces_server: bool, variables: &[&str]) -> Result<ExitCode> {
-    let lookup = |name: &str| {
-        let mut all = [PRESET]
-            .into_iter()
-            .chain(variables.iter().filter_map(|it| it.split_once('=')));
-        all.rfind(|it| it.0 == name).map(|it| OsString::from(it.1))
-    };
+    let variables = service_variables(path, variables)?;
+    let lookup = |name: &str| variables.get(name).map(OsString::from);
     let start = NextStart {
         flags: &RunFlags::default(),
         variables: &lookup,

@@ -166,6 +166,12 @@ impl Destination<'_> {
             "the settings are those of another cluster than the databases on {own}. If that is the right host, run \
              \"ovn-ic-db-node set-aside\" there first, or add --force"
         );
+        // A rebuilt node has the right addresses, but may have other keys or none. Version 0.2.0 sends no IDs.
+        let is_from_outsider = self.name.is_some() && message.clusters.is_empty();
+        ensure!(
+            !is_from_outsider || cluster_ids(&files).is_empty() || self.is_forced,
+            "{own} is a member of a cluster, and {from} is not: run copy-to on a member instead, or add --force"
+        );
 
         let mut values = localize::translate(sent, present, (&from, &own), is_local);
         if !files.is_empty() && database_directory(&values)? != directory {
