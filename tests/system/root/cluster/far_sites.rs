@@ -69,12 +69,13 @@ fn large_reply_crosses_a_far_link_once_and_causes_no_election() -> Result<()> {
         )?;
         cluster.wait_until_even()?;
         let links = cluster.network().links()?;
+        // A far link loses packets, and a hand-over whose TCP handshake loses one times out.
+        let mut client = at_leader(unix(cluster, far)?)?;
         links.slow_down_at(far, FAR)?;
         let (term, before) = (
             cluster.status(leader, SIDE)?.term,
             links.received_bytes(far)?,
         );
-        let mut client = at_leader(unix(cluster, far)?)?;
         ensure!(zone_names(&mut client)?[0]["name"].as_str().map(str::len) == Some(SIZE as usize));
         let received = links.received_bytes(far)? - before;
         ensure!((SIZE..SIZE * 3 / 2).contains(&received), "{received} bytes");
