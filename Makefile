@@ -73,7 +73,7 @@ $(TARGET)/tools/%:
 
 test-runner: $(NEXTEST)
 
-check: lint ## the lints and `cargo test`; needs only Rust and a C compiler
+check: lint ## the lints and `cargo test`; needs no root and no OVN
 	$(CARGO) test $(LOCKED)
 
 test: ## that, and real OVN, packets, containers and the package; installs what it can
