@@ -69,9 +69,8 @@ fn large_reply_crosses_a_far_link_once_and_causes_no_election() -> Result<()> {
         )?;
         cluster.wait_until_even()?;
         let links = cluster.network().links()?;
-        // A far link loses packets, and a hand-over whose TCP handshake loses one times out.
-        let mut client = at_leader(unix(cluster, far)?)?;
         links.slow_down_at(far, FAR)?;
+        let mut client = at_leader(unix(cluster, far)?)?;
         let (term, before) = (
             cluster.status(leader, SIDE)?.term,
             links.received_bytes(far)?,

@@ -35,7 +35,7 @@ pub struct TransportConfig {
     /// Inactivity probe interval: time without received data until a probe is sent, and then until the connection is
     /// closed. See [`super::PeerConnections::set_probe_interval`].
     pub probe_interval: Duration,
-    /// Timeout for establishing a connection.
+    /// Timeout for establishing a Raft connection, which is then retried.
     pub connect_timeout: Duration,
     /// Timeout for the TLS handshake on a connection that this server opens.
     pub handshake_timeout: Duration,

@@ -49,7 +49,7 @@ pub(super) async fn maintain_connection(shared: Arc<Shared>, target: Arc<DialTar
     loop {
         let attempt = async {
             shared.wait_while_halted().await;
-            connect(&shared, &target.address).await
+            connect(&shared, &target.address, config.connect_timeout).await
         };
         let attempt = tokio::select! {
             attempt = attempt => attempt,
@@ -113,13 +113,14 @@ impl PeerConnections {
 pub(super) async fn connect(
     shared: &Shared,
     address: &Address,
+    timeout: Duration,
 ) -> Result<DialedConnection, ConnectError> {
     let config = &shared.config;
     if let Some(network) = &config.network {
         return Ok(DialedConnection::Other(network.connect(address).await?));
     }
     let timeouts = ConnectTimeouts {
-        connect: config.connect_timeout,
+        connect: timeout,
         handshake: config.handshake_timeout,
     };
     let tls = config.keys.current();

@@ -31,6 +31,8 @@ const CONFIRMATION: &[u8; 17] = br#"{"accepted":true}"#;
 const MAX_QUEUED_REQUESTS: usize = 256;
 /// Number of followers that can open sessions at once without reaching the leader's limit of incoming connections.
 const FOLLOWERS: usize = 4;
+/// Timeout for connecting to the leader. There is no second attempt, so the kernel needs time to resend a lost SYN.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum interval between two connections that are closed to see a member's certificate again.
 const REDIAL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -179,7 +181,7 @@ impl PeerConnections {
             (address, head)
         };
         let address: Address = address.ok_or_else(|| io::Error::other("address unknown"))?;
-        let connection = dial::connect(shared, &address).await;
+        let connection = dial::connect(shared, &address, CONNECT_TIMEOUT).await;
         let mut stream = Stream::from(connection.map_err(|failure| failure.error)?);
         let request = Body::Extension(ExtensionMessage {
             kind: HAND_OVER.to_owned(),
