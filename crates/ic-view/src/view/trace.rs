@@ -66,13 +66,16 @@ impl Trace {
 
     /// Returns a critical finding after which the rows of a zone on the way may differ from what the zone does.
     pub(crate) fn unreliable_rows<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
-        use FindingKind::{OvnIcTooOld, TunnelAddressTwice, WritesRejected, ZoneSilent, ZoneTwice};
+        use FindingKind::{
+            OvnIcTooOld, TunnelAddressTwice, WriteLoop, WritesRejected, ZoneSilent, ZoneTwice,
+        };
         findings.iter().find(|finding| {
             let legs = self.ways.iter().flat_map(|way| &way.legs);
             let ends = self.ways.iter().flat_map(|way| [&way.from, &way.to]);
             let mut zones = ends.chain(legs.map(|leg| &leg.to));
             [
                 WritesRejected,
+                WriteLoop,
                 OvnIcTooOld,
                 TunnelAddressTwice,
                 ZoneTwice,
