@@ -43,14 +43,14 @@ impl<'a> Pipe<'a> {
     }
 
     /// Copies until the input ends, or the receiver has taken nothing for `patience`. `may_send` is asked before each
-    /// write. Cancel safe.
+    /// write, with the bytes that it has not seen yet. Cancel safe.
     ///
     /// # Errors
     /// If one of the connections fails, or `may_send` does.
     pub(crate) async fn run(
         &mut self,
         patience: Option<Duration>,
-        mut may_send: impl FnMut(ReadState) -> io::Result<()>,
+        mut may_send: impl FnMut(ReadState, &[u8]) -> io::Result<()>,
     ) -> io::Result<CopyEnd> {
         loop {
             self.memory.count(self.unsent.capacity());
@@ -66,7 +66,7 @@ impl<'a> Pipe<'a> {
                     },
                     None => writable.await?,
                 };
-                may_send(ReadState::Held)?;
+                may_send(ReadState::Held, &[])?;
                 self.send_rest().map(|()| false)
             };
             match has_ended {
@@ -82,22 +82,28 @@ impl<'a> Pipe<'a> {
     fn pass_on(
         &mut self,
         buffer: &mut [u8],
-        may_send: &mut impl FnMut(ReadState) -> io::Result<()>,
+        may_send: &mut impl FnMut(ReadState, &[u8]) -> io::Result<()>,
     ) -> io::Result<bool> {
         let count = self.from.try_read(buffer)?;
         if count == 0 {
             return Ok(true);
         }
-        may_send(match count < buffer.len() {
+        let state = match count < buffer.len() {
             true => ReadState::Drained,
             false => ReadState::Partial,
-        })?;
+        };
+        may_send(state, &buffer[..count])?;
         let sent = match self.to.try_write(&buffer[..count]) {
             Err(error) if error.kind() == ErrorKind::WouldBlock => 0,
             sent => sent?,
         };
         self.unsent = buffer[sent..count].to_vec();
         Ok(false)
+    }
+
+    /// Returns whether the receiver has taken all bytes that were read.
+    pub(crate) fn is_flushed(&self) -> bool {
+        self.unsent.is_empty()
     }
 
     fn send_rest(&mut self) -> io::Result<()> {

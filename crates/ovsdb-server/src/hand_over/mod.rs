@@ -9,6 +9,7 @@
 
 mod client;
 pub(crate) mod copy;
+pub(crate) mod disconnect_notice;
 mod failures;
 mod followers;
 mod leader;
@@ -149,6 +150,11 @@ impl HandOver {
 
     pub(crate) fn is_following(&self) -> bool {
         followed_leader(&self.leadership.borrow()).is_some()
+    }
+
+    /// Returns whether this member runs and follows this leader.
+    pub(crate) fn follows(&self, leader: Uuid) -> bool {
+        !self.stop.is_cancelled() && followed_leader(&self.leadership.borrow()) == Some(leader)
     }
 
     /// Waits until this member no longer follows a leader.

@@ -32,7 +32,7 @@ impl Requests<'_> {
     /// If a connection fails, or the client has given up.
     pub(crate) async fn pass_on(&mut self, mut pipe: Pipe<'_>) -> io::Result<Infallible> {
         while pipe
-            .run(Some(CHECK_INTERVAL), |it| self.before_write(it))
+            .run(Some(CHECK_INTERVAL), |it, _| self.before_write(it))
             .await?
             == CopyEnd::Stalled
         {

@@ -14,6 +14,7 @@ use super::exit::SessionExit;
 use crate::abandonment::AbandonmentCheck;
 use crate::counters::SessionEnd;
 use crate::hand_over::copy::{CopyEnd, Pipe};
+use crate::hand_over::disconnect_notice::DisconnectNotice;
 use crate::hand_over::opening::{Continuation, Library, Opening, continuation};
 use crate::hand_over::requests::Requests;
 use crate::hand_over::{HandOver, LeaderConnection, VouchedClient};
@@ -22,8 +23,8 @@ use crate::mailbox::{DISCONNECT, SHUTDOWN};
 
 /// Maximum time for which a request for a lock waits for the library's monitor. Then it is answered here.
 const MONITOR_TIMEOUT: Duration = Duration::from_secs(2);
-/// Time for which the leader's messages are still passed on after this member has decided to end a session. A leader
-/// that resigns says so in `_Server`, and a client that has read that connects again without a pause.
+/// Time for which the leader's messages are still passed on after this member has decided to end a session. A client
+/// repeats a transaction whose reply it has not received.
 const GRACE_TIME: Duration = Duration::from_millis(100);
 /// Maximum time for the client to close its side after this member has closed its own.
 const LINGER_TIME: Duration = Duration::from_millis(500);
@@ -53,7 +54,7 @@ impl Session {
             return Ok(());
         };
         self.log_handed_over(leader.leader);
-        let exit = self.copy(&member, &leader, &client).await;
+        let exit = self.copy(library, &member, &leader, &client).await;
         drop(leader);
         // Closing a socket with unread bytes resets the connection, and Open vSwitch's tools print a warning then.
         self.stream.shut_down();
@@ -93,6 +94,7 @@ impl Session {
     /// Copies bytes both ways, and returns why that has ended.
     async fn copy(
         &mut self,
+        library: Library,
         member: &HandOver,
         leader: &LeaderConnection,
         client: &VouchedClient,
@@ -115,23 +117,44 @@ impl Session {
         // The leader drops a client that does not read after this time, but its end of file waits behind its replies.
         let patience = client.options().probe_interval.map(|it| it * 2);
         let closed = SessionExit::Closed(SessionEnd::Server);
+        let mut notice = match library {
+            Library::C => DisconnectNotice::new(),
+            _ => DisconnectNotice::Never,
+        };
+        let mut observe = |_, bytes: &[u8]| {
+            notice.observe(bytes);
+            Ok(())
+        };
         let exit = tokio::select! {
             biased;
             () = member.leader_lost(leader.leader) => closed,
             exit = self.watch(client) => exit,
-            copied = replies.run(patience, |_| Ok(())) => {
-                return match copied {
-                    Ok(CopyEnd::Stalled) => SessionExit::probe_timeout(),
-                    Ok(CopyEnd::EndOfInput) if stream.has_peer_closed() => SessionExit::Closed(SessionEnd::Client),
-                    Ok(CopyEnd::EndOfInput) => closed,
-                    Err(error) => error.into(),
-                };
-            }
+            copied = replies.run(patience, &mut observe) => match copied {
+                Ok(CopyEnd::Stalled) => return SessionExit::probe_timeout(),
+                Ok(CopyEnd::EndOfInput) if stream.has_peer_closed() => return SessionExit::Closed(SessionEnd::Client),
+                Ok(CopyEnd::EndOfInput) => closed,
+                Err(error) => error.into(),
+            },
             // The leader may have sent its last replies before a write to it has failed.
             Err(error) = requests.pass_on(upwards) => error.into(),
         };
-        if !requests.is_abandoned() {
-            let _ = timeout(GRACE_TIME, replies.run(None, |_| Ok(()))).await;
+        if requests.is_abandoned() {
+            return exit;
+        }
+        let last_replies = async {
+            let _ = replies.run(None, &mut observe).await;
+            // The sessions of a leader that has exited end just before this member knows why.
+            if !stream.has_peer_closed() {
+                member.leader_lost(leader.leader).await;
+            }
+        };
+        let _ = timeout(GRACE_TIME, last_replies).await;
+        // A client that a working leader has dropped must back off, or it might return in a tight loop.
+        if !member.follows(leader.leader)
+            && replies.is_flushed()
+            && let Some(message) = notice.message()
+        {
+            let _ = stream.try_write(&message);
         }
         exit
     }

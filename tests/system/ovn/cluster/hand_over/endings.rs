@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 use test_harness::client::Client;
-use test_harness::cluster::{Options, Variables, run};
+use test_harness::cluster::{Cluster, Options, Variables, run};
 use test_harness::wait::{DEADLINE, wait_for};
 
 use super::{address, at_leader, monitor_server, roles, unix, zone, zone_names};
@@ -116,6 +116,55 @@ fn dead_leaders_sessions_end_without_a_reset_and_the_next_try_is_served() -> Res
         cluster.wait_until_whole()?;
         let mut again = at_leader(unix(cluster, follower)?)?;
         assert_eq!(zone_names(&mut again)?, json!([{"name": "a"}]));
+        Ok(())
+    })
+}
+
+/// Returns whether a client at a follower is told that it is disconnected, before a fault ends its session.
+fn is_notified(
+    cluster: &mut Cluster,
+    fault: impl FnOnce(&mut Cluster, [usize; 3]) -> Result<()>,
+) -> Result<bool> {
+    let roles = roles(cluster)?;
+    let mut client = Client::tcp(address(cluster, roles[1]))?;
+    client.call("get_schema", json!(["_Server"]))?;
+    let tables = json!({"Database": [{"columns": ["model", "leader", "connected"]}]});
+    let rows = client.call(
+        "monitor_cond",
+        json!(["_Server", ["monid", "_Server"], tables]),
+    )?;
+    fault(cluster, roles)?;
+    let mut is_notified = false;
+    while let Some(message) = client.receive_or_end()? {
+        for (uuid, update) in message["params"][1]["Database"]
+            .as_object()
+            .into_iter()
+            .flatten()
+        {
+            assert_eq!(rows["Database"][uuid]["initial"]["model"], "clustered");
+            is_notified |= update["modify"]["connected"] == false;
+        }
+    }
+    Ok(is_notified)
+}
+
+#[test]
+fn client_is_told_to_reconnect_at_once_unless_the_leader_has_dropped_it() -> Result<()> {
+    run(&Options::steady(), |cluster| {
+        ensure!(!is_notified(cluster, |cluster, [leader, ..]| {
+            cluster
+                .node(leader)
+                .control(SIDE, &["ovsdb-server/reconnect"])
+                .map(drop)
+        })?);
+        ensure!(is_notified(cluster, |cluster, [_, follower, _]| {
+            cluster.node_mut(follower).stop()?;
+            cluster.start(follower)?;
+            cluster.wait_until_whole()
+        })?);
+        ensure!(is_notified(cluster, |cluster, [leader, ..]| cluster
+            .node_mut(leader)
+            .freeze())?);
         Ok(())
     })
 }
