@@ -56,7 +56,7 @@ impl RunningMember {
     /// Repeats the request to leave the cluster. A server that was elected meanwhile transfers leadership again, but
     /// not within its first election timer: if the others are leaving too, one of them has to remove the other.
     pub(super) async fn ask_again_to_leave(&self, instance: &RaftInstance) {
-        if !instance.is_leader() || !self.core.lock().became_leader_within(1, Instant::now()) {
+        if !instance.is_leader() || !self.core.lock().is_new_leader(Instant::now()) {
             self.ask_to_leave(instance).await;
         }
     }

@@ -9,6 +9,8 @@ use super::observed_timer::ObservedTimer;
 /// Maximum random addition to the election timer, so that members do not start elections at the same time. It is
 /// shorter in proportion for timers below a second.
 const MAX_JITTER: Duration = Duration::from_millis(300);
+/// Time that an election takes after the timer: the jitter, and three round trips over a far link.
+const ELECTION_TIME: Duration = Duration::from_millis(750);
 /// Maximum time to handle a received message of the leader, in election timers. After that, its heartbeats count as
 /// missing.
 pub(in crate::node) const MAX_HANDLING_TIMERS: u32 = 8;
@@ -178,10 +180,10 @@ impl ElectionTimer {
         self.last_quorum = Some(now);
     }
 
-    /// Returns whether the server was connected to a quorum within the last `timers` election timers. This remains true
+    /// Returns whether the server was connected to a quorum within the [`quorum_timeout`]. This remains true
     /// for a leader that steps down, so that its clients stay until there is a new leader.
-    pub(in crate::node) fn had_quorum_within(&self, now: Instant, timers: u32) -> bool {
-        let limit = self.leader_timer() * timers;
+    pub(in crate::node) fn has_recent_quorum(&self, now: Instant) -> bool {
+        let limit = quorum_timeout(self.leader_timer());
         self.last_quorum
             .is_some_and(|at| now.saturating_duration_since(at) < limit)
     }
@@ -190,6 +192,12 @@ impl ElectionTimer {
     fn silence(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.last_heard)
     }
+}
+
+/// Returns the time after which a member without messages from a quorum counts as disconnected. By then the others
+/// have normally elected a leader, and its clients are better off with them.
+pub(super) fn quorum_timeout(timer: Duration) -> Duration {
+    timer + timer.min(ELECTION_TIME)
 }
 
 fn jitter(timer: Duration, chance: f64) -> Duration {
@@ -222,14 +230,21 @@ mod tests {
     }
 
     #[test]
+    fn quorum_is_lost_within_a_second_after_any_timer() {
+        let timeouts =
+            [300, 1000, 5000].map(|it| quorum_timeout(Duration::from_millis(it)).as_millis());
+        assert_eq!(timeouts, [600, 1750, 5750]);
+    }
+
+    #[test]
     fn leader_that_steps_down_remains_connected() {
         let start = Instant::now();
         let mut timer = ElectionTimer::new(TIMER, start, 0.0);
-        assert!(!timer.had_quorum_within(start, 2));
+        assert!(!timer.has_recent_quorum(start));
         timer.quorum_confirmed(start);
-        assert!(timer.had_quorum_within(start + TIMER, 2));
+        assert!(timer.has_recent_quorum(start + TIMER));
         assert!(!timer.has_leader(start), "other candidates are accepted");
-        assert!(!timer.had_quorum_within(start + TIMER * 2, 2));
+        assert!(!timer.has_recent_quorum(start + TIMER * 2));
     }
 
     #[test]

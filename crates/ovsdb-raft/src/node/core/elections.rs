@@ -198,9 +198,13 @@ impl MemberCore {
             .max_by_key(|(_, matched)| *matched)
     }
 
-    /// Returns whether this server has won its last election within the last `timers` election timers.
-    pub fn became_leader_within(&self, timers: u32, now: Instant) -> bool {
+    /// Returns whether this server has won its last election within the last election timer.
+    pub fn is_new_leader(&self, now: Instant) -> bool {
+        self.became_leader_within(self.timer.timer(), now)
+    }
+
+    pub(super) fn became_leader_within(&self, time: Duration, now: Instant) -> bool {
         let won = self.election.as_ref().and_then(|election| election.won);
-        won.is_some_and(|won| now - won < self.timer.timer() * timers)
+        won.is_some_and(|won| now - won < time)
     }
 }

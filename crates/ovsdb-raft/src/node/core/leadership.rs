@@ -2,12 +2,10 @@
 
 use std::time::Instant;
 
+use super::election_timer::quorum_timeout;
 use super::{MemberCore, RaftState};
 use crate::entry::{Index, ServerId};
 use crate::replica::Leadership;
-
-/// Time after which a member without messages from a quorum counts as disconnected, in election timers.
-const QUORUM_TIMEOUT_TIMERS: u32 = 2;
 
 /// How far a member's data is from what was committed when it connected to a quorum.
 ///
@@ -68,12 +66,9 @@ impl MemberCore {
             // The followers of a new leader may not have replied yet.
             true => {
                 self.has_replies_of_quorum(raft, now)
-                    || self.became_leader_within(QUORUM_TIMEOUT_TIMERS, now)
+                    || self.became_leader_within(quorum_timeout(self.timer.timer()), now)
             }
-            false => {
-                self.timer.had_quorum_within(now, QUORUM_TIMEOUT_TIMERS)
-                    && !self.leadership.leader_lost_quorum
-            }
+            false => self.timer.has_recent_quorum(now) && !self.leadership.leader_lost_quorum,
         };
         if raft.is_leader && has_quorum {
             self.timer.quorum_confirmed(now);
@@ -143,7 +138,7 @@ impl MemberCore {
 
     /// Returns the number of other members that have recently replied to this leader.
     fn followers(&self, raft: &RaftState, now: Instant) -> usize {
-        let limit = self.timer.timer() * QUORUM_TIMEOUT_TIMERS;
+        let limit = quorum_timeout(self.timer.timer());
         let has_replied = |server: &&ServerId| {
             let last = self.last_replies.last(**server);
             **server != self.own_id && last.is_some_and(|at| now - at < limit)

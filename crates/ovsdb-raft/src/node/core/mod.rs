@@ -133,7 +133,7 @@ impl MemberCore {
     pub fn on_message(&mut self, from: ServerId, now: Instant) {
         // Followers send each other nothing, so a new leader has not heard them either.
         let is_established =
-            self.leadership.reported().leading.is_some() && !self.became_leader_within(1, now);
+            self.leadership.reported().leading.is_some() && !self.is_new_leader(now);
         if is_established && self.is_silent(from, now) {
             self.last_returns.heard(from, now);
         }
