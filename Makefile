@@ -12,7 +12,7 @@ export JEMALLOC_SYS_WITH_LG_PAGE ?= 16
 endif
 
 .PHONY: run demo build release image dist clean help check test soak lint advisories packages base-images test-runner \
-	simulate catalogue days upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
+	simulate catalogue days endurance upgrade-test package-test kubernetes-test from-nothing-test fuzz bench faults world instructions
 
 ## Build and run
 
@@ -88,11 +88,13 @@ SOAK_SECONDS ?= 14400
 # The next seed, for the next soak.
 SOAK_SEED ?= $(TARGET)/soak-seed
 
-# First all of tests/soak. Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
+# First all of tests/soak, and an hour of steady load.
+# Then in rounds, each from a new seed on: a hundred schemas on both servers, simulated clusters,
 # ten minutes of random faults in a cluster with writers and monitors, a large snapshot, pairs of the catalogue, and ten
 # days in operation. The first failure ends it. The next soak begins with the round that failed or was stopped.
 soak: kubernetes-test upgrade-test package-test release ## for hours: Kubernetes, upgrades, the catalogue, new seeds (SOAK_SECONDS)
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::, - test(/^soak::(kubernetes|upgrade|before_guard|package|catalogue|days)::/))
+	$(MAKE) endurance
 	CATALOGUE_PAIRS=0 $(MAKE) catalogue
 	$(MAKE) days
 	@set -e; export $(WITH_RELEASE_BUILD); end=$$(($$(date +%s) + $(SOAK_SECONDS))); \
@@ -149,6 +151,11 @@ catalogue: packages test-runner release ## mistakes and unusual set-ups with rea
 
 days: packages test-runner release ## random set-ups, faults and tasks under real zones (DAYS_SEED, DAYS_SETUPS, DAYS_STEPS, DAYS_JOBS)
 	$(WITH_RELEASE_BUILD) $(call system_tests,soak::days::) --no-capture
+
+ENDURANCE_SECONDS ?= 3600
+
+endurance: packages release ## an hour of steady load, in which memory, descriptors and files must level off (ENDURANCE_SECONDS)
+	$(CARGO) run --release -p ovn-ic-db-bench -- --endurance $(ENDURANCE_SECONDS)
 
 # The commit or tag of the last release.
 EARLIER_RELEASE ?= 7117611
@@ -214,8 +221,9 @@ bench: packages release ## throughput, latency and memory, compared with ovsdb-s
 
 FAULT_ROUNDS ?= 10
 
-faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server (FAULT_ROUNDS)
-	$(CARGO) build --release -p ovn-ic-db-bench -p ovn-ic-db-tests --bin fault-figures --bin slow-links
+faults: packages release ## what faults cost a cluster's clients, compared with ovsdb-server; as root (FAULT_ROUNDS, REFERENCE)
+	$(CARGO) build --release -p ovn-ic-db-bench -p ovn-ic-db-tests --bin fault-figures --bin slow-links --bin ovn-ic-db-bench
+	$(TARGET)/release/ovn-ic-db-bench --reference $(REFERENCE) --only failover --only short-probes --rounds $(FAULT_ROUNDS)
 	$(TARGET)/release/fault-figures $(FAULT_ROUNDS)
 
 world: packages test-runner build ## two zones with real daemons, on this server and on ovsdb-server

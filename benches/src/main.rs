@@ -19,6 +19,7 @@ mod swarm;
 mod table;
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::Parser;
@@ -27,7 +28,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use contender::{Programs, Role};
 use figure::{Figures, Measurement};
 use options::Options;
-use scenario::{ALL, Run, SELF_CHECK, Scenario};
+use scenario::{ALL, ON_REQUEST, Run, SELF_CHECK, Scenario};
 
 fn main() -> ExitCode {
     let mut figures = Figures::default();
@@ -53,6 +54,10 @@ fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
     let chosen = chosen(options)?;
     allow_many_files()?;
     let programs = Programs::find(options.reference.clone(), options.same, options.guard)?;
+    if let Some(seconds) = options.endurance {
+        let time = Duration::from_secs(seconds);
+        return scenario::endurance::run(&programs, &options.dir(), &options.nodes, time);
+    }
     print_setting(options, &programs)?;
     turns(options, &programs, &SELF_CHECK, 1, figures)?;
     for scenario in chosen {
@@ -91,7 +96,11 @@ fn measure(options: &Options, figures: &mut Figures) -> Result<()> {
 }
 
 fn chosen(options: &Options) -> Result<Vec<&'static Scenario>> {
-    let names: Vec<&str> = ALL.iter().map(|scenario| scenario.name).collect();
+    let names: Vec<&str> = ALL
+        .iter()
+        .chain(ON_REQUEST)
+        .map(|scenario| scenario.name)
+        .collect();
     for name in &options.only {
         if !names.contains(&name.as_str()) {
             bail!(
@@ -104,7 +113,8 @@ fn chosen(options: &Options) -> Result<Vec<&'static Scenario>> {
         true => scenario.name == "zones",
         false => options.only.is_empty() || options.only.iter().any(|name| name == scenario.name),
     };
-    Ok(ALL.iter().filter(wanted).collect())
+    let named = ON_REQUEST.iter().filter(|_| !options.only.is_empty());
+    Ok(ALL.iter().chain(named).filter(wanted).collect())
 }
 
 /// Runs all rounds of one scenario, with its groups of roles in turn.
@@ -132,7 +142,7 @@ fn turns(
                 programs,
                 role: roles[0],
                 round,
-                dir: options.dir.clone().unwrap_or_else(std::env::temp_dir),
+                dir: options.dir(),
                 unix: options.unix,
                 span: options.span(),
                 sizes: options.sizes(),

@@ -13,7 +13,7 @@ use crate::contender::Role;
 #[derive(Debug, Clone, Parser)]
 #[command(name = "ovn-ic-db-bench")]
 pub struct Options {
-    /// Run only this scenario (repeatable). The default is all scenarios.
+    /// Run only this scenario (repeatable). The default is all scenarios that need no root.
     #[arg(long, value_name = "NAME")]
     pub only: Vec<String>,
 
@@ -62,6 +62,10 @@ pub struct Options {
     #[arg(long, conflicts_with_all = ["only", "same", "unix"])]
     pub guard: bool,
 
+    /// Run only ovn-ic-db under a steady load for this long, and fail unless memory, descriptors and files level off.
+    #[arg(long, value_name = "SECONDS", conflicts_with_all = ["only", "same", "unix", "guard"])]
+    pub endurance: Option<u64>,
+
     /// The `ovsdb-server` to compare with: a name in PATH, or the path of another version.
     #[arg(long, value_name = "PROGRAM", default_value = "ovsdb-server")]
     pub reference: PathBuf,
@@ -105,9 +109,15 @@ pub struct ZoneSizes {
     pub new_routes: usize,
     /// Time that a server has for each step.
     pub deadline: Duration,
+    /// Time for which `short-probes` counts connections.
+    pub calm: Duration,
 }
 
 impl Options {
+    pub fn dir(&self) -> PathBuf {
+        self.dir.clone().unwrap_or_else(std::env::temp_dir)
+    }
+
     /// Returns the name of what runs in a role.
     pub fn name_of(&self, role: Role) -> &'static str {
         match (self.guard, role) {
@@ -128,6 +138,7 @@ impl Options {
             nodes: self.nodes.clone(),
             new_routes: if self.quick { 10 } else { 200 },
             deadline: Duration::from_secs(self.deadline.into()),
+            calm: Duration::from_secs(if self.quick { 3 } else { 60 }),
         }
     }
 

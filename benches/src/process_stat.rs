@@ -21,6 +21,16 @@ pub fn peak_resident(pid: u32) -> Result<u64> {
     memory(pid, "status", "VmHWM:")
 }
 
+/// Returns the resident pages of the program and its libraries, in bytes. Processes share them.
+pub fn file_pages(pid: u32) -> Result<u64> {
+    memory(pid, "status", "RssFile:")
+}
+
+/// Returns the number of open descriptors of a process.
+pub fn descriptors(pid: u32) -> Result<u64> {
+    Ok(std::fs::read_dir(format!("/proc/{pid}/fd"))?.count() as u64)
+}
+
 fn memory(pid: u32, file: &str, field: &str) -> Result<u64> {
     let path = format!("/proc/{pid}/{file}");
     let text = std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;

@@ -14,6 +14,8 @@ mod start_up;
 mod update;
 mod zones;
 
+pub use zones::endurance;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -56,7 +58,7 @@ pub const SELF_CHECK: Scenario = Scenario {
     run: self_check::run,
 };
 
-/// All scenarios, in the order of the table.
+/// The default scenarios, in the order of the table.
 pub const ALL: &[Scenario] = &[
     Scenario {
         name: "zones",
@@ -132,6 +134,20 @@ pub const ALL: &[Scenario] = &[
         name: "memory",
         groups: BOTH,
         run: memory::run,
+    },
+];
+
+/// The scenarios that need root, and run only if they are named.
+pub const ON_REQUEST: &[Scenario] = &[
+    Scenario {
+        name: "failover",
+        groups: BOTH,
+        run: zones::failover::run,
+    },
+    Scenario {
+        name: "short-probes",
+        groups: BOTH,
+        run: zones::failover::short_probes,
     },
 ];
 

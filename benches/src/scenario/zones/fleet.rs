@@ -12,7 +12,7 @@ use anyhow::{Context, Result};
 use mio::{Events, Interest, Poll, Token};
 
 use super::guard;
-use super::redial::{End, Redial, Silence, Watch};
+use super::redial::{End, PROBE_INTERVAL, Redial, Silence, Watch};
 use super::requests;
 use super::skim::Skimmer;
 use super::zone::Zone;
@@ -21,7 +21,7 @@ use crate::contender::Endpoint;
 use crate::swarm::READ_BUFFER_SIZE;
 
 /// Time between two searches for silent servers.
-const WATCH_INTERVAL: Duration = Duration::from_millis(100);
+const WATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 pub struct Fleet {
     poll: Poll,
@@ -44,6 +44,13 @@ pub struct Fleet {
     pub lost: u64,
     /// Number of times that a zone left a server that was silent or did not take the connection in time.
     pub given_up: u64,
+    /// Number of connections and attempts that have ended for any reason.
+    pub ended: u64,
+    /// The longest pause of a zone before its next attempt.
+    pub longest_back_off: Duration,
+    /// Whether the transactions of new routes ask for a sync.
+    pub asks_for_sync: bool,
+    probe_interval: Duration,
 }
 
 struct Client {
@@ -78,6 +85,10 @@ impl Fleet {
             received: 0,
             lost: 0,
             given_up: 0,
+            ended: 0,
+            longest_back_off: Duration::ZERO,
+            asks_for_sync: false,
+            probe_interval: PROBE_INTERVAL,
         })
     }
 
@@ -96,14 +107,32 @@ impl Fleet {
     /// Lets the zone `writer` insert the rows of `zone`, and then its first routes.
     pub fn register(&mut self, writer: usize, zone: usize, routes: usize) -> Result<()> {
         self.write(writer, requests::register(zone))?;
-        let transaction = requests::advertise(zone, self.new_routes(routes));
+        let transaction = requests::advertise(zone, self.new_routes(routes), false);
         self.write(writer, transaction)
     }
 
     /// Lets a zone insert one more route.
     pub fn advertise(&mut self, zone: usize) -> Result<()> {
-        let transaction = requests::advertise(zone, self.new_routes(1));
+        let transaction = requests::advertise(zone, self.new_routes(1), self.asks_for_sync);
         self.write(zone, transaction)
+    }
+
+    /// Lets a zone replace a route that the other zones do not count.
+    pub fn replace_route(&mut self, zone: usize, number: usize) -> Result<()> {
+        self.write(zone, requests::replace_route(zone, number))
+    }
+
+    /// Lets a zone close its connection, if it has one, and connect again at once.
+    pub fn reconnect(&mut self, zone: usize) {
+        if self.clients[zone].link.is_some() {
+            self.readable.retain(|it| *it != zone);
+            self.hang_up(zone, End::Deposed);
+        }
+    }
+
+    /// Sets `ic_probe_interval`. It applies from the next message that a zone receives.
+    pub fn set_probe_interval(&mut self, interval: Duration) {
+        self.probe_interval = interval;
     }
 
     fn new_routes(&mut self, count: usize) -> Range<usize> {
@@ -188,7 +217,7 @@ impl Fleet {
             link.connection.flush()?;
             link.hung_up |= event.is_read_closed() || event.is_error();
             if !link.hung_up && !link.watch.is_connected() {
-                link.watch.hear(Instant::now());
+                link.watch.hear(Instant::now(), self.probe_interval);
             }
             if (event.is_readable() || link.hung_up) && !std::mem::replace(&mut link.listed, true) {
                 self.readable.push(number);
@@ -216,7 +245,7 @@ impl Fleet {
             else {
                 continue;
             };
-            match link.watch.check(now) {
+            match link.watch.check(now, self.probe_interval) {
                 None => {}
                 Some(Silence::Probe) => {
                     let probe = requests::probe();
@@ -277,7 +306,7 @@ impl Fleet {
             return Ok(Some(link.watch.end()));
         }
         self.received += length as u64;
-        link.watch.hear(Instant::now());
+        link.watch.hear(Instant::now(), self.probe_interval);
         let mut piece = &self.scratch[..length];
         while let Some(message) = link.skimmer.next(&mut piece) {
             if let Some(end) = zone.receive(message, self.routes, link.connection.outgoing())? {
@@ -297,7 +326,10 @@ impl Fleet {
         let client = &mut self.clients[number];
         client.link = None;
         client.zone.disconnect();
-        let due = Instant::now() + client.redial.after(end);
+        let back_off = client.redial.after(end);
+        self.ended += 1;
+        self.longest_back_off = self.longest_back_off.max(back_off);
+        let due = Instant::now() + back_off;
         self.dials.push(Reverse((due, number)));
     }
 }

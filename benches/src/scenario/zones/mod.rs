@@ -9,6 +9,8 @@
 //! `ovn-ic` have; the time that a zone needs to parse and apply rows; a network's
 //! delay and bandwidth.
 
+pub mod endurance;
+pub mod failover;
 mod fleet;
 mod guard;
 mod redial;
@@ -24,7 +26,7 @@ use super::Run;
 use crate::cluster::Cluster;
 use crate::contender::Role;
 use crate::figure::{self, Measurement};
-use crate::process_stat::{Busy, peak_resident};
+use crate::process_stat::{Busy, file_pages, peak_resident};
 use fleet::Fleet;
 
 const ROUTES_PER_ZONE: usize = 20;
@@ -103,7 +105,31 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
     run.cost(format!("{name}: current after {death}"), "s", recovery);
     run.cost(format!("{name}: received after {death}"), "MiB", bytes);
     run.cost(format!("{name}: peak memory"), "MiB", memory);
+    let shared = Measurement::new(trial.file_pages.iter().sum::<u64>() as f64 / MIB);
+    run.cost(format!("{name}: of that, shared pages"), "MiB", shared);
+    drop(trial);
+    if nodes == 1 && !run.programs.compares_guard {
+        let synced = synced_routes(run, zones)?;
+        run.cost(format!("{name}: new synced route, p99"), "ms", synced);
+    }
     Ok(())
+}
+
+/// Measures new routes at a single server that syncs each: ovn-ic-db by default, and `ovsdb-server` on request.
+fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
+    let is_ovn_ic_db = run.programs.ovn_ic_db(run.role).is_some();
+    let role = if is_ovn_ic_db {
+        Role::OvnIcDbDurable
+    } else {
+        run.role
+    };
+    let cluster = Cluster::start(run.programs, role, &run.dir, 1, 1, run.unix)?;
+    let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
+    trial.fleet.asks_for_sync = !is_ovn_ic_db;
+    match trial.gentle_start()? {
+        true => trial.new_routes(run.zones.new_routes),
+        false => Ok(Measurement::unfinished()),
+    }
 }
 
 struct Trial {
@@ -117,13 +143,14 @@ struct Trial {
     dead: Option<usize>,
     /// The most resident memory of each member, in bytes.
     peaks: Vec<u64>,
+    /// The part of that which is pages of the program and its libraries.
+    file_pages: Vec<u64>,
 }
 
 impl Trial {
     fn start(run: &Run<'_>, zones: usize, nodes: usize) -> Result<Self> {
         // The one row is the datapath of the transit switch.
         let cluster = Cluster::start(run.programs, run.role, &run.dir, nodes, 1, run.unix)?;
-        let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
         let is_guarded = run.programs.compares_guard && run.role != Role::OvsdbServer;
         if is_guarded {
             let first = (0..zones * ROUTES_PER_ZONE).map(|route| route / ROUTES_PER_ZONE);
@@ -132,14 +159,30 @@ impl Trial {
             let in_outage = 0..zones.min(ROUTES_IN_OUTAGE);
             guard::enforce(&cluster, zones, first.chain(new).chain(in_outage))?;
         }
-        Ok(Self {
-            fleet: Fleet::new(endpoints.collect(), run.programs.compares_guard)?,
-            is_guarded,
+        let trial = Self::new(
             cluster,
             zones,
-            deadline: run.zones.deadline,
+            run.zones.deadline,
+            run.programs.compares_guard,
+        )?;
+        Ok(Self {
+            is_guarded,
+            ..trial
+        })
+    }
+
+    fn new(cluster: Cluster, zones: usize, deadline: Duration, has_hosts: bool) -> Result<Self> {
+        let nodes = cluster.pids().len();
+        let endpoints = (0..nodes).map(|member| cluster.endpoint(member));
+        Ok(Self {
+            fleet: Fleet::new(endpoints.collect(), has_hosts)?,
+            is_guarded: false,
+            cluster,
+            zones,
+            deadline,
             dead: None,
             peaks: vec![0; nodes],
+            file_pages: vec![0; nodes],
         })
     }
 
@@ -281,7 +324,9 @@ impl Trial {
     fn note_peaks(&mut self) -> Result<()> {
         for (member, pid) in self.living() {
             let peak = peak_resident(pid).with_context(|| format!("member {member} has exited"))?;
-            self.peaks[member] = self.peaks[member].max(peak);
+            if peak > self.peaks[member] {
+                (self.peaks[member], self.file_pages[member]) = (peak, file_pages(pid)?);
+            }
         }
         Ok(())
     }

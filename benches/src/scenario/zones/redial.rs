@@ -6,7 +6,7 @@ use crate::dataset::scramble;
 
 const SHORTEST: Duration = Duration::from_secs(1);
 const LONGEST: Duration = Duration::from_secs(8);
-const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+pub const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a connection ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,19 +94,19 @@ impl Watch {
     }
 
     /// Records the end of the handshake, or received bytes.
-    pub fn hear(&mut self, now: Instant) {
+    pub fn hear(&mut self, now: Instant, interval: Duration) {
         self.connected.get_or_insert(now);
-        (self.heard, self.due, self.probed) = (now, now + PROBE_INTERVAL, false);
+        (self.heard, self.due, self.probed) = (now, now + interval, false);
     }
 
-    pub fn check(&mut self, now: Instant) -> Option<Silence> {
+    pub fn check(&mut self, now: Instant, interval: Duration) -> Option<Silence> {
         if now < self.due {
             return None;
         }
         if self.probed || !self.is_connected() {
             return Some(Silence::GiveUp);
         }
-        (self.due, self.probed) = (now + PROBE_INTERVAL, true);
+        (self.due, self.probed) = (now + interval, true);
         Some(Silence::Probe)
     }
 
@@ -141,12 +141,16 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut watch = Redial::new(0, 1).watch(start);
-        assert_eq!(watch.check(at(1)), Some(Silence::GiveUp), "no handshake");
-        watch.hear(at(1));
-        assert_eq!(watch.check(at(6)), Some(Silence::Probe));
-        watch.hear(at(7));
         assert_eq!(
-            [11, 12, 16, 17].map(|seconds| watch.check(at(seconds))),
+            watch.check(at(1), PROBE_INTERVAL),
+            Some(Silence::GiveUp),
+            "no handshake"
+        );
+        watch.hear(at(1), PROBE_INTERVAL);
+        assert_eq!(watch.check(at(6), PROBE_INTERVAL), Some(Silence::Probe));
+        watch.hear(at(7), PROBE_INTERVAL);
+        assert_eq!(
+            [11, 12, 16, 17].map(|seconds| watch.check(at(seconds), PROBE_INTERVAL)),
             [None, Some(Silence::Probe), None, Some(Silence::GiveUp)]
         );
         assert_eq!(watch.end(), End::Closed(Duration::from_secs(6)));

@@ -66,7 +66,7 @@ pub fn register(zone: usize) -> String {
 }
 
 /// Returns the transaction that inserts routes of a zone.
-pub fn advertise(zone: usize, routes: Range<usize>) -> String {
+pub fn advertise(zone: usize, routes: Range<usize>, asks_for_sync: bool) -> String {
     let (own, router, next_hop) = (uuid(zone), router(zone), transit_address(zone));
     let mut operations = String::new();
     for route in routes {
@@ -77,7 +77,18 @@ pub fn advertise(zone: usize, routes: Range<usize>) -> String {
             r#",{{"op":"insert","table":"Route","row":{{"transit_switch":"ts","availability_zone":["uuid","{own}"],"ip_prefix":"10.{a}.{b}.{c}/32","nexthop":"{next_hop}","origin":"static","external_ids":["map",[["lr-id","{router}"],["nb-id","{source}"]]]}}}}"#
         );
     }
+    if asks_for_sync {
+        operations += r#",{"op":"commit","durable":true}"#;
+    }
     transact(&operations)
+}
+
+/// Returns the transaction that replaces a zone's only connected route. Its prefix lacks the [`ROUTE_MARK`].
+pub fn replace_route(zone: usize, number: usize) -> String {
+    let (own, next_hop, [a, b, c]) = (uuid(zone), transit_address(zone), octets(number));
+    transact(&format!(
+        r#",{{"op":"delete","table":"Route","where":[["availability_zone","==",["uuid","{own}"]],["origin","==","connected"]]}},{{"op":"insert","table":"Route","row":{{"transit_switch":"ts","availability_zone":["uuid","{own}"],"ip_prefix":"100.{a}.{b}.{c}/32","nexthop":"{next_hop}","origin":"connected"}}}}"#
+    ))
 }
 
 /// Returns the last three octets of a route's prefix. Those from 100 to 199 give all prefixes the same length.

@@ -211,12 +211,12 @@ mod tests {
 
     /// A request stands in for the rows, as it has the routes in the same form.
     fn monitor_reply(resumed: bool, routes: std::ops::Range<usize>) -> String {
-        let rows = requests::advertise(0, routes);
+        let rows = requests::advertise(0, routes, false);
         format!(r#"{{"id":{MONITOR_ID},"result":[{resumed},"{ID}",{rows}],"error":null}}"#)
     }
 
     fn update(route: usize) -> String {
-        let rows = requests::advertise(0, route..route + 1);
+        let rows = requests::advertise(0, route..route + 1, false);
         format!(r#"{{"id":null,"method":"update3","params":["m","{ID}",{rows}]}}"#)
     }
 

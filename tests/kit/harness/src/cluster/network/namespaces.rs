@@ -127,11 +127,21 @@ impl Namespaces {
     /// # Errors
     /// If `ip` fails.
     pub fn isolate(&self, node: usize) -> Result<()> {
-        for other in (0..self.nodes.len()).filter(|other| *other != node) {
-            self.cut(node, other)?;
-            self.cut(other, node)?;
-        }
-        Ok(())
+        self.cut_between(node, 0..self.nodes.len())
+    }
+
+    /// Cuts both directions between a node and some others, all at once.
+    ///
+    /// # Errors
+    /// If `ip` fails.
+    pub fn cut_between(&self, node: usize, others: impl Iterator<Item = usize>) -> Result<()> {
+        let lines: String = others
+            .filter(|other| *other != node)
+            .flat_map(|other| [(node, other), (other, node)])
+            .filter(|direction| self.lock().insert(*direction))
+            .map(|(from, to)| rule("add", from, to))
+            .collect();
+        self.router.ip(&lines)
     }
 
     /// Restores all links.

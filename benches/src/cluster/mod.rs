@@ -7,8 +7,10 @@
 //! Both have the defaults of `ovsdb-server`: an election timer of 1 s, a probe for a client that is silent for 5 s, and
 //! in a standalone server no sync unless a transaction asks for it.
 
+mod setup;
+
+use std::ffi::OsString;
 use std::fs::File;
-use std::io::{BufWriter, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -17,28 +19,20 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 use tempfile::TempDir;
+use test_harness::cluster::network::Namespaces;
 
 use crate::contender::{Endpoint, Programs, Role, appctl, end_of};
-use crate::dataset::{self, BULK, write_record};
+use crate::dataset;
 use crate::reply::{self, Expect};
 use crate::swarm::Swarm;
 
 /// The measured database.
 pub const DATABASE: &str = "OVN_IC_Southbound";
 
-const NORTHBOUND: &str = include_str!("../../schemas/ovn-ic-nb.ovsschema");
-pub const SOUTHBOUND: &str = include_str!("../../schemas/ovn-ic-sb.ovsschema");
+pub const SOUTHBOUND: &str = include_str!("../../../schemas/ovn-ic-sb.ovsschema");
 
 /// Maximum time until the members are one cluster.
 const START_DEADLINE: Duration = Duration::from_secs(60);
-
-/// Variables for a member's ports: northbound clients, southbound clients, northbound peers, southbound peers.
-const PORTS: [&str; 4] = [
-    "OVN_IC_DB_NB_PORT",
-    "OVN_IC_DB_SB_PORT",
-    "OVN_IC_DB_NB_RAFT_PORT",
-    "OVN_IC_DB_SB_RAFT_PORT",
-];
 
 /// A running cluster. When it is dropped, its processes are killed and its files are removed.
 pub struct Cluster {
@@ -46,9 +40,12 @@ pub struct Cluster {
     commands: Vec<Command>,
     dir: TempDir,
     addresses: Vec<Ipv4Addr>,
-    /// The first of four consecutive ports.
+    /// The first of five consecutive ports.
     port: u16,
     unix: bool,
+    has_http: bool,
+    /// The start of the command line that enters each member's namespace. Empty on loopback.
+    within: Vec<Vec<OsString>>,
 }
 
 impl Cluster {
@@ -61,33 +58,69 @@ impl Cluster {
         rows: usize,
         unix: bool,
     ) -> Result<Self> {
+        let mut cluster = Self::new(parent, members)?;
+        cluster.unix = unix;
+        cluster.launch(programs, role, rows)
+    }
+
+    /// Starts each member in its own namespace, on a database with one row.
+    pub fn start_in(
+        links: &Namespaces,
+        programs: &Programs,
+        role: Role,
+        parent: &Path,
+        members: usize,
+    ) -> Result<Self> {
+        let mut cluster = Self::new(parent, members)?;
+        cluster.addresses = (0..members).map(Namespaces::address).collect();
+        cluster.within = (0..members).map(|member| links.at_node(member)).collect();
+        cluster.launch(programs, role, 1)
+    }
+
+    /// Starts ovn-ic-db with HTTP and its default durability, on a database with one row.
+    pub fn start_as_in_production(
+        programs: &Programs,
+        parent: &Path,
+        members: usize,
+    ) -> Result<Self> {
+        let mut cluster = Self::new(parent, members)?;
+        cluster.has_http = true;
+        cluster.launch(programs, Role::OvnIcDbDurable, 1)
+    }
+
+    fn new(parent: &Path, members: usize) -> Result<Self> {
         let dir = tempfile::Builder::new()
             .prefix("ovn-ic-db-bench-")
             .tempdir_in(parent)?;
         let (addresses, port) = free_addresses(members)?;
-        let mut cluster = Self {
+        Ok(Self {
             members: Vec::new(),
             commands: Vec::new(),
             dir,
             addresses,
             port,
-            unix,
-        };
-        for member in 0..members {
-            cluster.make_files(member, rows)?;
+            unix: false,
+            has_http: false,
+            within: Vec::new(),
+        })
+    }
+
+    fn launch(mut self, programs: &Programs, role: Role, rows: usize) -> Result<Self> {
+        for member in 0..self.addresses.len() {
+            self.make_files(member, rows)?;
             let mut command = match programs.ovn_ic_db(role) {
-                Some(ovn_ic_db) => cluster.ovn_ic_db(member, ovn_ic_db),
-                None => cluster.ovsdb_server_command(member, programs.ovsdb_server()),
+                Some(ovn_ic_db) => self.ovn_ic_db(member, ovn_ic_db, role),
+                None => self.ovsdb_server_command(member, programs.ovsdb_server()),
             };
             command
                 .stdin(Stdio::null())
                 .stdout(Stdio::null())
-                .stderr(File::create(cluster.member_dir(member).join("stderr"))?);
-            cluster.members.push(spawn(&mut command)?);
-            cluster.commands.push(command);
+                .stderr(File::create(self.member_dir(member).join("stderr"))?);
+            self.members.push(spawn(&mut command)?);
+            self.commands.push(command);
         }
-        cluster.wait(rows)?;
-        Ok(cluster)
+        self.wait(rows)?;
+        Ok(self)
     }
 
     /// Ends a member with SIGKILL, and returns when its process is gone.
@@ -103,106 +136,28 @@ impl Cluster {
         Ok(())
     }
 
+    /// Stops a member as `ovn-ctl` does, starts it again, and waits until it is connected.
+    pub fn restart_gracefully(&mut self, member: usize) -> Result<()> {
+        appctl(&self.member_dir(member).join("ovn_ic_sb_db.ctl"), &["exit"])?;
+        self.members[member].wait()?;
+        self.restart(member)?;
+        self.wait(1)
+    }
+
+    pub fn northbound(&self, member: usize) -> SocketAddr {
+        (self.addresses[member], self.port).into()
+    }
+
+    pub fn http(&self, member: usize) -> SocketAddr {
+        (self.addresses[member], self.port + 4).into()
+    }
+
     pub fn is_standalone(&self) -> bool {
         self.addresses.len() == 1
     }
 
-    fn member_dir(&self, member: usize) -> PathBuf {
+    pub fn member_dir(&self, member: usize) -> PathBuf {
         self.dir.path().join(member.to_string())
-    }
-
-    fn raft_address(&self, member: usize, port: u16) -> String {
-        format!("tcp:{}:{port}", self.addresses[member])
-    }
-
-    /// Creates a member's files with `ovsdb-tool create-cluster` or `join-cluster`, or standalone ones.
-    fn make_files(&self, member: usize, rows: usize) -> Result<()> {
-        let member_dir = self.member_dir(member);
-        std::fs::create_dir(&member_dir)?;
-        for (stem, name, port) in [
-            ("ovn_ic_nb_db", "OVN_IC_Northbound", self.port + 2),
-            ("ovn_ic_sb_db", DATABASE, self.port + 3),
-        ] {
-            let (file, own) = (
-                member_dir.join(stem).with_extension("db"),
-                self.raft_address(member, port),
-            );
-            let mut tool = Command::new("ovsdb-tool");
-            if member == 0 {
-                let source = member_dir.join(stem).with_extension("standalone");
-                match name {
-                    DATABASE => write_southbound(&source, rows)?,
-                    _ => write_schema(&mut File::create(&source)?, NORTHBOUND)?,
-                }
-                if self.is_standalone() {
-                    std::fs::rename(source, file)?;
-                    continue;
-                }
-                tool.arg("create-cluster").args([&file, &source]).arg(own);
-            } else {
-                tool.arg("join-cluster").arg(&file).args([name, &own]);
-                tool.arg(self.raft_address(0, port));
-            }
-            let output = tool.output().context("cannot start ovsdb-tool")?;
-            ensure!(
-                output.status.success(),
-                "{tool:?}: {}",
-                String::from_utf8_lossy(&output.stderr)
-            );
-        }
-        Ok(())
-    }
-
-    fn ovsdb_server_command(&self, member: usize, program: &Path) -> Command {
-        let at = |name: &str| self.member_dir(member).join(name);
-        let mut command = Command::new(program);
-        command
-            .arg("--no-chdir")
-            .arg(format!(
-                "--remote=punix:{}",
-                at("ovn_ic_sb_db.sock").display()
-            ))
-            .arg(format!(
-                "--remote=ptcp:{}:{}",
-                self.port + 1,
-                self.addresses[member]
-            ))
-            .arg(format!("--unixctl={}", at("ovn_ic_sb_db.ctl").display()))
-            .arg(format!("--pidfile={}", at("ovn_ic_sb_db.pid").display()))
-            .arg(format!("--log-file={}", at("log").display()))
-            .arg("-vconsole:off")
-            .arg(at("ovn_ic_sb_db.db"));
-        command
-    }
-
-    fn ovn_ic_db(&self, member: usize, program: &Path) -> Command {
-        let addresses: Vec<String> = self.addresses.iter().map(Ipv4Addr::to_string).collect();
-        let mut command = Command::new(program);
-        if self.is_standalone() {
-            command
-                .env("OVN_IC_DB_LISTEN", &addresses[member])
-                .env("OVN_IC_DB_DURABLE", "asked");
-        } else {
-            command
-                .env("LOCAL_IP", &addresses[member])
-                .env("NODE_IPS", addresses.join(","))
-                .env("ENABLE_BIND_LOCAL_IP", "true");
-        }
-        command
-            .arg("run")
-            .env("OVN_IC_DB_PROBE_INTERVAL", "5")
-            .env("TS_NAME", "")
-            .envs(
-                ["OVN_DBDIR", "OVN_RUNDIR", "OVN_LOGDIR"]
-                    .map(|name| (name, self.member_dir(member))),
-            )
-            .envs(
-                (self.port..)
-                    .map(|port| port.to_string())
-                    .zip(PORTS)
-                    .map(|(port, name)| (name, port)),
-            );
-        command
     }
 
     /// Returns the address for clients of a member.
@@ -319,39 +274,12 @@ fn spawn(command: &mut Command) -> Result<Child> {
     child.with_context(|| format!("cannot start {command:?}"))
 }
 
-fn write_schema(file: &mut impl Write, schema: &str) -> Result<()> {
-    let schema: Value = serde_json::from_str(schema)?;
-    write_record(file, schema.to_string().into_bytes())
-}
-
-/// Writes a standalone file with the southbound schema and rows of `Datapath_Binding`.
-fn write_southbound(path: &Path, rows: usize) -> Result<()> {
-    let mut file = BufWriter::new(File::create(path)?);
-    write_schema(&mut file, SOUTHBOUND)?;
-    for first in (0..rows).step_by(BULK) {
-        let mut record = br#"{"_date":1700000000000,"_is_diff":true,"Datapath_Binding":{"#.to_vec();
-        for number in first..rows.min(first + BULK) {
-            let comma = if number > first { "," } else { "" };
-            let (uuid, switch) = (dataset::uuid(number), switch_name(dataset::FIRST_SEQ));
-            let key = number + 1;
-            write!(
-                record,
-                r#"{comma}"{uuid}":{{"transit_switch":"{switch}","tunnel_key":{key}}}"#
-            )?;
-        }
-        record.extend_from_slice(b"}}");
-        write_record(&mut file, record)?;
-    }
-    file.into_inner()?.sync_all()?;
-    Ok(())
-}
-
 /// Returns a value for the updated column.
 pub fn switch_name(number: u64) -> String {
     format!("ts-{number}")
 }
 
-/// Returns loopback addresses in a row, and the first of four ports that are free on all of them.
+/// Returns loopback addresses in a row, and the first of five ports that are free on all of them.
 fn free_addresses(members: usize) -> Result<(Vec<Ipv4Addr>, u16)> {
     let seed = Instant::now().elapsed().as_nanos() as u64 ^ u64::from(std::process::id());
     for attempt in 0..100_u64 {
@@ -363,7 +291,7 @@ fn free_addresses(members: usize) -> Result<(Vec<Ipv4Addr>, u16)> {
             .map(|member| Ipv4Addr::new(127, a.clamp(1, 254), b, member))
             .collect();
         let free = |address: &Ipv4Addr| {
-            (port..port + 4).all(|port| TcpListener::bind((*address, port)).is_ok())
+            (port..port + 5).all(|port| TcpListener::bind((*address, port)).is_ok())
         };
         if addresses.iter().all(free) {
             return Ok((addresses, port));
