@@ -60,10 +60,8 @@ pub(crate) fn path(
     }
     let (encapsulation, (own_address, far_address)) = ends(host, near, far)?;
     let (switch_key, port_keys) = keys(all, encapsulation, own, other)?;
-    if let Some(what) = [own, other]
-        .into_iter()
-        .find_map(|it| outdated_key(all, host, it))
-    {
+    // The sender looks up the output port, so an outdated key of the own port does no harm here.
+    if let Some(what) = outdated_key(all, host, other) {
         return Err(Obstacle::OutdatedKey(what));
     }
     let (Some(macs), Some(inner)) = (own.mac.zip(other.mac), inner_addresses(own, other, address))

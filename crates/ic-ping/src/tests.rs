@@ -137,6 +137,7 @@ fn ping(line: Line) -> String {
         output_ports: number(line, "flow-key")
             .map(|key| ((100, [2, 0, 0, 0, 0, 2]), key))
             .into_iter()
+            .chain(number(line, "own-key").map(|key| ((100, [2, 0, 0, 0, 0, 1]), key)))
             .collect(),
     };
     let plan = match plan(&all, &host, Some(line.word(1))) {
