@@ -55,9 +55,12 @@ impl<'a> Walk<'a, '_, '_> {
             .all(|it| it.paths == 0 && it.reroute.is_none())
             && exits.iter().any(|(_, it)| it.is_ok());
         let translated = exits.first().map(|(at, _)| (at.source, at.snat.clone()));
-        for branch in &branches {
+        for (place, branch) in branches.iter().enumerate() {
+            // A trace that ends before the router, as that of an isolated pod does, has only stood for the first path.
+            let is_taken =
+                |it: &Course| branch.agrees_with(&it.hops) && (place == 0 || !it.hops.is_empty());
             let is_left = branches.len() > 1
-                && !courses.iter().any(|it| branch.agrees_with(&it.hops))
+                && !courses.iter().any(is_taken)
                 && !branch.routes.iter().any(|it| it.has_bfd);
             if courses.is_empty() || (do_routes_decide && is_left) {
                 let mut at = start.along(branch);
