@@ -224,6 +224,14 @@ impl<'a> Walk<'a, '_, '_> {
         }]);
         while let Some(mut start) = open.pop_front() {
             if start.zones_passed >= MAX_ZONES || outcomes.len() + open.len() >= MAX_PATHS {
+                if self.journey.is_read {
+                    let failure = text!(
+                        "A packet from {:name} to {:name} was not followed to its end: the routes lead in a circle, or over too many zones or paths.",
+                        self.from.zone,
+                        self.to.zone
+                    );
+                    push_new(&mut self.runs.failures, failure);
+                }
                 outcomes.push(Outcome::Unknown(text!("the routes lead in a circle, through more than {} zones, or over more than {} paths", MAX_ZONES, MAX_PATHS)));
                 continue;
             }
