@@ -136,8 +136,18 @@ impl Examination {
 
     /// Adds the lost echoes, except in zones whose rows explain them.
     fn add_losses(&mut self, echoes: &Probe) {
-        let explained: HashSet<String> =
-            self.faults.iter().map(|it| it.zone().to_owned()).collect();
+        let causes: Vec<(String, Kind)> = self
+            .faults
+            .iter()
+            .map(|it| (it.zone().to_owned(), it.kind))
+            .collect();
+        // A filtered route may be intended and accepted. It does not explain the loss of a packet that has a route.
+        let is_explained = |loss: &Fault| {
+            causes.iter().any(|(zone, kind)| {
+                let is_filter = matches!(kind, Kind::NotLearned | Kind::NotAdvertised);
+                zone.as_str() == loss.zone() && !(is_filter && loss.kind == Kind::PacketLost)
+            })
+        };
         for loss in echoes.journeys.iter().filter_map(|it| it.outcome.fault()) {
             match self
                 .faults
@@ -145,7 +155,7 @@ impl Examination {
                 .find(|it| it.zone() == loss.zone() && it.what == loss.what)
             {
                 Some(known) => known.paths = known.paths.or(loss.paths),
-                None if explained.contains(loss.zone()) && loss.kind != Kind::NoGateway => {}
+                None if is_explained(loss) && loss.kind != Kind::NoGateway => {}
                 None => self.faults.push(loss.clone()),
             }
         }
