@@ -83,9 +83,9 @@ impl Evidence {
         let has_failed = !runs.failures.is_empty();
         match probe.worst().map(|it| (it, &it.outcome)) {
             Some((journey, Outcome::Lost(fault))) => self.conclude_lost(trace, &probe, journey, fault),
-// A finding of the server stands, whatever the failed look would have shown.
-_ if has_failed && has_finding => {}
-_ if has_failed => conclude_unknown(trace, &"a look into the zones has failed".into()),
+            // A finding of the server stands, whatever the failed look would have shown.
+            _ if has_failed && has_finding => {}
+            _ if has_failed => conclude_unknown(trace, &"a look into the zones has failed".into()),
             Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey, are_zones),
             Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
             None if trace.has_path => trace.notes.push("No echo was followed inside the zones: the ends are not in subnets of two zones' routers.".into()),
