@@ -25,6 +25,28 @@ impl<'a> Probe<'a> {
         self.journeys.iter().min_by_key(|it| it.outcome.rank())
     }
 
+    /// Returns two subnets that may be open, if each pair of a family was lost, and both zones have private subnets.
+    fn open_pair(&self, pairs: &[[Subnet<'a>; 2]], is_ipv4: bool) -> Option<[Subnet<'a>; 2]> {
+        let journeys = self
+            .journeys
+            .iter()
+            .filter(|it| it.ends[0].address.is_ipv4() == is_ipv4);
+        let losses: Vec<_> = journeys
+            .map(|it| Some((&it.ends, it.outcome.fault()?)))
+            .collect::<Option<_>>()?;
+        let open = |side: usize| {
+            let mut losses = losses.iter();
+            let (ends, _) = losses.find(|(ends, fault)| {
+                fault.scope == Scope::Acl && fault.zone() != ends[side].zone
+            })?;
+            pairs
+                .iter()
+                .map(|it| it[side])
+                .find(|it| it.prefix == ends[side].subnet)
+        };
+        Some([open(0)?, open(1)?])
+    }
+
     pub fn extend(&mut self, other: Probe<'a>) {
         self.journeys.extend(other.journeys);
         self.intended.extend(other.intended);
@@ -66,6 +88,15 @@ impl Evidence {
             }
         }
         probe.skipped = pairs.len() - probe.journeys.len();
+        for pair in [true, false]
+            .map(|is_ipv4| probe.open_pair(pairs, is_ipv4))
+            .iter()
+            .flatten()
+        {
+            probe
+                .journeys
+                .extend(self.sample(runs, pair, &mut probe.intended));
+        }
         // An ACL that closes one subnet, while others of its family are reached, makes it a private one.
         let family = |it: &Journey| it.ends[0].address.is_ipv4();
         let reached: Vec<bool> = probe
