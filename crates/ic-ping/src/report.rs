@@ -217,10 +217,24 @@ fn limits(plan: &Plan) -> Option<Text> {
         listed(hosts.iter().map(|it| text!("{:name}", it))),
         if plan.address.is_some() {
             "this zone's workers"
+        } else if skips_ipv6(plan) {
+            "IPv6, workers, routes to pods"
         } else {
             "workers, routes to pods"
         },
         if others.is_empty() { "" } else { ": " },
         others
     ))
+}
+
+/// Returns whether this zone has a dual-stack port, from which only IPv4 echoes are sent.
+fn skips_ipv6(plan: &Plan) -> bool {
+    plan.all.ports_of(&plan.gateway.zone).any(|port| {
+        let has = |is_ipv4| {
+            port.networks
+                .iter()
+                .any(|it| it.addr().is_ipv4() == is_ipv4)
+        };
+        has(true) && has(false)
+    })
 }
