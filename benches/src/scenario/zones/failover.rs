@@ -23,6 +23,8 @@ const MEMBERS: usize = 3;
 const ZONES: usize = MEMBERS;
 /// The lowest `ic_probe_interval` that `ovn-ic` accepts.
 const SHORT_PROBE: Duration = Duration::from_secs(1);
+/// Time between the return of a host and the next fault.
+const RECOVERY_TIME: Duration = Duration::from_secs(4);
 /// Time between two new routes during a rolling restart.
 const ROUTE_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -32,10 +34,7 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         for probe in [PROBE_INTERVAL, SHORT_PROBE] {
             let time = with_zones(run, zones, probe, |trial, links| {
                 let member = (trial.cluster.leader()? + step) % MEMBERS;
-                trial.outage(|cluster| {
-                    links.cut_between(member, 0..=ZONES)?;
-                    cluster.kill(member)
-                })
+                trial.power_loss(links, member)
             })?;
             run.cost(
                 format!("{zones} zones: {role} loses power, probe {probe:?}"),
@@ -57,6 +56,25 @@ pub fn run(run: &mut Run<'_>) -> Result<()> {
         trial.rolling_restart()
     })?;
     run.cost(format!("{zones} zones: rolling restart"), "s", time);
+    let time = with_zones(run, zones, SHORT_PROBE, |trial, links| {
+        let mut times = Vec::new();
+        for _ in 0..4 {
+            let leader = trial.cluster.leader()?;
+            times.push(trial.power_loss(links, leader)?);
+            links.mend_all()?;
+            trial.cluster.restart(leader)?;
+            trial.fleet.run_for(RECOVERY_TIME)?;
+        }
+        times
+            .into_iter()
+            .max_by(|a, b| a.value.total_cmp(&b.value))
+            .context("no outage")
+    })?;
+    run.cost(
+        format!("{zones} zones: worst of four leaders, probe {SHORT_PROBE:?}"),
+        "s",
+        time,
+    );
     Ok(())
 }
 
@@ -121,6 +139,13 @@ fn with_zones(
 }
 
 impl Trial {
+    fn power_loss(&mut self, links: &Namespaces, member: usize) -> Result<Measurement> {
+        self.outage(|cluster| {
+            links.cut_between(member, 0..=ZONES)?;
+            cluster.kill(member)
+        })
+    }
+
     /// Measures the seconds from a fault until all zones have the routes that some have written after it.
     fn outage(&mut self, fault: impl FnOnce(&mut Cluster) -> Result<()>) -> Result<Measurement> {
         // A zone that has just received something takes the longest to notice the silence.
@@ -141,8 +166,8 @@ impl Trial {
         })
     }
 
-    /// Restarts each member twice, and measures the longest time that a new route takes to reach all zones meanwhile.
-    /// The second pass shows the cost for clients that have used up their immediate retries.
+    /// Restarts members in turn, and measures the longest time that a new route takes to reach all zones meanwhile.
+    /// The followers go first, several times, as a leader's resignation gives the clients new immediate retries.
     fn rolling_restart(&mut self) -> Result<Measurement> {
         let Self {
             cluster,
@@ -154,8 +179,9 @@ impl Trial {
         fleet.longest_back_off = Duration::ZERO;
         let longest = std::thread::scope(|scope| {
             let restarts = scope.spawn(|| {
-                for turn in 0..2 * MEMBERS {
-                    cluster.restart_gracefully(turn % MEMBERS)?;
+                let leader = cluster.leader()?;
+                for step in [1, 2, 1, 2, 1, 2, 0, 1, 2] {
+                    cluster.restart_gracefully((leader + step) % MEMBERS)?;
                     std::thread::sleep(REST * 2);
                 }
                 anyhow::Ok(())

@@ -107,6 +107,9 @@ impl Zone {
                     false => End::Unsuitable,
                 }));
             }
+        } else if contains(text, "\"monitor_canceled\"") {
+            // `ovsdb-server` sends this when it exits. The library starts over, and then finds the connection closed.
+            self.monitoring = false;
         } else if !answer_probe(text, out)? {
             match reply::id(text)? {
                 SCHEMA_ID => out.extend_from_slice(requests::monitor_server().as_bytes()),
