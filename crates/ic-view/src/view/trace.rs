@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Command, Finding, FindingKind, Severity, Timestamp};
-use crate::text::{Text, text};
+use crate::text::{Span, Text, text};
 
 /// Whether there is a path.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,18 +73,29 @@ impl Trace {
             let legs = self.ways.iter().flat_map(|way| &way.legs);
             let ends = self.ways.iter().flat_map(|way| [&way.from, &way.to]);
             let mut zones = ends.chain(legs.map(|leg| &leg.to));
-            [
+            let is_unreliable = [
                 WritesRejected,
-                WriteLoop,
                 OvnIcTooOld,
                 TunnelAddressTwice,
                 ZoneTwice,
                 ZoneSilent,
             ]
             .contains(&finding.kind)
+                || finding.kind == WriteLoop && self.uses_port_of(finding);
+            is_unreliable
                 && finding.severity == Severity::Critical
                 && zones.any(|zone| finding.is_about(zone))
         })
+    }
+
+    /// Returns whether a finding names a port on the way. A route that is rewritten does not affect other routes.
+    fn uses_port_of(&self, finding: &Finding) -> bool {
+        let legs = self.ways.iter().flat_map(|way| &way.legs);
+        let switches = legs
+            .flat_map(|leg| &leg.links)
+            .filter(|it| it.kind == LinkKind::Switch);
+        let mut spans = switches.flat_map(|link| &link.text.0);
+        spans.any(|span| matches!(span, Span::Name(_)) && finding.what.0.contains(span))
     }
 
     /// Takes back a path whose links are all in the rows, if one of these findings makes the rows unreliable.
