@@ -224,12 +224,15 @@ leave_switch() {
 
 # move_to_switch SWITCH ADDRESS/LENGTH: leaves `ts`. OVN 23.03 would leave the zone's routes behind there.
 move_to_switch() {
+    # Kube-OVN's controller would turn advertising on again.
+    ! is_running controller || kill -STOP -- "-$(<controller.pid)"
     ovn-nbctl set NB_Global . options:ic-route-adv=false
     await not eval "icsb find Route nexthop=169.254.100.$NUMBER | grep ."
     leave_switch ts
     await not eval "icsb find Port_Binding logical_port=ts-$HOST | grep ."
     join_switch "$@"
     ovn-nbctl set NB_Global . options:ic-route-adv=true
+    ! is_running controller || kill -CONT -- "-$(<controller.pid)"
 }
 
 # add_subnet POD ROUTER_ADDRESS/LENGTH POD_ADDRESS: a switch net-POD at the router's port to-POD, with one pod. The pod
