@@ -225,8 +225,7 @@ impl Cluster {
                 }
             }
             if started.elapsed() > START_DEADLINE {
-                let said = (0..self.members.len()).map(|number| self.log_end(number));
-                return Err(error.context(said.collect::<String>()));
+                return Err(error.context(self.log_ends()));
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -250,6 +249,11 @@ impl Cluster {
             );
         }
         Ok(())
+    }
+
+    /// Returns the last lines of each member's logs.
+    pub fn log_ends(&self) -> String {
+        (0..self.members.len()).map(|it| self.log_end(it)).collect()
     }
 
     fn log_end(&self, member: usize) -> String {

@@ -19,7 +19,9 @@ use crate::contender::{Programs, Role};
 use crate::process_stat::{anonymous, descriptors};
 
 const ZONES: usize = 100;
-/// Time after which the next zone replaces a route.
+/// Number of routes that a zone replaces at once. The file must reach the size for a compaction in each third of an hour.
+const ROUTES: usize = 12;
+/// Time after which the next zone replaces its routes.
 const ROUTE_INTERVAL: Duration = Duration::from_millis(200);
 const TOOL_INTERVAL: Duration = Duration::from_millis(10);
 /// Time between two scrapes of each node, and between two reconnections of zones.
@@ -104,7 +106,8 @@ fn load(cluster: Cluster, time: Duration) -> Result<Samples> {
         is_over.store(true, Ordering::Relaxed);
         let (calls, scrapes, ended) = (join(tools)?, join(scrapes)?, fleet.ended);
         println!("{nodes}-node run: {calls} tool calls, {scrapes} scrapes, {ended} reconnections");
-        samples
+        // The runs of other sizes may continue for long.
+        samples.inspect_err(|error| eprintln!("{error:#}"))
     })
 }
 
@@ -158,17 +161,21 @@ fn run_zones(cluster: &Cluster, fleet: &mut Fleet, time: Duration) -> Result<Sam
     for sample in 1..=SAMPLES {
         while begun.elapsed() < time * sample / SAMPLES {
             changes += 1;
-            fleet.replace_route(changes % ZONES, changes)?;
+            fleet.replace_routes(changes % ZONES, changes * ROUTES..(changes + 1) * ROUTES)?;
             if begun.elapsed() >= SCRAPE_INTERVAL * reconnections {
                 reconnections += 1;
                 fleet.reconnect(reconnections as usize % ZONES);
             }
             fleet.run_for(ROUTE_INTERVAL)?;
         }
+        let ended = fleet.ended;
         fleet.advertise(sample as usize % ZONES)?;
         ensure!(
             fleet.run_until_current(Instant::now() + DEADLINE)?,
-            "zones are stuck"
+            "only {} zones are current after {DEADLINE:?} and {} further connections\n{}",
+            fleet.current(),
+            fleet.ended - ended,
+            cluster.log_ends()
         );
         for (node, pid) in cluster.pids().into_iter().enumerate() {
             for (resource, value) in usage(pid, &cluster.member_dir(node))? {

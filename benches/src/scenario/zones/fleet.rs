@@ -117,9 +117,9 @@ impl Fleet {
         self.write(zone, transaction)
     }
 
-    /// Lets a zone replace a route that the other zones do not count.
-    pub fn replace_route(&mut self, zone: usize, number: usize) -> Result<()> {
-        self.write(zone, requests::replace_route(zone, number))
+    /// Lets a zone replace its routes that the other zones do not count.
+    pub fn replace_routes(&mut self, zone: usize, routes: Range<usize>) -> Result<()> {
+        self.write(zone, requests::replace_routes(zone, routes))
     }
 
     /// Lets a zone close its connection, if it has one, and connect again at once.

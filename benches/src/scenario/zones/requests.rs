@@ -83,12 +83,19 @@ pub fn advertise(zone: usize, routes: Range<usize>, asks_for_sync: bool) -> Stri
     transact(&operations)
 }
 
-/// Returns the transaction that replaces a zone's only connected route. Its prefix lacks the [`ROUTE_MARK`].
-pub fn replace_route(zone: usize, number: usize) -> String {
-    let (own, next_hop, [a, b, c]) = (uuid(zone), transit_address(zone), octets(number));
-    transact(&format!(
-        r#",{{"op":"delete","table":"Route","where":[["availability_zone","==",["uuid","{own}"]],["origin","==","connected"]]}},{{"op":"insert","table":"Route","row":{{"transit_switch":"ts","availability_zone":["uuid","{own}"],"ip_prefix":"100.{a}.{b}.{c}/32","nexthop":"{next_hop}","origin":"connected"}}}}"#
-    ))
+/// Returns the transaction that replaces a zone's connected routes. Their prefixes lack the [`ROUTE_MARK`].
+pub fn replace_routes(zone: usize, routes: Range<usize>) -> String {
+    let (own, next_hop) = (uuid(zone), transit_address(zone));
+    let mut operations = format!(
+        r#",{{"op":"delete","table":"Route","where":[["availability_zone","==",["uuid","{own}"]],["origin","==","connected"]]}}"#
+    );
+    for [a, b, c] in routes.map(octets) {
+        let _ = write!(
+            operations,
+            r#",{{"op":"insert","table":"Route","row":{{"transit_switch":"ts","availability_zone":["uuid","{own}"],"ip_prefix":"100.{a}.{b}.{c}/32","nexthop":"{next_hop}","origin":"connected"}}}}"#
+        );
+    }
+    transact(&operations)
 }
 
 /// Returns the last three octets of a route's prefix. Those from 100 to 199 give all prefixes the same length.
