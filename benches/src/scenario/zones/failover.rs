@@ -21,6 +21,8 @@ use crate::scenario::Run;
 const MEMBERS: usize = 3;
 /// The number of the zones' namespace.
 const ZONES: usize = MEMBERS;
+/// Number of routes of all zones at the start. With 20 for each of 1000 zones, the router would have to pass 12 GB.
+const ROUTES: usize = 2000;
 /// The lowest `ic_probe_interval` that `ovn-ic` accepts.
 const SHORT_PROBE: Duration = Duration::from_secs(1);
 /// Time between the return of a host and the next fault.
@@ -127,7 +129,7 @@ fn with_zones(
     let measured =
         Cluster::start_in(&links, run.programs, run.role, &run.dir, MEMBERS).and_then(|cluster| {
             let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
-            if !trial.gentle_start()? {
+            if !trial.gentle_start(ROUTES.div_ceil(zones))? {
                 return Ok(Measurement::unfinished().remark("the zones never became current"));
             }
             trial.fleet.set_probe_interval(probe);

@@ -67,7 +67,7 @@ fn measure(run: &mut Run<'_>, name: &str, zones: usize, nodes: usize) -> Result<
     if !is_current && !trial.is_guarded {
         drop(trial);
         trial = Trial::start(run, zones, nodes)?;
-        is_current = trial.gentle_start()?;
+        is_current = trial.gentle_start(ROUTES_PER_ZONE)?;
     }
     let new_route = match is_current {
         true => trial.new_routes(run.zones.new_routes)?,
@@ -126,7 +126,7 @@ fn synced_routes(run: &Run<'_>, zones: usize) -> Result<Measurement> {
     let cluster = Cluster::start(run.programs, role, &run.dir, 1, 1, run.unix)?;
     let mut trial = Trial::new(cluster, zones, run.zones.deadline, false)?;
     trial.fleet.asks_for_sync = !is_ovn_ic_db;
-    match trial.gentle_start()? {
+    match trial.gentle_start(ROUTES_PER_ZONE)? {
         true => trial.new_routes(run.zones.new_routes),
         false => Ok(Measurement::unfinished()),
     }
@@ -211,11 +211,11 @@ impl Trial {
 
     /// Reaches the end of a cold start the easy way, so that a server that fails there still has the later figures: one
     /// zone writes the rows of all, and then the others connect in small groups. Returns whether all are current.
-    fn gentle_start(&mut self) -> Result<bool> {
+    fn gentle_start(&mut self, routes_per_zone: usize) -> Result<bool> {
         let deadline = Instant::now() + self.deadline;
         self.fleet.grow_to(1);
         for zone in 0..self.zones {
-            self.fleet.register(0, zone, ROUTES_PER_ZONE)?;
+            self.fleet.register(0, zone, routes_per_zone)?;
         }
         for zones in (1..self.zones).step_by(GENTLE_GROUP).chain([self.zones]) {
             self.fleet.grow_to(zones);
