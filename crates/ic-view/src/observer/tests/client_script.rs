@@ -194,10 +194,6 @@ pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {
                 writeln!(out, "  {note}").expect("a line");
             }
         }
-        ["trace", from, to] => {
-            let trace = scene.servers[0].observer.trace(now, from, to);
-            writeln!(out, "  {:?}", trace.map(|it| it.answer)).expect("a line");
-        }
         ["show", "commands"] => {
             for finding in scene.servers[0].observer.view(now).findings {
                 for command in finding.commands {
