@@ -6,6 +6,7 @@ pub mod backoff;
 pub mod client;
 pub mod connect;
 pub mod failed_hosts;
+#[cfg(feature = "in-memory")]
 pub mod in_memory_stream;
 pub mod names;
 pub mod peer;

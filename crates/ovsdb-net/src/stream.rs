@@ -4,7 +4,7 @@ use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::AsFd;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
@@ -13,7 +13,6 @@ use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::{TcpStream, UnixStream};
 
-use crate::in_memory_stream::InMemoryStream;
 use crate::tls::TlsSocket;
 
 /// An accepted connection.
@@ -31,7 +30,7 @@ impl Connection {
         let stream = match stream {
             Stream::Tcp(stream) => Stream::Tcp(TcpStream::from_std(stream.into_std()?)?),
             Stream::Unix(stream) => Stream::Unix(UnixStream::from_std(stream.into_std()?)?),
-            other @ (Stream::Tls(_) | Stream::InMemory(_)) => other,
+            other => other,
         };
         Ok(Connection { stream, peer })
     }
@@ -46,7 +45,8 @@ pub enum Stream {
     /// Over TLS. After `WouldBlock`, the next write must begin with the same bytes.
     Tls(Box<TlsSocket>),
     /// In memory, within this process.
-    InMemory(InMemoryStream),
+    #[cfg(feature = "in-memory")]
+    InMemory(crate::in_memory_stream::InMemoryStream),
 }
 
 impl Stream {
@@ -54,8 +54,8 @@ impl Stream {
     pub fn tcp(&self) -> Option<&TcpStream> {
         match self {
             Stream::Tcp(stream) => Some(stream),
-            Stream::Unix(_) | Stream::InMemory(_) => None,
             Stream::Tls(stream) => Some(stream.tcp()),
+            _ => None,
         }
     }
 
@@ -75,7 +75,7 @@ impl Stream {
     pub fn peer_name(&self) -> Option<String> {
         match self {
             Stream::Tls(stream) => stream.peer_common_name(),
-            Stream::Tcp(_) | Stream::Unix(_) | Stream::InMemory(_) => None,
+            _ => None,
         }
     }
 
@@ -85,6 +85,7 @@ impl Stream {
             Stream::Tcp(stream) => stream.as_fd(),
             Stream::Unix(stream) => stream.as_fd(),
             Stream::Tls(stream) => stream.tcp().as_fd(),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => return stream.is_closed(),
         };
         // The runtime knows only what it has polled, which may be from before this process was paused. A reset is
@@ -103,6 +104,7 @@ impl Stream {
                 stream.send_close_notify();
                 SockRef::from(stream.tcp())
             }
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => return stream.shut_down(),
         };
         let _ = socket.shutdown(Shutdown::Write);
@@ -111,9 +113,11 @@ impl Stream {
     /// Makes the connection end with a reset when it is dropped, or when this process is killed. The kernel would
     /// otherwise keep trying to deliver what the peer has not acknowledged.
     pub fn reset_on_close(&self) {
+        #[cfg(feature = "in-memory")]
         if let Stream::InMemory(stream) = self {
             stream.reset_on_close();
-        } else if let Some(stream) = self.tcp() {
+        }
+        if let Some(stream) = self.tcp() {
             let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
         }
     }
@@ -124,6 +128,7 @@ impl Stream {
             Stream::Tcp(stream) => stream.ready(interest).await,
             Stream::Unix(stream) => stream.ready(interest).await,
             Stream::Tls(stream) => stream.ready(interest).await,
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => Ok(stream.ready(interest).await),
         }
     }
@@ -134,6 +139,7 @@ impl Stream {
             Stream::Tcp(stream) => stream.try_read(buffer),
             Stream::Unix(stream) => stream.try_read(buffer),
             Stream::Tls(stream) => stream.try_read(buffer),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => stream.try_read(buffer),
         }
     }
@@ -144,6 +150,7 @@ impl Stream {
             Stream::Tcp(stream) => stream.try_write(bytes),
             Stream::Unix(stream) => stream.try_write(bytes),
             Stream::Tls(stream) => stream.try_write(bytes),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => stream.try_write(bytes),
         }
     }
@@ -154,6 +161,7 @@ impl Stream {
             Stream::Tcp(stream) => stream.try_write_vectored(buffers),
             Stream::Unix(stream) => stream.try_write_vectored(buffers),
             Stream::Tls(stream) => stream.try_write_vectored(buffers),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => {
                 let first = buffers.iter().find(|buffer| !buffer.is_empty());
                 stream.try_write(first.map_or(&[], |buffer| buffer))
@@ -183,8 +191,10 @@ impl AsyncRead for Stream {
             Stream::Tcp(stream) => Pin::new(stream).poll_read(context, buffer),
             Stream::Unix(stream) => Pin::new(stream).poll_read(context, buffer),
             Stream::Tls(stream) => Pin::new(stream).poll_read(context, buffer),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => {
-                let count = ready!(stream.poll_read(context, buffer.initialize_unfilled()))?;
+                let count =
+                    std::task::ready!(stream.poll_read(context, buffer.initialize_unfilled()))?;
                 buffer.advance(count);
                 Poll::Ready(Ok(()))
             }
@@ -202,6 +212,7 @@ impl AsyncWrite for Stream {
             Stream::Tcp(stream) => Pin::new(stream).poll_write(context, bytes),
             Stream::Unix(stream) => Pin::new(stream).poll_write(context, bytes),
             Stream::Tls(stream) => Pin::new(stream).poll_write(context, bytes),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => stream.poll_write(context, bytes),
         }
     }
@@ -211,6 +222,7 @@ impl AsyncWrite for Stream {
             Stream::Tcp(stream) => Pin::new(stream).poll_flush(context),
             Stream::Unix(stream) => Pin::new(stream).poll_flush(context),
             Stream::Tls(stream) => Pin::new(stream).poll_flush(context),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(_) => Poll::Ready(Ok(())),
         }
     }
@@ -220,6 +232,7 @@ impl AsyncWrite for Stream {
             Stream::Tcp(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Unix(stream) => Pin::new(stream).poll_shutdown(context),
             Stream::Tls(stream) => Pin::new(stream).poll_shutdown(context),
+            #[cfg(feature = "in-memory")]
             Stream::InMemory(stream) => {
                 stream.shut_down();
                 Poll::Ready(Ok(()))
