@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use ic_zones::interconnection::Mac;
+use ic_addresses::Mac;
 
 /// Length of a message's header in bytes. Its third and fourth byte have the length of the message.
 pub const HEADER: usize = 8;

@@ -6,7 +6,7 @@ use etherparse::{
     IpHeaders, IpNumber, Ipv4Header, Ipv6Header, LaxNetSlice, LaxSlicedPacket, PacketBuilder,
     TransportSlice,
 };
-use ic_zones::interconnection::Mac;
+use ic_addresses::Mac;
 
 /// Length of an ICMP echo's header, and of a UDP, VXLAN or basic Geneve header, in bytes.
 const HEADER: usize = 8;

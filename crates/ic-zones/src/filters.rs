@@ -1,9 +1,9 @@
 //! The options by which a zone's `ovn-ic` neither learns nor advertises a prefix.
 
+use ic_addresses::parse_prefix;
 use ic_view::text::{Text, text};
 use ipnet::IpNet;
 
-use crate::interconnection::parse_network;
 use crate::tables::{Options, is_on};
 use crate::zone::{Router, RouterPort, Zone};
 
@@ -95,5 +95,5 @@ pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
 
 fn entries<'a>(options: &'a Options, key: &str) -> impl Iterator<Item = IpNet> + use<'a> {
     let list = options.get(key).map_or("", String::as_str);
-    list.split(',').filter_map(|it| parse_network(it.trim()))
+    list.split(',').filter_map(|it| parse_prefix(it.trim()))
 }

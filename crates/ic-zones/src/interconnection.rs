@@ -3,11 +3,9 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 
+use ic_addresses::{Mac, parse_mac, parse_prefix};
 use ic_view::input::{Row, RowChange};
 use ipnet::IpNet;
-
-/// An Ethernet address.
-pub type Mac = [u8; 6];
 
 /// A gateway chassis.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,26 +61,6 @@ pub struct Interconnection {
     pub udp_ports: HashMap<(String, IpAddr), u16>,
     /// The keys of accepted findings, each with its stored value.
     pub acceptances: Vec<(String, String)>,
-}
-
-/// Reads an address with or without a prefix length.
-pub fn parse_network(text: &str) -> Option<IpNet> {
-    let address = || text.parse::<IpAddr>().ok().map(IpNet::from);
-    text.parse().ok().or_else(address)
-}
-
-/// Reads an Ethernet address.
-pub fn parse_mac(text: &str) -> Option<Mac> {
-    let bytes = text.split(':').map(|it| u8::from_str_radix(it, 16).ok());
-    bytes.take(7).collect::<Option<Vec<u8>>>()?.try_into().ok()
-}
-
-/// Returns whether an address is valid on one link only. OVN neither advertises nor learns such prefixes.
-pub fn is_link_local(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.segments()[..4] == [0xfe80, 0, 0, 0],
-    }
 }
 
 impl Interconnection {
@@ -162,7 +140,7 @@ impl Interconnection {
                     mac: address.split_whitespace().next().and_then(parse_mac),
                     networks: address
                         .split_whitespace()
-                        .filter_map(parse_network)
+                        .filter_map(parse_prefix)
                         .collect(),
                     gateway: gateway.clone().filter(|it| !it.is_empty()),
                 }),
@@ -177,8 +155,7 @@ impl Interconnection {
                     },
                     Some(zone),
                 ) => {
-                    if let (Some(prefix), Ok(next_hop)) = (parse_network(prefix), next_hop.parse())
-                    {
+                    if let (Some(prefix), Ok(next_hop)) = (parse_prefix(prefix), next_hop.parse()) {
                         all.offers.push(Offer {
                             zone,
                             switch: switch.clone(),

@@ -2,10 +2,10 @@
 
 use std::net::IpAddr;
 
+use ic_addresses::{Mac, mac_text};
 use ic_view::text::{Text, text};
 
 use crate::fault::{Fault, Kind, Scope};
-use crate::interconnection::Mac;
 
 /// Number of connection states that are given. `ovn-trace` takes one for each lookup, and then assumes `est`.
 const LOOKUPS: usize = 8;
@@ -29,7 +29,6 @@ pub struct Packet {
 impl Packet {
     /// Returns the arguments of `ovn-trace`, without those that name the database.
     pub fn arguments(&self) -> Vec<String> {
-        let mac = |mac: Mac| mac.map(|byte| format!("{byte:02x}")).join(":");
         let (family, kind) = match (self.target.is_ipv4(), self.is_reply) {
             (true, false) => (4, 8),
             (true, true) => (4, 0),
@@ -41,8 +40,8 @@ impl Packet {
             "inport == {} && eth.src == {} && eth.dst == {} && ip{family}.src == {} && ip{family}.dst == {} \
              && ip.ttl == 64 && icmp{family}.type == {kind}",
             serde_json::Value::from(self.port.as_str()),
-            mac(self.macs.0),
-            mac(self.macs.1),
+            mac_text(self.macs.0),
+            mac_text(self.macs.1),
             self.source,
             self.target,
         );

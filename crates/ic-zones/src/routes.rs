@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use ic_addresses::is_link_local;
 use ic_view::text::text;
 use ic_view::view::Platform;
 use ipnet::IpNet;
@@ -9,7 +10,6 @@ use ipnet::IpNet;
 use crate::Evidence;
 use crate::fault::{Fault, Kind};
 use crate::filters::{Exchange, obstacle};
-use crate::interconnection::is_link_local;
 use crate::routing::{Decision, disabled, wrong_route};
 use crate::tables::is_on;
 use crate::zone::{Router, RouterPort, Zone};
@@ -52,8 +52,7 @@ impl Evidence {
                         .any(|it| offer.prefix.contains(it) || it.contains(&offer.prefix))
                 };
                 let is_plain = learned.contains(&offer.prefix) && !by_hand.contains(&offer.prefix);
-                if is_plain || !offer.is_connected || is_link_local(offer.prefix.addr()) || is_own()
-                {
+                if is_plain || !offer.is_connected || is_link_local(offer.prefix) || is_own() {
                     continue;
                 }
                 for branch in self.route(zone, (router, port), None, offer.prefix) {
@@ -158,6 +157,6 @@ impl Evidence {
         });
         let networks =
             ports.flat_map(|port| port.networks.iter().map(move |it| (port, it.trunc())));
-        networks.filter(|(_, it)| !is_link_local(it.addr()))
+        networks.filter(|(_, it)| !is_link_local(*it))
     }
 }

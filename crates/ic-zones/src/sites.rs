@@ -2,11 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
+use ic_addresses::parse_prefix;
 use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::Fault;
-use crate::interconnection::{TransitPort, parse_network};
+use crate::interconnection::TransitPort;
 use crate::zone::{Route, Router, RouterPort, Zone};
 
 /// Maximum number of pairs of subnets that are tried between two routers.
@@ -136,7 +137,7 @@ impl Evidence {
         if let Some(zone) = zones.iter().find(|it| *it == end) {
             return self.sites(zone);
         }
-        let Some(network) = parse_network(end) else {
+        let Some(network) = parse_prefix(end) else {
             return Vec::new();
         };
         let mut sites: Vec<Site> = zones.iter().flat_map(|it| self.all_sites(it)).collect();

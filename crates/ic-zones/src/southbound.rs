@@ -3,12 +3,12 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
 
+use ic_addresses::{Mac, parse_mac, parse_subnet};
 use ic_view::text::text;
 use ipnet::IpNet;
 use ovsdb::json::{Document, Json};
 
 use crate::fault::{Fault, Kind};
-use crate::interconnection::{Mac, parse_mac};
 use crate::tables::{SOUTHBOUND, integer, is_on, options, string, strings};
 use crate::zone::Zone;
 
@@ -184,7 +184,7 @@ impl Zone {
         let mut prefixes = HashSet::new();
         for condition in flows.elements().map(|it| string(it, "match")) {
             let words = condition.split([' ', '(', ')']);
-            prefixes.extend(words.filter_map(|it| Some(it.parse::<IpNet>().ok()?.trunc())));
+            prefixes.extend(words.filter_map(|it| Some(parse_subnet(it).ok()?.trunc())));
         }
         let routers = self
             .routers

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 
+use ic_addresses::{Mac, parse_mac, parse_prefix};
 use ic_view::view::Platform;
 use ipnet::IpNet;
 use ovsdb::json::{Document, Json};
 
-use crate::interconnection::{Mac, parse_mac, parse_network};
 use crate::southbound::Southbound;
 use crate::tables::{NORTHBOUND, Options, atoms, boolean, integer, options, string, strings};
 
@@ -248,7 +248,7 @@ fn switch_port(row: Json<'_>, switch: usize, acl_groups: usize) -> SwitchPort {
     let mut entries = strings(row, "dynamic_addresses").chain(strings(row, "addresses"));
     let mac = |entry: &str| entry.split_whitespace().next().and_then(parse_mac);
     let entry = entries.find(|it| mac(it).is_some()).unwrap_or_default();
-    let networks = entry.split_whitespace().skip(1).filter_map(parse_network);
+    let networks = entry.split_whitespace().skip(1).filter_map(parse_prefix);
     SwitchPort {
         kind: string(row, "type"),
         switch,
@@ -265,7 +265,7 @@ fn router_port(row: Json<'_>, switch_of: &HashMap<String, usize>) -> RouterPort 
     RouterPort {
         mac: parse_mac(&string(row, "mac")),
         networks: strings(row, "networks")
-            .filter_map(|it| parse_network(&it))
+            .filter_map(|it| parse_prefix(&it))
             .collect(),
         options: options(row, "options"),
         is_disabled: boolean(row, "enabled") == Some(false),
@@ -277,7 +277,7 @@ fn router_port(row: Json<'_>, switch_of: &HashMap<String, usize>) -> RouterPort 
 fn route(row: Json<'_>) -> Option<Route> {
     let next_hop = string(row, "nexthop");
     Some(Route {
-        prefix: parse_network(&string(row, "ip_prefix"))?.trunc(),
+        prefix: parse_prefix(&string(row, "ip_prefix"))?.trunc(),
         next_hop: next_hop.parse().ok(),
         is_discard: next_hop == "discard",
         is_by_source: string(row, "policy") == "src-ip",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
+use ic_addresses::route_prefix;
 use ovsdb::{ColumnId, Schema, TableId, Uuid};
 use ovsdb_engine::{Amendments, Proposed, Row, RowChange, RowFilter, Version};
 
@@ -11,7 +12,7 @@ use super::ledger::Ledger;
 use super::places::{Route, ZoneRoutes};
 use super::ports::{self, WithheldHops};
 use crate::mark::MARK_KEY;
-use crate::rules::{Mode, Rules, route_prefix};
+use crate::rules::{Mode, Rules};
 
 /// Returns the filter that hides all withheld rows, or `None` if the schema has no routes.
 pub fn withheld_filter(schema: &Schema) -> Option<RowFilter> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
+use ic_addresses::{Mac, parse_ip, parse_mac};
 use ovsdb::{TableId, Uuid};
 use ovsdb_engine::{Row, RowChange, Version};
 
@@ -20,7 +21,11 @@ impl WithheldHops {
         for port in ports {
             let switch = port.text("transit_switch");
             let own = hops.0.entry(port.zone()).or_default();
-            own.extend(words(port).filter_map(ip).map(|it| (switch.to_owned(), it)));
+            own.extend(
+                words(port)
+                    .filter_map(parse_ip)
+                    .map(|it| (switch.to_owned(), it)),
+            );
         }
         hops
     }
@@ -29,7 +34,7 @@ impl WithheldHops {
     pub(super) fn has(&self, route: Cells<'_>) -> bool {
         self.0.get(&route.zone()).is_some_and(|hops| {
             let switch = route.text("transit_switch").to_owned();
-            ip(route.text("nexthop")).is_some_and(|hop| hops.contains(&(switch, hop)))
+            parse_ip(route.text("nexthop")).is_some_and(|hop| hops.contains(&(switch, hop)))
         })
     }
 }
@@ -38,15 +43,11 @@ impl WithheldHops {
 #[derive(PartialEq, Eq, Hash)]
 enum Claim {
     Ip(IpAddr),
-    Mac(Vec<u8>),
+    Mac(Mac),
 }
 
 fn words(port: Cells<'_>) -> impl Iterator<Item = &str> {
     port.text("address").split([' ', '\t', ','])
-}
-
-fn ip(word: &str) -> Option<IpAddr> {
-    word.split('/').next()?.parse().ok()
 }
 
 fn has_router(port: Cells<'_>) -> bool {
@@ -55,13 +56,13 @@ fn has_router(port: Cells<'_>) -> bool {
 
 fn claims(port: Cells<'_>) -> Vec<Claim> {
     // Routers send to the MAC address of the next hop. Other ports may share one on purpose.
-    let mac = |word: &str| {
-        let bytes = word.split(':').map(|it| u8::from_str_radix(it, 16).ok());
-        let bytes: Vec<u8> = bytes.collect::<Option<_>>()?;
-        (bytes.len() == 6 && has_router(port)).then_some(Claim::Mac(bytes))
-    };
+    let mac = |word| parse_mac(word).filter(|_| has_router(port));
     words(port)
-        .filter_map(|word| ip(word).map(Claim::Ip).or_else(|| mac(word)))
+        .filter_map(|word| {
+            parse_ip(word)
+                .map(Claim::Ip)
+                .or_else(|| mac(word).map(Claim::Mac))
+        })
         .collect()
 }
 

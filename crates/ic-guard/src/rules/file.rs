@@ -4,8 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use ic_addresses::unquoted;
+
 use super::stored::{decode, encode, parse_value};
-use super::{KEY_PREFIX, MODE_KEY, Role, Rules, unquoted, zone_key};
+use super::{KEY_PREFIX, MODE_KEY, Role, Rules, zone_key};
 
 /// Returns the text of the rules. Keys that do not parse become comments.
 pub fn export(rules: &Rules) -> String {

@@ -12,12 +12,12 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::net::IpAddr;
 
+use ic_addresses::unquoted;
 use ipnet::IpNet;
 
 pub use certificate::renewable_name;
 pub use file::{export, import};
 use network::NetworkMap;
-pub use network::{network_text, parse_network, parse_networks, route_prefix, unquoted};
 pub use pattern::matches_pattern;
 pub use stored::{KEY_PREFIX, MODE_KEY, Role, zone_key};
 

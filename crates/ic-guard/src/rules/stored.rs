@@ -4,9 +4,9 @@
 
 use std::fmt::Write as _;
 
+use ic_addresses::{network_text, parse_network};
 use ipnet::IpNet;
 
-use super::network::{network_text, parse_network};
 use super::{Hosts, ZoneRule};
 
 /// The start of all keys of rules.

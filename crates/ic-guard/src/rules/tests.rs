@@ -1,3 +1,5 @@
+use ic_addresses::{network_text, parse_networks, route_prefix};
+
 use super::*;
 
 fn net(text: &str) -> IpNet {

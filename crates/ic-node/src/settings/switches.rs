@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 
+use ic_addresses::parse_subnet;
+use ovsdb_daemon::settings::{Given, Sources, addresses};
+
 use super::SettingError;
 use crate::transit_switches::plan::{DesiredSwitches, Families, MAX_SWITCHES};
-use ic_view::contents::parse_subnet;
-use ovsdb_daemon::settings::{Given, Sources, addresses};
 
 /// Reads `TS_NUM`, `TS_NAME` and the related variables.
 pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches, SettingError> {

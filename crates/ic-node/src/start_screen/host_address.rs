@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 
+use ic_addresses::is_link_local;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 
@@ -46,13 +47,9 @@ fn default_interface(routes: &str) -> Option<&str> {
 /// Prefers the interface of the default route, as others often are bridges for containers, and then IPv4. Returns the
 /// loopback address if no address can be routed.
 fn choose(addresses: &[(String, IpAddr)], default_interface: Option<&str>) -> IpAddr {
-    let is_link_local = |address: &IpAddr| match address {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
-    };
     addresses
         .iter()
-        .filter(|(_, address)| !address.is_loopback() && !is_link_local(address))
+        .filter(|(_, address)| !address.is_loopback() && !is_link_local((*address).into()))
         .min_by_key(|(name, address)| (Some(name.as_str()) != default_interface, address.is_ipv6()))
         .map_or(Ipv4Addr::LOCALHOST.into(), |(_, address)| *address)
 }

@@ -27,7 +27,7 @@ pub use issues::{create_switch, recreate_switch};
 use name_order::OrderedName;
 pub use name_order::compare_names;
 use network::Address;
-pub use network::{Network, parse_subnet};
+pub use network::Network;
 use overlaps::Overlaps;
 pub use paths::Reach;
 use paths::{HopFault, Survey, Topology};
@@ -127,7 +127,7 @@ impl Contents {
                             },
                         ),
                         network: Network::new(&prefix),
-                        written: prefix.parse().ok(),
+                        written: ic_addresses::parse_subnet(&prefix).ok(),
                         origin: Origin::new(&origin),
                         names_router,
                     };

@@ -1,38 +1,10 @@
 //! Networks and addresses as they are compared: however they were written, equal ones are equal.
 
 use std::fmt;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
-use ic_guard::rules::route_prefix;
-use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-
-const LINK_LOCAL: [IpNet; 2] = [
-    IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(169, 254, 0, 0), 16)),
-    IpNet::V6(Ipv6Net::new_assert(
-        Ipv6Addr::new(0xfe80, 0, 0, 0, 0, 0, 0, 0),
-        10,
-    )),
-];
-
-/// Parses `ADDRESS/LENGTH`. The address may have bits after the prefix.
-///
-/// The address is not left to `IpNet::from_str`, which accepts leading zeros that other programs take for octal.
-///
-/// # Errors
-/// A text that names the invalid part.
-pub fn parse_subnet(text: &str) -> Result<IpNet, String> {
-    let (address, length) = text
-        .split_once('/')
-        .ok_or_else(|| format!("{text} is not a subnet (ADDRESS/LENGTH)"))?;
-    let address = address
-        .parse()
-        .map_err(|_| format!("{address} is not an IP address"))?;
-    let subnet = length.parse().map(|length| IpNet::new(address, length));
-    match subnet {
-        Ok(Ok(subnet)) => Ok(subnet),
-        _ => Err(format!("{length} is not a prefix length")),
-    }
-}
+use ic_addresses::{Mac, is_link_local, parse_ip, parse_mac, parse_subnet, route_prefix};
+use ipnet::IpNet;
 
 /// A network. In their order, each one is directly followed by those that lie within it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,7 +23,7 @@ impl Network {
 
     /// Returns whether this is a part of 169.254.0.0/16 or fe80::/10. No `ovn-ic` learns such routes.
     pub fn is_link_local(&self) -> bool {
-        matches!(self, Network::Prefix(prefix) if LINK_LOCAL.iter().any(|all| all.contains(prefix)))
+        matches!(self, Network::Prefix(prefix) if is_link_local(*prefix))
     }
 }
 
@@ -75,7 +47,7 @@ pub enum Address {
 impl Address {
     /// Reads an address. A prefix length is ignored.
     pub fn new(text: &str) -> Address {
-        ip(text).map_or_else(|| Address::Text(text.into()), Address::Ip)
+        parse_ip(text).map_or_else(|| Address::Text(text.into()), Address::Ip)
     }
 
     /// Returns the address, or `None` if it cannot be read.
@@ -96,20 +68,15 @@ impl fmt::Display for Address {
     }
 }
 
-fn ip(text: &str) -> Option<IpAddr> {
-    let address = text.split_once('/').map_or(text, |(address, _)| address);
-    address.parse().ok()
-}
-
 /// Returns the IP addresses of a port: `02:00:00:00:00:01 169.254.100.41/24 fe80::1/64` has two.
 pub fn port_addresses(text: &str) -> impl Iterator<Item = IpAddr> + '_ {
-    text.split([' ', ',']).filter_map(ip)
+    text.split([' ', ',']).filter_map(parse_ip)
 }
 
 /// The parts of a port's address, such as `02:00:00:00:00:01 169.254.100.41/24`.
 #[derive(Debug, Default)]
 pub struct PortAddresses {
-    pub mac: Option<[u8; 6]>,
+    pub mac: Option<Mac>,
     /// The addresses with their prefix lengths.
     pub networks: Vec<IpNet>,
     /// The addresses without one.
@@ -140,11 +107,6 @@ impl PortAddresses {
         let with_length = self.networks.iter().map(IpNet::addr);
         with_length.chain(self.bare.iter().copied())
     }
-}
-
-fn parse_mac(text: &str) -> Option<[u8; 6]> {
-    let bytes = text.split(':').map(|it| u8::from_str_radix(it, 16).ok());
-    bytes.collect::<Option<Vec<u8>>>()?.try_into().ok()
 }
 
 crate::text::arguments_as_words!(Address, Network);

@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ic_addresses::parse_subnet;
 use ipnet::IpNet;
 
 use super::claims::{count, count_key};
 use super::name_order::compare_names;
-use super::network::{Network, parse_subnet};
+use super::network::Network;
 use super::paths::ROUTER_PORT;
 use super::platforms::after_switch;
 use crate::input::RowId;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ic_guard::rules::{Rules, renewable_name, route_prefix};
+use ic_addresses::route_prefix;
+use ic_guard::rules::{Rules, renewable_name};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 

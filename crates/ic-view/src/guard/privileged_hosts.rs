@@ -5,7 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ic_guard::rules::{Role, Rules, network_text, renewable_name};
+use ic_addresses::network_text;
+use ic_guard::rules::{Role, Rules, renewable_name};
 use ovsdb_util::text::shell_word;
 
 use super::GuardClient;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ic_guard::rules::{Mode, route_prefix};
+use ic_addresses::route_prefix;
+use ic_guard::rules::Mode;
 
 use super::{GuardObserver, issues, wording};
 use crate::contents::Contents;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ic_guard::rules::{Role, Rules, network_text};
+use ic_addresses::network_text;
+use ic_guard::rules::{Role, Rules};
 
 use super::mend::command;
 use super::privileged_hosts::removal;

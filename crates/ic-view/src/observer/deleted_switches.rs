@@ -6,7 +6,7 @@
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::time::Duration;
 
-use ipnet::IpNet;
+use ic_addresses::parse_subnet;
 use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
@@ -126,7 +126,7 @@ impl DeletedSwitches {
                     let mut words = address.split_whitespace();
                     // Only the port of a router has a network.
                     let (Some(mac), Some(network)) =
-                        (words.next(), words.find(|it| it.parse::<IpNet>().is_ok()))
+                        (words.next(), words.find(|it| parse_subnet(it).is_ok()))
                     else {
                         continue;
                     };

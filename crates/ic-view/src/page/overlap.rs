@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
+use ic_addresses::parse_subnet;
 use maud::{Markup, html};
 
-use crate::contents::parse_subnet;
 use crate::format;
 use crate::view::{Finding, FindingKind, Subject};
 

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use ic_guard::rules::{Hosts, Mode, ZoneRule, network_text};
+use ic_addresses::network_text;
+use ic_guard::rules::{Hosts, Mode, ZoneRule};
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;

@@ -9,6 +9,7 @@ mod visit;
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
+use ic_addresses::Mac;
 use ic_view::text::{Text, text};
 use ic_view::unseen;
 use ic_view::view::{Check, Leg, Link, LinkKind, Way};
@@ -16,7 +17,7 @@ use ipnet::IpNet;
 
 use crate::Evidence;
 use crate::fault::{Fault, Kind, PathCount};
-use crate::interconnection::{Mac, TransitPort};
+use crate::interconnection::TransitPort;
 use crate::routing::MAX_PATHS;
 use crate::tracer::{Runs, push_new};
 use crate::zone::{Router, RouterPort};

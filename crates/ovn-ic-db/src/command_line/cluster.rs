@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use ic_guard::rules::unquoted;
+use ic_addresses::unquoted;
 use ovsdb_net::address::Host;
 
 use super::{DatabaseFilter, OutputFormat, QueryFlags};

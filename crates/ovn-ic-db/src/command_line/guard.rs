@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgGroup, Args, Subcommand};
-use ic_guard::rules::{Hosts, parse_networks, unquoted};
+use ic_addresses::{parse_networks, unquoted};
+use ic_guard::rules::Hosts;
 use ipnet::IpNet;
 use ovsdb_util::text::{is_invisible, is_pem_content};
 

@@ -1,9 +1,11 @@
 //! Prefixes and addresses that cannot be read. OVN ignores them; what is lost by that has issues of its own.
 
+use ic_addresses::parse_subnet;
+
 use super::mend::MAX_MENDED;
 use super::named_zones::{NamedZone, text_key};
 use super::{CONFLICT_GRACE, list};
-use crate::contents::{Contents, parse_subnet, uuid};
+use crate::contents::{Contents, uuid};
 use crate::finding::{Issue, column_argument, key};
 use crate::text::{Span, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};

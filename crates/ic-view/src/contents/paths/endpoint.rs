@@ -1,10 +1,9 @@
 //! The ends of a trace, as people type them.
 
-use std::net::{IpAddr, SocketAddr};
-
+use ic_addresses::parse_endpoint;
 use ipnet::IpNet;
 
-use crate::contents::{Contents, parse_subnet};
+use crate::contents::Contents;
 use crate::input::RowId;
 use crate::text::{Text, text};
 
@@ -21,37 +20,6 @@ fn clean(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\u{200b}\"'`“”‘’,;".contains(c))
 }
 
-/// Reads an address or a subnet. `10.16.0.2/16` is an address, as `ip address` prints it; `10.16.0.0/16` is a subnet.
-fn parse_network(text: &str) -> Result<IpNet, String> {
-    let bare = text.replace(['[', ']'], "");
-    let with_port = text.parse::<SocketAddr>().or_else(|_| bare.parse());
-    let text = with_port.map_or(bare, |it| it.ip().to_string());
-    let (address, length) = match text.split_once('/') {
-        Some((address, length)) => (address, Some(length.trim())),
-        None => (text.as_str(), None),
-    };
-    // The scope of a link-local address, as in fe80::1%eth0.
-    let address = address.split('%').next().unwrap_or_default().trim();
-    let network = match length {
-        Some(length) => match length.parse().map(ipnet::ipv4_mask_to_prefix) {
-            Ok(Ok(bits)) => parse_subnet(&format!("{address}/{bits}"))?,
-            _ => parse_subnet(&format!("{address}/{length}"))?,
-        },
-        None => address.parse::<IpAddr>().map_err(|_| String::new())?.into(),
-    };
-    let network = if network == network.trunc() {
-        network
-    } else {
-        network.addr().into()
-    };
-    Ok(match (network.addr(), network.addr().to_canonical()) {
-        (IpAddr::V6(_), mapped @ IpAddr::V4(_)) => {
-            IpNet::new(mapped, network.prefix_len().saturating_sub(96)).unwrap_or(network)
-        }
-        _ => network,
-    })
-}
-
 impl Contents {
     /// Reads an end of a trace. The name of a zone goes before an address that is spelled the same.
     ///
@@ -62,7 +30,7 @@ impl Contents {
         if let Some(zone) = self.zone_id(typed).or_else(|| self.zone_id(text)) {
             return Ok(Endpoint::Zone(zone));
         }
-        let why = match parse_network(text) {
+        let why = match parse_endpoint(text) {
             Ok(network) => return Ok(Endpoint::Network(network)),
             Err(why) => why,
         };
@@ -109,7 +77,7 @@ mod tests {
             ("0.0.0.0/0", "0.0.0.0/0"),
         ] {
             assert_eq!(
-                parse_network(clean(typed))
+                parse_endpoint(clean(typed))
                     .map(|it| it.to_string())
                     .as_deref(),
                 Ok(expected),
@@ -125,7 +93,7 @@ mod tests {
             "10.16",
             "az1",
         ] {
-            assert!(parse_network(clean(typed)).is_err(), "{typed}");
+            assert!(parse_endpoint(clean(typed)).is_err(), "{typed}");
         }
     }
 }

@@ -5,6 +5,8 @@ use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ic_addresses::{is_link_local_hop, mac_text};
+
 use super::topology::{Topology, TransitGateway, TransitPort};
 use crate::contents::Contents;
 use crate::contents::routes::Entrance;
@@ -26,7 +28,7 @@ impl fmt::Display for Clash {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Clash::Address(address) => address.fmt(out),
-            Clash::Mac(bytes) => out.write_str(&bytes.map(|byte| format!("{byte:02x}")).join(":")),
+            Clash::Mac(bytes) => out.write_str(&mac_text(*bytes)),
             Clash::TunnelKey(key) => write!(out, "tunnel key {key}"),
         }
     }
@@ -63,16 +65,11 @@ pub enum SwitchFault {
 /// What two gateways must have in common: the type of a tunnel, and the family of its address.
 pub type TunnelKind<'a> = (&'a str, &'static str);
 
-/// Returns whether an address lies in fe80::/64.
-fn is_link_local(address: IpAddr) -> bool {
-    matches!(address, IpAddr::V6(address) if address.segments()[..4] == [0xfe80, 0, 0, 0])
-}
-
 impl Entrance {
     /// Returns the next hop, if other zones learn routes that have it.
     pub fn learnable_hop(&self) -> Result<IpAddr, HopFault> {
         match self.next_hop.ip().ok_or(HopFault::Unknown)? {
-            hop if is_link_local(hop) => Err(HopFault::LinkLocal),
+            hop if is_link_local_hop(hop) => Err(HopFault::LinkLocal),
             hop => Ok(hop),
         }
     }
@@ -181,7 +178,7 @@ impl Topology {
             let mut there = self
                 .claimants(&rival.switch, Clash::Address(next_hop))
                 .iter();
-            !is_link_local(next_hop)
+            !is_link_local_hop(next_hop)
                 && networks.any(|it| it.contains(&next_hop))
                 && !there.any(|it| (it.zone, &it.router) == (to.zone, &to.router))
         })

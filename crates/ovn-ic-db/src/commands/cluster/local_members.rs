@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
 use futures_util::future::join_all;
-use ic_guard::rules::unquoted;
+use ic_addresses::unquoted;
 use ic_node::directories::Directories;
 use ic_node::settings::{Environment, SettingError, Settings};
 use ic_schemas::IcDatabase;
 use ic_view::view::{Member, View, Zone};
-use ovsdb_net::address::Address;
-use ovsdb_net::address::Host;
+use ovsdb_daemon::program;
+use ovsdb_net::address::{Address, Host};
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_net::names;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::ServerAddresses;
 use crate::client::view_query::{ViewQuery, record};
 use crate::command_line::{DatabaseFilter, LocalMemberFlags, ServerFlags};
-use ovsdb_daemon::program;
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use ic_guard::rules::{
-    Hosts, MODE_KEY, Role, Rules, ZoneRule, network_text, parse_network, unquoted, zone_key,
-};
+use ic_addresses::{network_text, parse_network, unquoted};
+use ic_guard::rules::{Hosts, MODE_KEY, Role, Rules, ZoneRule, zone_key};
 use ic_view::format::short_name;
 
 use super::store::StoredRules;

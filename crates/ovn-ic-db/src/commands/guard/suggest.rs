@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ffi::OsStr;
 use std::process::ExitCode;
 
-use ic_guard::rules::{network_text, route_prefix};
+use ic_addresses::{network_text, route_prefix};
 use ic_node::view::RowReader;
 use ic_schemas::IcDatabase;
 use ic_view::format::short_name;

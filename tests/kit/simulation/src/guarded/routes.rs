@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use ic_addresses::route_prefix;
 use ic_guard::mark::MARK_KEY;
-use ic_guard::rules::{Mode, Rules, route_prefix};
+use ic_guard::rules::{Mode, Rules};
 use ovsdb::{Datum, Uuid};
 use ovsdb_engine::{Row, Version};
 
