@@ -121,7 +121,8 @@ fn parse(page: &str, text: &str) -> Result<Vec<Section>> {
     let mut sections: Vec<Section> = Vec::new();
     let mut link = page.to_owned();
     let mut block: Vec<&str> = Vec::new();
-    for line in text.lines().chain([""]) {
+    // As in Markdown, only text ends a block, not an empty line. The appended line ends the last block.
+    for line in text.lines().filter(|line| !line.is_empty()).chain([""]) {
         if let Some(line) = line.strip_prefix(INDENT) {
             block.push(line);
             continue;
@@ -153,7 +154,7 @@ fn prompt(line: &str) -> Option<(Vec<String>, &str)> {
     are_nodes.then(|| (hosts.chars().map(String::from).collect(), command))
 }
 
-/// Returns the steps of one block. Lines with the same prompt are all typed on one of its hosts after the other.
+/// Returns the steps of one block. Consecutive commands with the prompt `AB#` all run on A, and then all on B.
 fn typed(block: &[&str]) -> Result<Vec<Step>> {
     let mut groups: Vec<(Vec<String>, Vec<Step>)> = Vec::new();
     let mut is_continued = false;
@@ -229,9 +230,12 @@ mod tests {
 
     AB# a
     x
+
     AB# b
 
-    BC# c
+When both hosts have finished:
+
+    AB# c
 
 ## Nothing
 
@@ -251,8 +255,8 @@ mod tests {
             step("A", "b", &[], 0),
             step("B", "a", &["x"], 0),
             step("B", "b", &[], 0),
+            step("A", "c", &[], 0),
             step("B", "c", &[], 0),
-            step("C", "c", &[], 0),
         ];
         assert_eq!(sections[1].steps, back);
         assert!(parse("p.md", "## x\n\n    A# a \\\n").is_err());
