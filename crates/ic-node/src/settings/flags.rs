@@ -8,76 +8,78 @@ use clap::Args;
 /// same error messages.
 #[derive(Debug, Clone, Default, Args)]
 pub struct RunFlags {
-    /// File with lines NAME=VALUE; flags and variables override it [default: without any setting, this node's]
+    /// Settings file of NAME=VALUE lines; flags and environment variables override it [default: this node's settings
+    /// file, if no other settings are given]
     #[arg(long, value_name = "FILE")]
     pub config: Option<OsString>,
-    /// Client port of the northbound database; 0 selects a free port [default: 6645]
+    /// Northbound client port; 0 selects a free port [default: 6645]
     #[arg(long, value_name = "PORT")]
     pub nb_port: Option<String>,
-    /// Client port of the southbound database; 0 selects a free port [default: 6646]
+    /// Southbound client port; 0 selects a free port [default: 6646]
     #[arg(long, value_name = "PORT")]
     pub sb_port: Option<String>,
-    /// Raft port of the northbound database [default: 6647]
+    /// Northbound Raft port [default: 6647]
     #[arg(long, value_name = "PORT")]
     pub nb_raft_port: Option<String>,
-    /// Raft port of the southbound database [default: 6648]
+    /// Southbound Raft port [default: 6648]
     #[arg(long, value_name = "PORT")]
     pub sb_raft_port: Option<String>,
-    /// Election timer of a cluster that this node creates [default: 1000]
+    /// Raft election timer; used only when this node creates a cluster [default: 1000]
     #[arg(long, value_name = "MILLISECONDS")]
     pub election_timer: Option<String>,
-    /// As a follower, hand the sessions of ovn-ic and OVN's tools over to the leader [default: true]
+    /// When this node is a follower, proxy sessions from ovn-ic and the OVN tools to the leader [default: true]
     #[arg(long, value_name = "true|false")]
     pub hand_over: Option<String>,
-    /// After starting empty, hold back zones that would delete their transit switches [default: true]
+    /// After starting with empty databases, hold back zones so they do not delete their transit switches [default: true]
     #[arg(long, value_name = "true|false")]
     pub protect_zones: Option<String>,
     /// Addresses to listen on for clients [default: all addresses of this host]
     #[arg(long, value_name = "ADDRESS,...")]
     pub listen: Option<String>,
-    /// Sync writes to disk before replying: always, or only when asked for [default: always]
+    /// Sync writes to disk before replying: always, or only when the client asks [default: always]
     #[arg(long, value_name = "always|asked")]
     pub durable: Option<String>,
     /// The TLS files, which are used if `ENABLE_SSL` is `true`.
     #[command(flatten)]
     pub keys: KeyFlags,
-    /// Clients that connect without TLS while it is on: allow or refuse [default: allow, unless the rows SSL and Connection ask for TLS only]
+    /// Whether to accept plaintext clients when TLS is enabled [default: allow, unless the SSL and Connection tables
+    /// require TLS]
     #[arg(long, value_name = "allow|refuse")]
     pub plaintext: Option<String>,
-    /// Use TLS between members of clusters that this node creates or joins [default: as ENABLE_SSL]
+    /// Use TLS between members when this node creates or joins a cluster [default: same as ENABLE_SSL]
     #[arg(long, value_name = "true|false")]
     pub raft_tls: Option<String>,
-    /// Schemas of this release of OVN: 22.03 to 26.03, latest or incus [default: latest; incus with Incus' rows]
+    /// OVN release whose schemas to serve: 22.03 to 26.03, latest or incus [default: latest, or incus if Incus is detected]
     #[arg(long, value_name = "RELEASE")]
     pub schema: Option<String>,
-    /// Convert databases to those schemas; false while a zone runs ovn-ic before 22.12 [default: true]
+    /// Convert databases to the selected schemas; set to false if any zone runs ovn-ic older than 22.12 [default: true]
     #[arg(long, value_name = "true|false")]
     pub schema_upgrade: Option<String>,
-    /// Directory of the database files [default: /etc/ovn]
+    /// Database directory [default: /etc/ovn]
     #[arg(long, value_name = "DIR")]
     pub db_dir: Option<OsString>,
-    /// Directory of sockets and pid files [default: /var/run/ovn]
+    /// Directory for sockets and PID files [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
-    /// Directory of the log files [default: /var/log/ovn]
+    /// Log directory [default: /var/log/ovn]
     #[arg(long, value_name = "DIR")]
     pub log_dir: Option<OsString>,
-    /// Seconds without data from a client until it is probed; 0 disables probes [default: 60]
+    /// Seconds a client may be idle before it is sent an inactivity probe; 0 disables probes [default: 60]
     #[arg(long, value_name = "SECONDS")]
     pub probe_interval: Option<String>,
-    /// Memory that all clients together may make the server hold, such as 512MiB [default: auto]
+    /// Limit on the server memory used for all clients combined, such as 512MiB [default: auto]
     #[arg(long, value_name = "SIZE")]
     pub client_memory: Option<String>,
-    /// HTTP address of /metrics, /healthz and /readyz [default: no HTTP server]
+    /// HTTP listen address for the status page, /metrics, /healthz and /readyz [default: no HTTP server]
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub http: Option<String>,
     /// Log level: off, error, warn, info, debug or trace [default: info]
     #[arg(long, value_name = "LEVEL")]
     pub log_level: Option<String>,
-    /// Format of log lines: text or json [default: text]
+    /// Log format: text or json [default: text]
     #[arg(long, value_name = "FORMAT")]
     pub log_format: Option<String>,
-    /// Print only warnings and errors; the log files stay complete
+    /// Print only warnings and errors to the console; log files are not affected
     #[arg(long, short = 'q')]
     pub quiet: bool,
 }
@@ -121,13 +123,13 @@ impl RunFlags {
 /// The flags that name the TLS files.
 #[derive(Debug, Clone, Default, Args)]
 pub struct KeyFlags {
-    /// TLS: private key [default: /var/run/tls/key]
+    /// TLS private key [default: /var/run/tls/key]
     #[arg(long, short = 'p', value_name = "FILE")]
     pub private_key: Option<OsString>,
-    /// TLS: certificate of the private key [default: /var/run/tls/cert]
+    /// TLS certificate that matches the private key [default: /var/run/tls/cert]
     #[arg(long, short = 'c', value_name = "FILE")]
     pub certificate: Option<OsString>,
-    /// TLS: CA certificate that peers are verified against [default: /var/run/tls/cacert]
+    /// CA certificate used to verify TLS peers [default: /var/run/tls/cacert]
     #[arg(long, short = 'C', value_name = "FILE")]
     pub ca_cert: Option<OsString>,
 }

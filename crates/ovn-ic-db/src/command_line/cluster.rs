@@ -12,49 +12,51 @@ use super::{DatabaseFilter, OutputFormat, QueryFlags};
 /// The subcommands of `cluster`.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Show the members of both databases' clusters
+    /// List the members of the northbound and southbound clusters
     #[command(aliases = ["status", "list", "show"])]
     Members(QueryFlags),
-    /// Let a new node join the clusters of both databases, and print its settings
+    /// Allow a new node to join both clusters, and print the settings it needs
     ///
-    /// Run this on any member, while there is a quorum. No other node needs a restart, also while the guard is enforcing.
+    /// Run this on any member while the cluster has quorum. You do not have to restart the existing nodes, even if the
+    /// guard is enforcing its rules.
     Add(AddNodeFlags),
-    /// Remove a member from the clusters of both databases
+    /// Remove a member from both clusters
     ///
-    /// Run this on any member, while there is a quorum. It is refused if too few of the remaining members answer. It
-    /// also takes back `cluster add`, whether or not the node has joined.
+    /// Run this on any member while the cluster has quorum. The command fails if too few of the remaining members
+    /// respond. You can also use it to undo `cluster add`, whether or not the node has joined.
     Remove(RemoveMemberFlags),
-    /// Check whether the other members would keep both quorums without this node
+    /// Check whether this node can be stopped without either cluster losing quorum
     ///
-    /// Exit status: 0 if they would, 1 if they would not, 2 if that is unknown, and 3 if this node has no quorum to
-    /// lose: it is standalone, is not a member, or has lost the quorum already.
+    /// Exit status: 0 if it is safe to stop, 1 if quorum would be lost, 2 if the answer is unknown, 3 if there is no
+    /// quorum to lose (the node is standalone, is not a member, or has already lost quorum).
     OkToStop(LocalMemberFlags),
-    /// Transfer the leadership of both databases to another member
+    /// Transfer leadership of both databases to another member
     ///
-    /// Run this on any member. Without HOST, it moves the leadership away from this machine.
+    /// Run this on any member. If you omit HOST, leadership moves away from the local node.
     TransferLeader(TransferLeaderFlags),
-    /// Create a new cluster from the files of one server, if the old cluster has lost its quorum permanently
+    /// Recover from permanent quorum loss by creating a new cluster from one server's files
     ///
     /// Stop the server first. The old files are renamed to FILE.old-cluster-DATE.
     #[command(alias = "found-from")]
     Recover(RecoverFlags),
-    /// If this server waits for a decision: replace the data of the other cluster by the data of this server
+    /// Resolve a conflict between two clusters by replacing the other cluster's data with this server's data
     ///
-    /// The data of the other cluster is saved next to this server's file as FILE.backupVERSION-CKSUM.
+    /// Use this when the server is waiting for a decision. The other cluster's data is saved next to this server's
+    /// database file as FILE.backupVERSION-CKSUM.
     KeepThis(DecisionFlags),
-    /// If this server waits for a decision: discard its data and join the other cluster
+    /// Resolve a conflict between two clusters by discarding this server's data and joining the other cluster
     ///
-    /// The data is saved next to its file as FILE.gave-way-DATE.
+    /// Use this when the server is waiting for a decision. The discarded data is saved as FILE.gave-way-DATE.
     JoinOther(DecisionFlags),
 }
 
 /// The flags of commands that check or change the cluster through the control sockets of this machine's server.
 #[derive(Debug, Clone, Args)]
 pub struct LocalMemberFlags {
-    /// Only one of the databases
+    /// Operate on one database only
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
-    /// Directory of the server's sockets [default: /var/run/ovn]
+    /// Directory containing the local server's sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
     /// Seconds to wait for the result
@@ -68,7 +70,7 @@ pub struct LocalMemberFlags {
 /// The flags of `cluster add`.
 #[derive(Debug, Clone, Args)]
 pub struct AddNodeFlags {
-    /// IP address or host name of the new node: its LOCAL_IP
+    /// IP address or host name of the new node (its LOCAL_IP)
     #[arg(value_name = "ADDRESS", value_parser = parse_node)]
     pub host: String,
     /// The member that is asked.
@@ -87,10 +89,10 @@ fn parse_node(text: &str) -> Result<String, &'static str> {
 /// The flags of `cluster remove`.
 #[derive(Debug, Clone, Args)]
 pub struct RemoveMemberFlags {
-    /// Host of the member, as `cluster members` shows it
+    /// Host to remove, as listed by `cluster members`
     #[arg(value_name = "HOST")]
     pub host: String,
-    /// Remove the member even if the cluster loses its quorum by that
+    /// Remove the member even if the cluster would lose quorum
     #[arg(long)]
     pub force: bool,
     /// The member that is asked.
@@ -101,7 +103,7 @@ pub struct RemoveMemberFlags {
 /// The flags of `cluster transfer-leader`.
 #[derive(Debug, Clone, Args)]
 pub struct TransferLeaderFlags {
-    /// Host of the next leader [default: the member with the newest data]
+    /// Host that should become the leader [default: the most up-to-date member]
     #[arg(value_name = "HOST")]
     pub host: Option<String>,
     /// The member that is asked.
@@ -112,13 +114,13 @@ pub struct TransferLeaderFlags {
 /// The flags of `cluster keep-this` and `cluster join-other`.
 #[derive(Debug, Clone, Args)]
 pub struct DecisionFlags {
-    /// Only one of the databases [default: all that wait for a decision]
+    /// Operate on one database only [default: every database that is waiting for a decision]
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
-    /// Directory of the control sockets [default: /var/run/ovn]
+    /// Directory containing the control sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
-    /// Seconds to wait for the servers, and then for each of their replies
+    /// Seconds to wait for a connection to the servers, and then for each reply
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
 }
@@ -126,19 +128,19 @@ pub struct DecisionFlags {
 /// The flags of `cluster recover`.
 #[derive(Debug, Clone, Args)]
 pub struct RecoverFlags {
-    /// Database files of the server to recover from [default: both files in the database directory]
+    /// Database files to recover from [default: both files in the database directory]
     #[arg(value_name = "FILE", conflicts_with_all = ["only", "db_dir"])]
     pub files: Vec<PathBuf>,
-    /// Only one of the databases
+    /// Operate on one database only
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
-    /// Directory of the database files [default: /etc/ovn]
+    /// Database directory [default: /etc/ovn]
     #[arg(long, value_name = "DIR")]
     pub db_dir: Option<OsString>,
     /// Raft address of the new cluster's first member [default: unchanged]; required for a standalone file
     #[arg(long, value_name = "tcp:IP:PORT")]
     pub local_address: Option<String>,
-    /// Do not ask for confirmation
+    /// Skip the confirmation prompt
     #[arg(long)]
     pub yes: bool,
 }

@@ -6,11 +6,11 @@ use ic_node::settings::RunFlags;
 /// The subcommands of `config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Say whether the next start would succeed, and how it would differ from the running server
+    /// Check whether the server would start, and show which settings differ from those of the running server
     ///
-    /// It takes the flags and variables of run, and without any, this node's settings file. It changes nothing.
+    /// Accepts the same flags and environment variables as `run`. If none are given, the command checks this node's
+    /// settings file. It makes no changes.
     ///
-    /// Exit status: 0 if the server would start, 2 for an invalid setting, 1 for keys, files or ports that cannot be
-    /// used.
+    /// Exit status: 0 if the server would start, 1 if a key, file or port is unusable, 2 if a setting is invalid.
     Check(Box<RunFlags>),
 }

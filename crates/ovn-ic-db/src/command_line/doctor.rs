@@ -15,7 +15,7 @@ pub struct DoctorFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
-    /// First ask each ovn-ic to write its zone's row, which tells whose session it is (OVN 24.03 and newer answer)
+    /// Match sessions to zones first, by making each ovn-ic update its zone's row (requires OVN 24.03 or later)
     #[arg(long)]
     pub roll_call: bool,
     /// The zones' own databases.
@@ -26,11 +26,11 @@ pub struct DoctorFlags {
 /// The subcommands of `doctor`.
 #[derive(Debug, Clone, Subcommand)]
 pub enum DoctorCommand {
-    /// Accept a finding: it is shown dimmed, and counts in no verdict, exit status or alert
+    /// Accept a finding, so that it is dimmed and no longer affects the overall status, exit status or alerts
     ///
-    /// The acceptance is stored in the southbound database. It holds for the same finding until it is revoked.
+    /// The acceptance is stored in the southbound database and applies to that finding until you revoke it.
     Accept(AcceptFlags),
-    /// Take an acceptance back, so that its finding counts again
+    /// Revoke an acceptance, so that the finding is reported as a problem again
     #[command(alias = "unaccept")]
     Revoke(RevokeFlags),
 }
@@ -38,10 +38,10 @@ pub enum DoctorCommand {
 /// The flags of `doctor accept`.
 #[derive(Debug, Clone, Args)]
 pub struct AcceptFlags {
-    /// Key of the finding as doctor shows it, such as gone-az3
+    /// Finding key as shown by doctor, such as gone-az3
     #[arg(value_name = "KEY")]
     pub key: String,
-    /// Why it is accepted; shown with the finding
+    /// Reason for accepting the finding, which is displayed next to it
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true, value_parser = parse_reason)]
     pub reason: Option<String>,
     /// The zones' own databases.

@@ -13,13 +13,13 @@ pub struct BackupFlags {
     /// The servers to back up.
     #[command(flatten)]
     pub servers: ServerFlags,
-    /// Only one of the databases
+    /// Operate on one database only
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
     /// Replace existing backups in the directory
     #[arg(long)]
     pub overwrite: bool,
-    /// If a cluster has lost its quorum, back up the server with the newest data
+    /// If a cluster has lost quorum, back up its most up-to-date member
     #[arg(long)]
     pub without_leader: bool,
     /// Seconds to wait for a leader, and then for its reply
@@ -36,25 +36,25 @@ pub struct RestoreFlags {
     /// The servers whose data is replaced.
     #[command(flatten)]
     pub servers: ServerFlags,
-    /// Only one of the databases
+    /// Operate on one database only
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
     /// Show the changes without making them
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before a change that does harm
+    /// Skip the confirmation prompt for disruptive changes
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Also restore the guard's rules and mode, instead of keeping the live ones
+    /// Also restore the guard's rules and mode, instead of keeping the current ones
     #[arg(long)]
     pub with_rules: bool,
-    /// Create new database files in this directory instead, for servers that are not running
+    /// Restore offline: create new database files in this directory instead of updating running servers
     #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb", "run_dir"])]
     pub to: Option<PathBuf>,
     /// Seconds to wait for a leader, and then for each of its replies
     #[arg(long, value_name = "SECONDS", default_value_t = 30, value_parser = clap::value_parser!(u64).range(1..=3600))]
     pub timeout: u64,
-    /// Directory of the backups, or the backup of one database
+    /// Backup directory, or the backup file of a single database
     #[arg(value_name = "DIR|FILE")]
     pub source: PathBuf,
 }
@@ -62,10 +62,10 @@ pub struct RestoreFlags {
 /// The flags of `compact`.
 #[derive(Debug, Clone, Args)]
 pub struct CompactFlags {
-    /// Only one of the databases
+    /// Operate on one database only
     #[arg(long, value_name = "nb|sb")]
     pub only: Option<DatabaseFilter>,
-    /// Directory of the control sockets [default: /var/run/ovn]
+    /// Directory containing the control sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
     /// Seconds to wait for each compaction
@@ -76,7 +76,7 @@ pub struct CompactFlags {
 /// The flags of `check`.
 #[derive(Debug, Clone, Args)]
 pub struct CheckFlags {
-    /// The files, which may be in use by a running server; a directory stands for its files *.db
+    /// Files to check, or a directory of *.db files; a running server may be using them
     #[arg(value_name = "FILE|DIR", required = true)]
     pub files: Vec<PathBuf>,
 }
@@ -84,7 +84,7 @@ pub struct CheckFlags {
 /// The flags of `repair`.
 #[derive(Debug, Clone, Args)]
 pub struct RepairFlags {
-    /// The damaged files
+    /// Database files to repair
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
 }

@@ -25,27 +25,27 @@ pub struct GuardFlags {
 /// The subcommands of `guard`.
 #[derive(Debug, Subcommand)]
 pub enum GuardCommand {
-    /// Print commands with rules for the zones, hosts and routes of today; changes nothing
+    /// Suggest rules for the current zones, hosts and routes, as commands you can run; makes no changes
     Suggest(QueryFlags),
-    /// Set the rule of a zone, in place of its former rule; or add to it, or remove from it
+    /// Create, replace or edit a zone's rule
     Zone(Box<GuardZoneFlags>),
-    /// Give the rule of a zone a new name, before or after the zone changes its own
+    /// Rename a zone's rule, before or after you rename the zone itself
     Rename(GuardRenameFlags),
-    /// Let hosts change everything, as the Unix sockets of the members can
+    /// Give hosts full read-write access, like clients on a member's Unix sockets
     Operator(GuardOperatorFlags),
-    /// Let hosts read everything and change nothing, for backups and status --host
+    /// Give hosts read-only access to all data, for backups and status --host
     Reader(GuardOperatorFlags),
-    /// Print all rules and the mode as a text for guard apply
+    /// Print all rules and the mode in the format that `guard apply` reads
     Export(QueryFlags),
-    /// Replace all rules by those in a file
+    /// Replace all rules with the rules in a file
     Apply(GuardApplyFlags),
-    /// Remove the rule of a zone, an operator or a reader
+    /// Remove a zone, operator or reader rule
     Remove(GuardRemoveFlags),
-    /// Show what the rules would refuse, and refuse nothing; publishes all withheld routes
+    /// Report rule violations without blocking anything; any withheld routes are published
     Report(ChangeFlags),
-    /// Close unknown hosts, refuse writes to other zones' rows, and withhold forbidden routes
+    /// Enforce the rules: disconnect unknown hosts, reject writes to other zones' rows, and withhold forbidden routes
     Enforce(GuardEnforceFlags),
-    /// Turn the guard off and keep its rules; publishes all withheld routes
+    /// Turn the guard off but keep its rules; any withheld routes are published
     Off(ChangeFlags),
 }
 
@@ -55,7 +55,7 @@ pub struct ChangeFlags {
     /// Show what the change would do without making it
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before a change that does harm
+    /// Skip the confirmation prompt for disruptive changes
     #[arg(long, short = 'y')]
     pub yes: bool,
     /// The servers and the format.
@@ -66,13 +66,13 @@ pub struct ChangeFlags {
 /// The flags of `guard rename`.
 #[derive(Debug, Args)]
 pub struct GuardRenameFlags {
-    /// Name that the rule has
+    /// Current name of the rule
     #[arg(value_name = "OLD")]
     pub old: String,
     /// New name of the zone
     #[arg(value_name = "NEW")]
     pub new: String,
-    /// Replace a rule that the new name has already
+    /// Overwrite any existing rule with the new name
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -82,10 +82,10 @@ pub struct GuardRenameFlags {
 /// The flags of `guard apply`.
 #[derive(Debug, Args)]
 pub struct GuardApplyFlags {
-    /// File as guard export prints it, or - for the standard input
+    /// Rules file in the format of `guard export`, or - for standard input
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
-    /// Apply it even if prefixes overlap, or if enforcing cuts off this command's host or a connected zone
+    /// Apply the rules even if prefixes overlap, or if enforcing them would lock out this host or a connected zone
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -145,46 +145,46 @@ fn own_certificate(flag: Arg) -> Arg {
 #[command(group(ArgGroup::new("whole").multiple(true).args(["from", "common_name"])))]
 #[command(group(ArgGroup::new("edit").multiple(true).conflicts_with("whole")))]
 pub struct GuardZoneFlags {
-    /// Name of the zone, which need not be registered yet
+    /// Zone name; the zone does not have to be registered yet
     #[arg(value_name = "NAME")]
     pub name: String,
     /// The zone's clients.
     #[command(flatten)]
     pub hosts: HostFlags,
-    /// Networks within which it may advertise [default: all that are not within another zone's]
+    /// Address ranges the zone may advertise routes for [default: anything outside other zones' prefixes]
     #[arg(long, value_name = "NETWORK,...", value_parser = Networks::parse, requires = "whole")]
     pub prefixes: Vec<Networks>,
-    /// Number of distinct prefixes that it may advertise [default: no limit]
+    /// Maximum number of distinct prefixes the zone may advertise [default: no limit]
     #[arg(long, value_name = "NUMBER", value_parser = parse_limit)]
     pub max_prefixes: Option<u32>,
-    /// Transit switches that it may create and delete, with * and ? [default: none]
+    /// Transit switches the zone may create and delete; * and ? are wildcards [default: none]
     #[arg(long, value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name, requires = "whole")]
     pub switches: Vec<String>,
-    /// Add networks of clients to the zone's rule, and keep the rest
+    /// Add client networks to the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]
     pub add_from: Vec<Networks>,
-    /// Remove networks of clients from the zone's rule, and keep the rest
+    /// Remove client networks from the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]
     pub remove_from: Vec<Networks>,
-    /// Add prefixes to the zone's rule, and keep the rest
+    /// Add prefixes to the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]
     pub add_prefixes: Vec<Networks>,
-    /// Remove prefixes from the zone's rule, and keep the rest
+    /// Remove prefixes from the zone's existing rule
     #[arg(long, group = "edit", value_name = "NETWORK,...", value_parser = Networks::parse)]
     pub remove_prefixes: Vec<Networks>,
-    /// Add a common name to the zone's rule, and keep the rest
+    /// Add a certificate common name to the zone's existing rule
     #[arg(long, group = "edit", value_name = "NAME", value_parser = parse_certificate_name)]
     pub add_certificate: Vec<String>,
-    /// Remove a common name from the zone's rule, and keep the rest
+    /// Remove a certificate common name from the zone's existing rule
     #[arg(long, group = "edit", value_name = "NAME", value_parser = parse_certificate_name)]
     pub remove_certificate: Vec<String>,
-    /// Add patterns of transit switches to the zone's rule, and keep the rest
+    /// Add transit switch patterns to the zone's existing rule
     #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
     pub add_switches: Vec<String>,
-    /// Remove patterns of transit switches from the zone's rule, and keep the rest
+    /// Remove transit switch patterns from the zone's existing rule
     #[arg(long, group = "edit", value_name = "PATTERN,...", value_delimiter = ',', value_parser = parse_name)]
     pub remove_switches: Vec<String>,
-    /// Set the rule even if its prefixes overlap another zone's, or its name differs from a zone's only in case
+    /// Set the rule even if its prefixes overlap another zone's, or NAME matches an existing zone except for letter case
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]
@@ -207,7 +207,7 @@ pub struct GuardOperatorFlags {
 #[derive(Debug, Args)]
 #[command(mut_arg("certificate", own_certificate))]
 pub struct GuardRemoveFlags {
-    /// Name of the zone; or "operator" or "reader", for those that the flags name or else for all
+    /// Zone name, "operator" or "reader". All operators or readers are removed unless --from or --certificate is given
     #[arg(value_name = "NAME", required_unless_present_any = ["from", "common_name"])]
     pub name: Option<String>,
     /// The operators or readers to remove.
@@ -220,7 +220,7 @@ pub struct GuardRemoveFlags {
 /// The flags of `guard enforce`.
 #[derive(Debug, Args)]
 pub struct GuardEnforceFlags {
-    /// Enforce even if that cuts off this command's host or a connected zone
+    /// Enforce the rules even if they would lock out this host or a connected zone
     #[arg(long)]
     pub force: bool,
     #[command(flatten)]

@@ -49,7 +49,7 @@ pub fn lay_out(program: Command) -> Command {
     }
     let _ = write!(
         template,
-        "\nMore: ovn-ic-db help COMMAND\n\n{header}Options without a command, as of run:{header:#}\n{{options}}"
+        "\nFor details: ovn-ic-db help COMMAND\n\n{header}Options for run (the default command):{header:#}\n{{options}}"
     );
     program.help_template(template).term_width(width)
 }

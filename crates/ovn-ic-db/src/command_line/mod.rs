@@ -37,15 +37,15 @@ pub use zones::{PingFlags, ZoneFlags};
 
 /// An example in the help text of `run`.
 const RUN_EXAMPLE: &str = "\
-Example of a cluster: start the program on each of its three nodes, with the node's own address as LOCAL_IP. The first \
-node of NODE_IPS creates the cluster, and the others join it.
+To run a three-node cluster, start the server on each node with LOCAL_IP set to that node's address. The first \
+node in NODE_IPS creates the cluster, and the others join it.
 
   export NODE_IPS=192.168.65.3,192.168.65.4,192.168.65.5   # on each node
   LOCAL_IP=192.168.65.3 ovn-ic-db run
   LOCAL_IP=192.168.65.4 ovn-ic-db run
   LOCAL_IP=192.168.65.5 ovn-ic-db run
 
-Without NODE_IPS and LOCAL_IP, the server is standalone.";
+Without NODE_IPS and LOCAL_IP, the server runs standalone.";
 
 /// The command line.
 #[derive(Debug, Parser)]
@@ -99,72 +99,72 @@ pub enum Command {
     /// Serve both interconnection databases (the default)
     #[command(after_help = RUN_EXAMPLE)]
     Run(Box<RunFlags>),
-    /// Check the settings before a start
+    /// Validate the settings before starting the server
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show which zones are connected, what is wrong, and what to do
+    /// Show which zones are connected, any problems, and how to fix them
     Status(StatusFlags),
     /// Show, remove or release zones
     #[command(subcommand)]
     Zone(ZoneCommand),
-    /// Show what has happened recently
+    /// Show recent events
     Events(EventsFlags),
-    /// Show all findings with the commands that help, and what was checked
+    /// Diagnose problems, suggest commands to fix them, and list the checks performed
     ///
-    /// Exit status: 0 without findings, 1 with a critical one or without an answer, 3 with warnings only. Accepted
-    /// findings do not count.
+    /// Exit status: 0 if there are no findings, 1 if a finding is critical or no server replies, 3 if there are only
+    /// warnings. Accepted findings are ignored.
     Doctor(Box<DoctorFlags>),
     /// Show the path between two addresses, subnets or zones, and where it breaks
     ///
-    /// Exit status: 0 with a path both ways, 1 with a missing link or without a reply, 2 for invalid arguments, 3 if the
-    /// rows cannot show it, as with routes that were set by hand.
+    /// Exit status: 0 if a path exists in both directions, 1 if a link is missing or no server replies, 2 for invalid
+    /// arguments, 3 if the databases cannot show the path, for example because it uses static routes.
     Trace(TraceFlags),
-    /// On a gateway: ping the routers of other zones through the tunnels, and show the loss and the largest packet
+    /// Test the tunnels from this gateway: ping other zones' routers and report packet loss and maximum packet size
     ///
-    /// Exit status: 0 if all answer, 1 if some do not, 2 if it could not try, 3 if all answer but the largest packet is
-    /// below 1400 bytes.
+    /// Exit status: 0 if all routers reply, 1 if some do not, 2 if the test could not run or was inconclusive, 3 if all
+    /// reply but the maximum packet size is below 1400 bytes.
     Ping(PingFlags),
-    /// Write one text for a bug report: versions, settings, findings, members, events and the end of the logs
+    /// Collect diagnostics for a bug report: versions, settings, findings, members, events and recent log lines
     ///
-    /// It contains addresses and names, but no key. The exit status is 0 even if no server answers: each missing part
-    /// says why.
+    /// The report contains addresses and names, but no keys. If no server replies, the report explains why each section
+    /// is missing, and the exit status is still 0.
     Report(ReportFlags),
-    /// Protect zones from each other's mistakes: show and set the rules, and enforce them
+    /// Show, set and enforce the rules that protect zones from each other's mistakes
     Guard(Box<GuardFlags>),
     /// Back up the databases of running servers to files
     Backup(BackupFlags),
     /// Restore backups to running servers or to new files
     Restore(RestoreFlags),
-    /// Compact the database files of this machine's server
+    /// Compact the local server's database files
     Compact(CompactFlags),
-    /// Check OVSDB files of any kind: records, schema, every transaction
+    /// Verify the records, schema and transactions in any OVSDB file
     Check(CheckFlags),
-    /// Keep the part of a damaged database file before the damage, and save the whole file as FILE.damaged-DATE
+    /// Truncate a damaged database file at the first bad record, and save the original as FILE.damaged-DATE
     ///
-    /// The file of a cluster's member is repaired by its server, as soon as no other node can have newer data.
+    /// A cluster member's file is repaired by the server itself, once it is certain that no other node has newer data.
     Repair(RepairFlags),
-    /// Show and change the members of the cluster, or recover a cluster that has lost its quorum
+    /// Manage cluster members, or recover a cluster that has lost quorum
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Create a CA with keys and certificates for TLS, add a zone to it, or renew them
+    /// Create a CA and TLS certificates, issue a certificate for a new zone, or renew certificates
     #[command(after_help = pki::EXAMPLES)]
     Pki(PkiFlags),
-    /// Report in one line whether this machine's server serves both databases and knows their leaders
+    /// Check that the local server is serving both databases and knows their leaders
     Health(HealthFlags),
     /// Print the version
     Version,
-    /// Print the completions of a shell: source <(ovn-ic-db completions bash)
+    /// Print a shell completion script, for example: source <(ovn-ic-db completions bash)
     Completions {
-        /// The shell
+        /// Shell to generate completions for
         shell: clap_complete::Shell,
     },
-    /// Write the manual pages to a directory
+    /// Write the man pages to a directory
     Man {
-        /// Directory for the pages; created if missing
+        /// Output directory; created if missing
         #[arg(value_name = "DIR")]
         directory: PathBuf,
     },
-    /// Serve any database with ovsdb-server's command line
+    /// Serve any OVSDB database, using the same command line as ovsdb-server
     #[command(disable_help_flag = true)]
     OvsdbServer {
         /// ovsdb-server's options and database files, and --durable=always|asked
@@ -176,16 +176,16 @@ pub enum Command {
 /// The flags of `health`.
 #[derive(Debug, Clone, Args)]
 pub struct HealthFlags {
-    /// Check only that the server replies, with or without a leader: for liveness probes
+    /// Check only that the server replies, even if it has no leader (for liveness probes)
     #[arg(long)]
     pub alive: bool,
-    /// Accept a server that waits for its cluster, but not one with an unusable file
+    /// Also succeed if the server is waiting for its cluster, unless a database file is unusable
     #[arg(long)]
     pub may_wait: bool,
     /// Seconds to wait for the server's reply
     #[arg(long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub timeout: u64,
-    /// Directory of the server's sockets [default: /var/run/ovn]
+    /// Directory containing the local server's sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
 }
@@ -193,9 +193,9 @@ pub struct HealthFlags {
 /// The format of a command's output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// Tables, for people
+    /// Human-readable tables
     Text,
-    /// JSON, for programs: see docs/user/reference/json.md
+    /// Machine-readable JSON; see docs/user/reference/json.md
     Json,
 }
 
@@ -203,16 +203,16 @@ pub enum OutputFormat {
 /// this machine's server.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ServerFlags {
-    /// Hosts of both databases, on ports 6645 and 6646; with TLS if keys are given or ENABLE_SSL=true
+    /// Connect to these hosts on ports 6645 and 6646; uses TLS if keys are given or ENABLE_SSL=true
     #[arg(long, value_name = "HOST,...", conflicts_with_all = ["nb", "sb"])]
     pub host: Option<String>,
-    /// Servers of the northbound database: tcp:HOST:PORT, ssl:HOST:PORT, unix:FILE
+    /// Northbound database addresses: tcp:HOST:PORT, ssl:HOST:PORT or unix:FILE
     #[arg(long, value_name = "REMOTE,...", requires = "sb")]
     pub nb: Option<String>,
-    /// Servers of the southbound database
+    /// Southbound database addresses, in the same format as --nb
     #[arg(long, value_name = "REMOTE,...", requires = "nb")]
     pub sb: Option<String>,
-    /// Directory of the server's sockets on this machine [default: /var/run/ovn]
+    /// Directory containing the local server's sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb"])]
     pub run_dir: Option<OsString>,
     /// The TLS files, for `ssl:` remotes.

@@ -7,26 +7,27 @@ use clap::Args;
 /// The examples in the help text.
 pub const EXAMPLES: &str = "\
 Examples:
-  ovn-ic-db pki tls --name zone1   a new CA, the servers' pair, and a zone's
-  ovn-ic-db pki tls --name zone2   another zone, later
-  ovn-ic-db pki tls --renew        all certificates, with their present keys";
+  ovn-ic-db pki tls --name zone1   create CA, server and zone1 certificates
+  ovn-ic-db pki tls --name zone2   add a certificate for another zone
+  ovn-ic-db pki tls --renew        renew all certificates, keeping their keys";
 
 /// The flags of `pki`.
 #[derive(Debug, Clone, Args)]
 pub struct PkiFlags {
-    /// Directory for the files; created if missing, and a key in it is never replaced
+    /// Output directory; created if missing. Existing keys are never overwritten
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
-    /// Validity of the certificates; a new CA is valid for ten years more
+    /// Certificate lifetime; a new CA is valid for ten years longer than this
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=36500))]
     pub days: u32,
-    /// Create NAME.key and NAME.cert, with the CA in DIR if there is one; can be repeated
+    /// Create NAME.key and NAME.cert, using the existing CA in DIR if there is one; can be repeated
     #[arg(long, value_name = "NAME")]
     pub name: Vec<String>,
-    /// Renew all certificates in DIR, or those of --name (ovn-ic-db for the servers'); keys and names stay
+    /// Renew all certificates in DIR, keeping their keys and names. Use --name to renew only some; the server
+    /// certificate is named ovn-ic-db
     #[arg(long)]
     pub renew: bool,
-    /// Like --renew, but first extend the CA's own certificate; its key and name stay
+    /// Like --renew, but first renew the CA certificate, keeping its key and name
     #[arg(long)]
     pub renew_ca: bool,
 }

@@ -13,7 +13,7 @@ pub struct QueryFlags {
     /// The servers to query.
     #[command(flatten)]
     pub servers: ServerFlags,
-    /// Seconds to wait for the reply of each server
+    /// Seconds to wait for each server to reply
     #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
     pub timeout: u64,
     /// Output format
@@ -27,10 +27,10 @@ pub struct StatusFlags {
     /// The servers and the format.
     #[command(flatten)]
     pub query: QueryFlags,
-    /// Show the servers of both databases with their logs and clients, and all gateways, ports and routes
+    /// Show full details: each server with its Raft log and clients, and all gateways, ports and routes
     #[arg(long)]
     pub all: bool,
-    /// Show the current status until Ctrl-C is pressed
+    /// Keep refreshing the status until you press Ctrl-C
     #[arg(long, conflicts_with = "all")]
     pub watch: bool,
 }
@@ -40,26 +40,26 @@ pub struct StatusFlags {
 pub enum ZoneCommand {
     /// List all zones
     List(QueryFlags),
-    /// Show a zone with all that belongs to it
+    /// Show the details of a zone
     Show(ShowZoneFlags),
-    /// Remove a zone that is gone, with its gateways, ports and subnets
+    /// Remove a decommissioned zone, including its gateways, ports and subnets
     ///
-    /// A zone whose ovn-ic still runs writes its rows again. So a zone that is connected is only removed with --force.
+    /// Removing a connected zone requires --force, because a running ovn-ic recreates the zone's rows.
     Remove(RemoveZoneFlags),
-    /// Serve the zones that are held back because the server has started empty
+    /// Start serving zones that are being held back because the server started with empty databases
     ///
-    /// Each zone then deletes the transit switches that the server lacks, with its own ports on them. To keep those,
-    /// restore a backup or create the switches instead.
+    /// Each released zone deletes any transit switch that is missing on the server, along with the zone's ports on that
+    /// switch. To avoid this, restore a backup or recreate the switches instead.
     Release(ReleaseZonesFlags),
 }
 
 /// The flags of `zone release`.
 #[derive(Debug, Clone, Args)]
 pub struct ReleaseZonesFlags {
-    /// Show what the zones would lose without releasing them
+    /// Show what the zones would lose, but do not release them
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask first
+    /// Skip the confirmation prompt
     #[arg(long, short = 'y')]
     pub yes: bool,
     /// The servers and the format.
@@ -87,10 +87,10 @@ pub struct RemoveZoneFlags {
     /// Show what would be removed without removing it
     #[arg(long)]
     pub dry_run: bool,
-    /// Do not ask before a change that does harm; --force implies it
+    /// Skip the confirmation prompt for disruptive changes; implied by --force
     #[arg(long, short = 'y')]
     pub yes: bool,
-    /// Remove the zone even if it is connected, or if that is unknown
+    /// Remove the zone even if it is connected or its connection state is unknown
     #[arg(long)]
     pub force: bool,
     /// The servers and the format.
@@ -101,10 +101,10 @@ pub struct RemoveZoneFlags {
 /// The flags of `trace`.
 #[derive(Debug, Clone, Args)]
 pub struct TraceFlags {
-    /// Source: an address, a subnet or the name of a zone
+    /// Source address, subnet or zone name
     #[arg(value_name = "FROM", value_parser = parse_end)]
     pub from: String,
-    /// Destination: an address, a subnet or the name of a zone
+    /// Destination address, subnet or zone name
     #[arg(value_name = "TO", value_parser = parse_end)]
     pub to: String,
     /// The zones' own databases.
@@ -126,13 +126,13 @@ fn parse_end(text: &str) -> Result<String, String> {
 /// The flags of `events`.
 #[derive(Debug, Clone, Args)]
 pub struct EventsFlags {
-    /// Only events that name this zone, or this member or switch
+    /// Show only events that mention this zone, member or transit switch
     #[arg(value_name = "ZONE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub name: Option<String>,
-    /// Show new events until Ctrl-C is pressed
+    /// Keep printing new events until you press Ctrl-C
     #[arg(long, short)]
     pub follow: bool,
-    /// Only events of this last time, such as 30m, 2h or 1d; or from a date on, such as 2026-12-25 or '2026-12-25 13:30' (UTC)
+    /// Show only events newer than a duration (30m, 2h, 1d) or a UTC time (2026-12-25, '2026-12-25 13:30')
     #[arg(long, value_name = "TIME", value_parser = Since::parse)]
     pub since: Option<Since>,
     /// The servers and the format.
@@ -143,13 +143,13 @@ pub struct EventsFlags {
 /// The flags of `report`.
 #[derive(Debug, Clone, Args)]
 pub struct ReportFlags {
-    /// New file for the report, which only its owner can read [default: the standard output]
+    /// File to write the report to; only its owner can read it [default: standard output]
     #[arg(value_name = "FILE")]
     pub file: Option<PathBuf>,
     /// The servers to query.
     #[command(flatten)]
     pub servers: ServerFlags,
-    /// Directory of the log files [default: that of this machine's server, or /var/log/ovn]
+    /// Log directory [default: the local server's log directory, or /var/log/ovn]
     #[arg(long, value_name = "DIR")]
     pub log_dir: Option<OsString>,
     /// Seconds to wait for each reply

@@ -12,13 +12,13 @@ use super::{QueryFlags, ServerFlags};
 /// The flags of `ping`.
 #[derive(Debug, Clone, Args)]
 pub struct PingFlags {
-    /// Only this zone's router, or an address behind it [default: the routers of all other zones]
+    /// Ping only this zone's router, or this address in another zone [default: the routers of all other zones]
     #[arg(value_name = "ZONE|ADDRESS")]
     pub target: Option<String>,
-    /// Size of the inner IP packet [default: find the largest one]
+    /// Size of the inner IP packet [default: find the largest size that gets through]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u16).range(i64::from(MIN_SIZE)..=65_000))]
     pub size: Option<u16>,
-    /// Ping again and again until Ctrl-C is pressed
+    /// Keep pinging until you press Ctrl-C
     #[arg(long)]
     pub watch: bool,
     /// The servers and the format.
@@ -29,22 +29,23 @@ pub struct PingFlags {
 /// The flags that name the zones' own databases, which are only read.
 #[derive(Debug, Clone, Args)]
 pub struct ZoneFlags {
-    /// Also read a zone's own databases at these hosts, on ports 6641 and 6642; once for each zone
+    /// Also read a zone's own OVN databases from these hosts, on ports 6641 and 6642; repeat for each zone
     #[arg(long, value_name = "HOST,...")]
     pub zone: Vec<String>,
-    /// A zone's northbound database at other places: tcp:HOST:PORT, ssl:HOST:PORT, unix:FILE
+    /// Custom addresses for a zone's northbound database: tcp:HOST:PORT, ssl:HOST:PORT or unix:FILE
     #[arg(long, value_name = "REMOTE,...", requires = "zone_sb")]
     pub zone_nb: Vec<String>,
-    /// Its southbound database; one for each --zone-nb, in the same order
+    /// Custom addresses for a zone's southbound database; give one per --zone-nb, in the same order
     #[arg(long, value_name = "REMOTE,...", requires = "zone_nb")]
     pub zone_sb: Vec<String>,
-    /// TLS for the zones: private key; once for all zones, or once for each, those of --zone first
+    /// TLS private key for connecting to zones. Give one key for all zones, or one per zone: first for each --zone,
+    /// then for each --zone-nb
     #[arg(long, value_name = "FILE", requires_all = ["zone_certificate", "zone_ca_cert"])]
     pub zone_private_key: Vec<PathBuf>,
-    /// TLS for the zones: certificate of the private key
+    /// TLS certificate that matches --zone-private-key
     #[arg(long, value_name = "FILE", requires = "zone_private_key")]
     pub zone_certificate: Vec<PathBuf>,
-    /// TLS for the zones: CA certificate that their servers are verified against
+    /// CA certificate used to verify the zones' database servers
     #[arg(long, value_name = "FILE", requires = "zone_private_key")]
     pub zone_ca_cert: Vec<PathBuf>,
 }
