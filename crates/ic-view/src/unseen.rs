@@ -32,7 +32,7 @@ pub fn distinct(pings: impl IntoIterator<Item = Check>) -> Vec<Check> {
             continue;
         }
         if let Some(last) = checks.get_mut(MAX_PINGS - 1) {
-            last.question = "the same here, and on each further active gateway".to_owned();
+            last.question = "the same check; repeat it on every other active gateway".to_owned();
             break;
         }
         checks.push(check);

@@ -16,7 +16,7 @@ impl Evidence {
         let mut faults = Vec::new();
         let mut add = |other: &str, what: Text, change: &str| {
             let remedy = text!(
-                "Give one of the two another {}. Until then, {:name} cannot follow the changes of other zones.",
+                "Give one of the two a different {}. Until then, {:name} cannot apply changes from other zones.",
                 change,
                 zone.name
             );

@@ -26,7 +26,7 @@ pub fn examine<'t>(evidence: &Evidence, tracer: &'t mut Tracer<'t>) -> Examinati
         let faults = evidence.row_faults(zone);
         if faults.is_empty() && zone.southbound.is_read {
             examination.checks.push(text!(
-                "The ports and routes in {:name} agree with the interconnection.",
+                "The ports and routes in {:name} match the interconnection databases.",
                 zone.name
             ));
         }
@@ -126,10 +126,15 @@ impl Examination {
                 .map(|it| text!("In {:name}, {}.", it.zone(), it.what)),
         );
         if traced > 0 {
-            self.checks.push(text!("By ovn-trace, an ICMP echo between sample pods and its reply pass in {} of {} between zones.", traced, counted(count, "direction")));
+            self.checks.push(text!(
+                "According to ovn-trace, an ICMP echo between sample pods and \
+             its reply pass in {} of {} between zones.",
+                traced,
+                counted(count, "direction")
+            ));
         }
         if count > MAX_DIRECTIONS {
-            self.notes.push(text!("Echoes were followed in the first {} of {} directions between zones. Use `trace` for others.", MAX_DIRECTIONS, count));
+            self.notes.push(text!("Only the first {} of {} directions between zones were traced. Use `trace` for the others.", MAX_DIRECTIONS, count));
         }
         all
     }
@@ -185,7 +190,7 @@ impl Examination {
         if gaps.len() > MAX_GAPS {
             gaps.truncate(MAX_GAPS);
             gaps.push(text!(
-                "Further echoes were not followed all the way. `trace` says how far it gets."
+                "Further paths could not be traced to the end. Use `trace` to see how far a packet gets."
             ));
         }
         self.notes.extend(gaps);

@@ -88,7 +88,7 @@ impl Fault {
 
     pub fn out_of_sync(zone: &str, what: Text) -> Fault {
         let remedy = text!(
-            "See whether the `ovn-ic` of {:name} runs and reaches the zone's own databases, and whether its log has errors.",
+            "Check that the `ovn-ic` of {:name} is running and can reach the zone's own databases, and check its log for errors.",
             zone
         );
         Fault::new(Kind::OutOfSync, zone, what, remedy)
@@ -129,7 +129,7 @@ impl Fault {
             what = text!("{} (and {} more of this kind)", what, others.len());
         }
         let mut issue = Issue::new(kind, Severity::Critical, key, what, self.remedy.clone());
-        issue.evidence = "The zone's own databases show it.".into();
+        issue.evidence = "This was found in the zone's own databases.".into();
         issue.commands = self.commands(platform);
         // The terminal shows no effect, and an acceptance must not depend on the count.
         if let Some(count) = self.path_count() {

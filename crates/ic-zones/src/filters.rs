@@ -89,7 +89,8 @@ pub fn ipv6_deny_bug(zone: &Zone, prefix: IpNet) -> Option<(Text, Text)> {
         key,
         entry
     );
-    let remedy = text!("If the zone's `ovn-ic` runs, upgrade its OVN, or add a route by hand.");
+    let remedy =
+        text!("If the zone's `ovn-ic` is running, upgrade its OVN, or add a static route.");
     Some((why, remedy))
 }
 

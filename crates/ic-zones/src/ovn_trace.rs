@@ -199,7 +199,7 @@ impl<'a> Course<'a> {
         let (cause, remedy) = match (flow.stage, self.acl) {
             ("lr_in_policy", _) => (
                 flow.policy(),
-                "Change this policy, or allow the packets by one of higher priority.",
+                "Change this policy, or allow the packets with a higher-priority policy.",
             ),
             (stage, Some(acl)) if stage.contains("_acl") => (
                 text!(
@@ -207,19 +207,19 @@ impl<'a> Course<'a> {
                     acl.priority - ACL_OFFSET,
                     acl.acl_condition()
                 ),
-                "Change this ACL, or allow the packets by one of higher priority. Kube-OVN makes ACLs of network policies and private subnets.",
+                "Change this ACL, or allow the packets with a higher-priority ACL. Kube-OVN generates ACLs from network policies and private subnets.",
             ),
             (stage, None) if stage.contains("_acl") => (
                 "the default action of ACLs".into(),
-                "Allow the packets by an ACL.",
+                "Add an ACL that allows the packets.",
             ),
             ("lr_in_ip_routing", _) => (
                 "a router whose route is missing in the southbound database".into(),
-                "See whether ovn-northd runs and reaches both databases.",
+                "Check that ovn-northd is running and can reach both databases.",
             ),
             (stage, _) => (
                 text!("stage {:code} ({:code})", stage, flow.condition),
-                "See whether the ports on the way are enabled and permit these addresses, and whether ovn-northd runs.",
+                "Check that the ports on the path are enabled and permit these addresses, and that ovn-northd is running.",
             ),
         };
         let scope = match flow.stage {

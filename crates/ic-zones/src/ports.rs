@@ -14,7 +14,7 @@ impl Evidence {
     pub(crate) fn gateway_of(&self, port: &TransitPort) -> Result<&Gateway, Box<Fault>> {
         self.interconnection.gateway(port).ok_or_else(|| {
             let what = text!("port {:name} is bound to no gateway", port.name);
-            let remedy = "Give the router's port a gateway chassis that runs.";
+            let remedy = "Bind the router port to a running gateway chassis.";
             Box::new(Fault::new(Kind::NoGateway, &port.zone, what, remedy.into()))
         })
     }
@@ -46,7 +46,7 @@ impl Evidence {
                 port.name
             );
             let remedy = text!(
-                "See whether `ovn-ic` and `ovn-northd` of {:name} run: the key passes through both.",
+                "Check that `ovn-ic` and `ovn-northd` are running in {:name}: both are needed to propagate the key.",
                 zone.name
             );
             return Some(Fault::new(Kind::OutOfSync, &zone.name, what, remedy));

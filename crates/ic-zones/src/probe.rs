@@ -60,7 +60,7 @@ impl<'a> Probe<'a> {
         drops.dedup_by_key(|it| it.zone().to_owned());
         let note = |it: &&Fault| {
             text!(
-                "In {:name}, {}. Like a network policy, this selects certain pods, so it is taken to be intended.",
+                "In {:name}, {}. Like a network policy, this selects certain pods, so it is assumed to be intentional.",
                 it.zone(),
                 it.what
             )
@@ -68,7 +68,7 @@ impl<'a> Probe<'a> {
         let mut notes: Vec<Text> = drops.iter().map(note).collect();
         if self.skipped > 0 {
             notes.push(text!(
-                "Further pairs of subnets were not tried: {}. Give `trace` their addresses.",
+                "Subnet pairs that were not traced: {}. To check them, run `trace` with their addresses.",
                 self.skipped
             ));
         }

@@ -66,7 +66,7 @@ impl Examination {
         for findings in [&mut view.findings, &mut view.pending] {
             let ended = findings.extract_if(.., is_ended);
             self.checks
-                .extend(ended.map(|it| text!("{}, but the routes by hand work.", it.what)));
+                .extend(ended.map(|it| text!("{}, but the static routes work.", it.what)));
         }
     }
 }

@@ -266,6 +266,6 @@ pub fn disabled(zone: &Zone, router: &Router, port: &RouterPort) -> Option<Fault
         Kind::WrongRoute,
         &zone.name,
         what,
-        text!("Clear its column `enabled`."),
+        text!("Clear its `enabled` column."),
     ))
 }

@@ -72,11 +72,11 @@ impl Untranslated {
             change
         );
         let remedy = text!(
-            "See whether the `ovn-northd` of {:name} runs, reaches both databases, and is neither paused nor overloaded.",
+            "Check that the `ovn-northd` of {:name} is running, can reach both databases, and is neither paused nor overloaded.",
             zone.name
         );
         let remedy = zone.platform().remedy(
-            text!("{} It runs in the pods `ovn-central`.", remedy),
+            text!("{} It runs in the `ovn-central` pods.", remedy),
             remedy,
         );
         Fault::new(Kind::OutOfSync, &zone.name, what, remedy)

@@ -62,7 +62,7 @@ impl Evidence {
         self.zones.iter().find_map(|zone| {
             let name = zone.balancers.get(&address)?;
             let is_pod = zone.ports.values().any(|it| it.is_up && it.kind.is_empty() && it.addresses.contains(&address));
-            (!is_pod).then(|| text!("{:address} belongs to the load balancer {:name} in {:name}, and load balancers are not followed", address, name, zone.name))
+            (!is_pod).then(|| text!("{:address} belongs to the load balancer {:name} in {:name}, and load balancers are not traced", address, name, zone.name))
         })
     }
 
@@ -85,10 +85,10 @@ impl Evidence {
             Some((journey, Outcome::Lost(fault))) => self.conclude_lost(trace, &probe, journey, fault),
             // A finding of the server stands, whatever the failed look would have shown.
             _ if has_failed && has_finding => {}
-            _ if has_failed => conclude_unknown(trace, &"a look into the zones has failed".into()),
+            _ if has_failed => conclude_unknown(trace, &"a check inside the zones failed".into()),
             Some((journey, Outcome::Arrived)) if trace.has_path || (journey.is_read && is_reliable) => conclude_path(trace, &probe, journey, are_zones),
             Some((_, Outcome::Unknown(why))) if trace.has_path => conclude_unknown(trace, why),
-            None if trace.has_path => trace.notes.push("No echo was followed inside the zones: the ends are not in subnets of two zones' routers.".into()),
+            None if trace.has_path => trace.notes.push("No packet was traced inside the zones, because the endpoints are not in router subnets of two different zones.".into()),
             _ => {}
         }
         let mut notes = probe.notes();
@@ -142,7 +142,7 @@ impl Evidence {
             .collect();
         let verdict =
             if fault.is_partial() || passing.iter().any(|it| family(it) == family(journey)) {
-                text!("Only a part of the paths {} works", between)
+                text!("Only some of the paths {} work", between)
             } else if passing.is_empty() {
                 text!("There is no path {}", between)
             } else {

@@ -103,7 +103,7 @@ impl<'t> Runs<'t> {
             });
         if let Some((flow, why)) = unread.into_iter().min() {
             let cause = match why.starts_with("actions") {
-                true => "it may be of another release of OVN than the zone",
+                true => "it may be from a different OVN release than the zone runs",
                 false => {
                     "an ACL or a policy has an invalid match, or ovn-trace is older than the zone's OVN"
                 }
@@ -114,7 +114,7 @@ impl<'t> Runs<'t> {
         }
         if let Some((_, why)) = dangling.into_iter().min() {
             let note = text!(
-                "In {:name}, an ACL or a policy has no effect, as it names a set that does not exist: parsing {}.",
+                "In {:name}, an ACL or a policy has no effect, because it refers to a set that does not exist: parsing {}.",
                 zone,
                 format!("{why:.200}")
             );
@@ -133,14 +133,14 @@ fn skipped_flow(line: &str) -> Option<(&str, &str)> {
 }
 
 fn failure(zone: &str, error: &io::Error) -> Text {
-    let unseen = "so NAT, policies and ACLs were not looked at";
+    let unseen = "so NAT, policies and ACLs were not checked";
     match error.kind() {
         io::ErrorKind::NotFound => text!(
-            "`ovn-trace` is not installed, {}. The full image and Debian's ovn-common have it.",
+            "`ovn-trace` is not installed, {}. The full image and Debian's ovn-common package include it.",
             unseen
         ),
         _ => text!(
-            "`ovn-trace` has failed for {:name}, {} there: {}.",
+            "`ovn-trace` failed for {:name}, {} there: {}.",
             zone,
             unseen,
             error.to_string()

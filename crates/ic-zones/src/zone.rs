@@ -127,7 +127,7 @@ impl Zone {
         };
         if zone.name.is_empty() {
             return Err(
-                "NB_Global has no name, so this OVN is not a zone of any interconnection"
+                "NB_Global has no name, so this OVN installation is not a zone of any interconnection"
                     .to_owned(),
             );
         }

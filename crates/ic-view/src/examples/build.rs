@@ -276,10 +276,10 @@ pub fn view(verdict: &str, zones: Vec<Zone>, mut findings: Vec<Finding>) -> View
 pub fn checks() -> Vec<Text> {
     let checks = [
         "Ports 6645 to 6648 answer between all members.",
-        "Clocks differ by 3 ms at most.",
-        "Disks sync in 1.6 ms (p99) at most.",
-        "Free disk: 38 GiB at least.",
-        "Open files: 58 of 1,024 at most.",
+        "Clocks differ by at most 3 ms.",
+        "Disk syncs take at most 1.6 ms (p99).",
+        "Free disk: at least 38 GiB.",
+        "Open files: at most 58 of 1,024.",
         "All members run ovn-ic-db 0.1.0, with schemas 1.4.0 and 2.7.0.",
         "No server's certificate expires within 30 days.",
     ];

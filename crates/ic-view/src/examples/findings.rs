@@ -49,7 +49,7 @@ pub fn findings() -> View {
             (
                 "18T14:01:12",
                 "192.168.65.5",
-                "no space left on its disk; stops following",
+                "no space left on its disk; stops replicating",
             ),
         ]),
         load: load(
@@ -154,7 +154,7 @@ fn critical() -> [Finding; 5] {
             "18T13:38:32",
             [
                 "Subnets of {az1} and {az4} overlap",
-                "Give {az4} another subnet in the place of [10.16.128.0/17]. The routes meet on transit switch {ts}.",
+                "Give {az4} another subnet instead of [10.16.128.0/17]. The routes conflict on transit switch {ts}.",
                 "Traffic to [10.16.128.0/17] is sent to {az4}, even from {az1}'s own subnets.",
                 "[10.16.128.0/17] of {az4} lies within [10.16.0.0/16] of {az1}, and the longer prefix wins.",
             ],
@@ -171,10 +171,10 @@ fn critical() -> [Finding; 5] {
             "18T13:38:32",
             [
                 "{az1} and {az4} use the same address on {ts}",
-                "Let {az4} join again, with another address: turn `enable-ic` off there, remove {az4} here, turn it on.",
-                "{az1} and {az4} do not reach each other; other zones reach only one of them over {ts}.",
-                "Both have [169.254.100.41]. Kube-OVN draws a free address when a zone joins; two that join at once \
-                 can draw the same one.",
+                "Make {az4} rejoin with another address: turn `enable-ic` off there, remove {az4} here, then turn it on again.",
+                "{az1} and {az4} cannot reach each other; other zones can reach only one of them over {ts}.",
+                "Both have [169.254.100.41]. Kube-OVN picks a free address when a zone joins, so \
+                 two zones that join at the same time can pick the same address.",
             ],
             &[
                 "az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"",
@@ -190,8 +190,8 @@ fn critical() -> [Finding; 5] {
             "18T13:51:27",
             [
                 "Two clusters are registered as {az2}",
-                "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. \
-                 While it runs, it deletes the rows of the old name: those of the other cluster.",
+                "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. A running \
+                 controller would delete the rows under the old name, which the other cluster still uses.",
                 "Traffic to {az2} alternates between two clusters.",
                 "They overwrite each other's rows 140 times a second. One has the gateway az2-worker1 and connects \
                  from [192.168.72.10], the other has lab-worker1 and connects from [192.168.75.10].",
@@ -210,7 +210,7 @@ fn critical() -> [Finding; 5] {
             "18T13:56:12",
             [
                 "{az3} has not been connected for 11 min",
-                "See why its `ovn-ic` does not connect. If {az3} is gone permanently, remove it.",
+                "Check why its `ovn-ic` is not connecting. If {az3} is gone for good, remove it.",
                 "{az3} neither advertises nor learns changes. The others keep its routes, so traffic may still flow.",
                 "It last connected from [192.168.73.10] and stopped answering probes at 13:56:12.",
             ],
@@ -227,9 +227,9 @@ fn critical() -> [Finding; 5] {
             "18T13:59:32",
             [
                 "{az6} has no gateway",
-                "Name one of its nodes in `gw-nodes`, in its ConfigMap `ovn-ic-config`.",
-                "No zone reaches {az6}, though all learn its subnet.",
-                "Its port on {ts} is bound to no gateway, so there is no tunnel to it.",
+                "Add one of its nodes to `gw-nodes` in its ConfigMap `ovn-ic-config`.",
+                "No zone can reach {az6}, although they all learn its subnet.",
+                "Its port on {ts} is not bound to a gateway, so there is no tunnel to it.",
             ],
             &["az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes"],
             vec![zone("az6")],
@@ -245,9 +245,9 @@ fn disk_full() -> Finding {
         "18T14:01:12",
         [
             "The disk of member [192.168.65.5] is full",
-            "Make room on it; then it catches up by itself.",
+            "Free up disk space. The member then catches up automatically.",
             "",
-            "It is 53,200 entries behind. Two of three members still write: if one more fails, there is no quorum.",
+            "It is 53,200 entries behind. Two of three members can still write: if one more fails, there is no quorum.",
         ],
         &["192.168.65.5$ df -h /etc/ovn"],
         vec![Subject::Member("192.168.65.5".to_owned())],

@@ -41,7 +41,7 @@ pub fn many() -> View {
             .into_iter()
             .filter(|check| !check.to_string().contains("certificate"))
             .map(|check| match check.to_string().starts_with("Free disk") {
-                true => text("Free disk: 37 GiB at least."),
+                true => text("Free disk: at least 37 GiB."),
                 false => check,
             })
             .collect(),
@@ -142,9 +142,9 @@ fn findings() -> Vec<Finding> {
             "17T12:07:32",
             [
                 "{az8} and {az31} both advertise [10.46.0.0/16]",
-                "Give one of them another subnet. The routes meet on transit switch {ts}.",
+                "Give one of them another subnet. The routes conflict on transit switch {ts}.",
                 "The other 38 zones send half of the connections to {az8} and half to {az31}.",
-                "Both routes have the same prefix, so the other zones use them in equal parts (ECMP).",
+                "Both routes have the same prefix, so the other zones split traffic evenly between them (ECMP).",
             ],
             &["az31$ kubectl get subnet | grep -wF -e 10.46.0.0/16"],
             vec![subnet("az8"), subnet("az31")],
@@ -156,7 +156,7 @@ fn findings() -> Vec<Finding> {
             "18T10:55:32",
             [
                 "{az17} has not been connected for 3 h",
-                "See why its `ovn-ic` does not connect. If {az17} is gone permanently, remove it.",
+                "Check why its `ovn-ic` is not connecting. If {az17} is gone for good, remove it.",
                 "{az17} neither advertises nor learns changes. The others keep its routes, so traffic may still flow.",
                 "It last connected from [192.168.87.10], which closed the connection at 10:55:32.",
             ],
@@ -173,9 +173,9 @@ fn findings() -> Vec<Finding> {
             "16T14:07:32",
             [
                 "The certificate of member [192.168.65.4] expires in 12 days",
-                "Put a new `key` and `cert` in place; nothing has to be restarted.",
+                "Install a new `key` and `cert`. No restart is needed.",
                 "",
-                "After 30 December 2026, 08:00 UTC, clients and members refuse it.",
+                "After 30 December 2026, 08:00 UTC, clients and members reject the certificate.",
             ],
             &["192.168.65.4$ ls -l /etc/ovn/tls"],
             vec![Subject::Member("192.168.65.4".to_owned())],

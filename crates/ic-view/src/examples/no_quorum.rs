@@ -40,9 +40,9 @@ pub fn no_quorum() -> View {
         [
             "2 of 3 members do not answer",
             "Start ovn-ic-db on [192.168.65.4] or [192.168.65.5]; one of them is enough.",
-            "Zones keep the routes that they have, and traffic continues. New subnets, gateways and zones are not \
-             exchanged until there is a quorum.",
-            "Both refuse connections. If both are lost permanently, this one's copy can become a new cluster.",
+            "Zones keep their existing routes, and traffic continues. New subnets, gateways and \
+             zones are not propagated until there is a quorum.",
+            "Both refuse connections. If both are lost permanently, you can start a new cluster from this member's data.",
         ],
         &["192.168.65.4$ docker start ovn-ic-db"],
         subjects.into(),
@@ -75,7 +75,7 @@ pub fn no_quorum() -> View {
         ]),
         load: load(9, [(0.0, 0.0), (0.0, 0.0), (0.0, 0.0), (0.0, 0.0)]),
         ..view(
-            "No quorum: nothing can be changed since 13:58.",
+            "No quorum: no changes have been possible since 13:58.",
             zones.into(),
             vec![finding],
         )

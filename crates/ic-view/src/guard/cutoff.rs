@@ -32,7 +32,7 @@ pub fn cutoff(
     let mut cutoff = Cutoff::default();
     if !caller.is_operator(rules) {
         cutoff.obstacles.push(format!(
-            "this command comes from {}, which no rule makes an operator",
+            "this command comes from {}, which no operator rule covers",
             describe(caller)
         ));
     }
@@ -86,7 +86,7 @@ pub fn cutoff(
             false => &mut cutoff.warnings,
         };
         list.extend(refused.iter().map(|host| {
-            format!("zone {shown} is connected from {host}, which its rule does not have")
+            format!("zone {shown} is connected from {host}, which its rule does not allow")
         }));
     }
     let others = connected.iter();
@@ -96,7 +96,7 @@ pub fn cutoff(
     for client in others.iter().filter(|it| it.address().is_some()) {
         cutoff.unconfined.extend(role_of(rules, client).map(|role| {
             let (role, who) = (role.as_str(), describe(client));
-            format!("{role} {who} is connected like an ovn-ic: if it is one, its zone learns all withheld routes")
+            format!("{role} {who} behaves like an ovn-ic: if it is one, its zone learns all withheld routes")
         }));
     }
     // A zone whose session is not known is safe if some client has its rights.
@@ -109,10 +109,10 @@ pub fn cutoff(
         let who = describe(client);
         match at_risk.map(|zone| short_name(zone)) {
             Some(zone) => cutoff.obstacles.push(format!(
-                "zone {zone} may be connected from {who}, which its rule does not have"
+                "zone {zone} may be connected from {who}, which its rule does not allow"
             )),
             None if client.grant(rules).is_some() => {}
-            None => (cutoff.warnings).push(format!("{who} is connected, and is in no rule")),
+            None => (cutoff.warnings).push(format!("{who} is connected, but matches no rule")),
         }
     }
     cutoff

@@ -46,11 +46,11 @@ pub fn withheld(
         Text::from("Give the zone a rule, or remove it if it does not belong here.")
     } else if zone.above_limit < zone.withheld_count {
         text!(
-            "Stop advertising them in the zone. \
-             If they are its own, add them to its rule with `--add-prefixes`."
+            "Stop advertising these routes. If they do belong to the zone, add them to its rule \
+             with `--add-prefixes`."
         )
     } else {
-        text!("Advertise fewer routes in the zone, or raise `--max-prefixes` of its rule.")
+        text!("Advertise fewer routes from the zone, or raise `--max-prefixes` in its rule.")
     };
     let severity = match is_enforced && zone.routes == 0 {
         true => Severity::Critical,
@@ -65,17 +65,19 @@ pub fn withheld(
         remedy,
     );
     issue.effect = Text::from(match is_enforced {
-        true => "The other zones do not learn them, and send it no traffic for them.",
-        false => "The other zones learn them, until the guard is enforcing.",
+        true => "The other zones do not learn these routes, so they send no traffic over them.",
+        false => {
+            "The other zones still learn these routes, because the guard is not enforcing yet."
+        }
     });
     if !zone.seen_by.is_empty() {
         issue.effect = text!(
-            "They are not withheld from {}, which the guard does not confine.",
+            "The routes are not withheld from {}, which the guard does not confine.",
             wording::names(&zone.seen_by)
         );
     } else if let Some(host) = privileged {
         issue.effect = text!(
-            "They are not withheld from the ovn-ic at {:address}, which the guard does not confine.",
+            "The routes are not withheld from the ovn-ic at {:address}, which the guard does not confine.",
             host
         );
     }
@@ -91,7 +93,7 @@ pub fn withheld(
         });
     }
     if zone.withheld.is_empty() {
-        issue.evidence = Text::from("It advertises more prefixes than its limit.");
+        issue.evidence = Text::from("The zone advertises more prefixes than its limit allows.");
     }
     if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
         issue.what = text!("{}, ...", issue.what);
@@ -121,16 +123,16 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     }
     let remedy = match (refusal.kind, &refusal.owner) {
         (RefusalKind::Raft, _) => text!(
-            "If the node is to join, run {:code} on a member. \
-             If it is a zone or a tool, give it the client ports (by default 6645 and 6646).",
+            "If this node should join the cluster, run {:code} on a member. If it is a zone or a \
+             tool, point it at the client ports (by default 6645 and 6646).",
             format!("ovn-ic-db cluster add {}", refusal.host)
         ),
-        (RefusalKind::Connection, _) => {
-            Text::from("If it is a host of a zone or of an operator, add it to that rule.")
-        }
+        (RefusalKind::Connection, _) => Text::from(
+            "If the host belongs to a zone or an operator, add it to the corresponding rule.",
+        ),
         (RefusalKind::Write, Some(owner)) => text!(
-            "If it is a host of {:name}, add it to that rule. \
-             Otherwise correct the zone name that it uses.",
+            "If the host belongs to {:name}, add it to that zone's rule. Otherwise correct the \
+             zone name that the host uses.",
             owner
         ),
         (RefusalKind::Write, None) => Text::from(
@@ -146,15 +148,15 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
         (false, _) => "Nothing is refused until the guard is enforcing.",
         (true, RefusalKind::Write) => {
-            "If it is an ovn-ic, none of its changes are learned. The other zones are not disturbed."
+            "If the client is an ovn-ic, none of its changes reach the other zones. They are not otherwise affected."
         }
         (true, RefusalKind::Connection) => {
-            "If it is an ovn-ic, its zone neither learns nor advertises changes."
+            "If the client is an ovn-ic, its zone neither learns nor advertises changes."
         }
         (true, RefusalKind::Raft) => "The node cannot join the cluster.",
     });
     issue.evidence = text!(
-        "Seen: {}. The finding ends {} after the last attempt.",
+        "Seen: {}. The finding clears {} after the last attempt.",
         wording::refusal(refusal),
         duration(0.plus(REFUSAL_TIME))
     );
@@ -165,7 +167,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     issue.commands = mend::for_refusal(refusal, rules, zones);
     if let Some((old, new)) = mend::renaming(refusal, rules, zones) {
         issue.remedy = text!(
-            "If {:name} was renamed to {:name}, rename its rule. Otherwise correct the zone name that it uses.",
+            "If {:name} was renamed to {:name}, rename its rule. Otherwise correct the zone name that the host uses.",
             old,
             new
         );
@@ -194,11 +196,12 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
     if let Some(change) = rule_changes(northbound, southbound).first() {
         let what = Text::from("The two databases have different rules for the guard");
         let remedy = Text::from(
-            "Set the mode again, which copies the southbound rules. `--dry-run` shows the northbound ones that it replaces.",
+            "Set the guard's mode again to copy the southbound rules to the northbound database. \
+             `--dry-run` shows which rules would be replaced.",
         );
         let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
         let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
-        issue.effect = Text::from("Each database goes by its own copy.");
+        issue.effect = Text::from("Each database applies its own copy of the rules.");
         issue.evidence = text!("The first key that differs is {:code}.", change.key);
         issue.commands = vec![command(format!("guard {}", southbound.mode()))];
         issue.grace = COPY_GRACE;
@@ -208,12 +211,12 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
 }
 
 fn broken(rule: &BrokenRule, database: &str) -> Issue {
-    let what = text!("The guard's rule {:code} does not parse", rule.key);
+    let what = text!("The guard's rule {:code} cannot be parsed", rule.key);
     let remedy = text!("Replace or remove it: {}.", rule.error);
     let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.evidence = text!("The {} database has {:code}.", database, rule.value);
-    issue.effect = Text::from("It grants nothing while the guard is enforcing.");
+    issue.effect = Text::from("The rule grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
         Some(zone) => command(format!(
             "guard zone {} --from NETWORKS --prefixes NETWORKS",
@@ -233,7 +236,7 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
 
 /// Returns the finding that a member does not enforce the rules.
 pub fn unguarded(host: &str) -> Issue {
-    let what = text!("Member {:address} does not have the guard", host);
+    let what = text!("Member {:address} does not support the guard", host);
     let remedy = Text::from("Upgrade it, or remove it from the cluster.");
     let key = key_of("unguarded", &host.replace(':', "."));
     let mut issue = Issue::new(
@@ -245,7 +248,7 @@ pub fn unguarded(host: &str) -> Issue {
     );
     issue.effect =
         Text::from("Its clients see the withheld routes, and may change the rows of any zone.");
-    issue.evidence = Text::from("It has not announced the guard to the other members.");
+    issue.evidence = Text::from("It has not announced guard support to the other members.");
     issue.subjects = vec![Subject::Member(host.to_owned())];
     issue.commands = vec![command("cluster members")];
     issue.grace = ANNOUNCEMENT_GRACE;

@@ -76,13 +76,13 @@ impl PrivilegedHosts {
                     Some(_) => (
                         text!("{:address}, {} host,", host, whose),
                         text!(
-                            "Remove that {}, or give the zone a certificate that its rule names.",
+                            "Remove that {}, or give the zone a certificate and name it in the zone's rule.",
                             role.as_str()
                         ),
                     ),
                     None => (
                         Text::from("the Unix socket"),
-                        Text::from("Let it connect to the TCP ports."),
+                        Text::from("Connect that ovn-ic to the TCP ports instead."),
                     ),
                 };
                 let what = text!("An ovn-ic on {} is not confined by the guard", place);

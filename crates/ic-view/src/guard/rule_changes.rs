@@ -53,9 +53,9 @@ pub(super) fn events(old: &Rules, new: &Rules) -> Vec<(String, Text)> {
         .map(|RuleChange { key, new, .. }| {
             let (subject, what) = match (key.strip_prefix(&zone_prefix), new) {
                 (Some(zone), Some(rule)) => (zone, text!("has the rule {:code}", rule)),
-                (Some(zone), None) => (zone, Text::from("has no rule any more")),
+                (Some(zone), None) => (zone, Text::from("no longer has a rule")),
                 (None, Some(_)) => (GUARD, text!("has the rule {:code}", key)),
-                (None, None) => (GUARD, text!("has lost the rule {:code}", key)),
+                (None, None) => (GUARD, text!("no longer has the rule {:code}", key)),
             };
             (subject.to_owned(), what)
         })
@@ -63,7 +63,7 @@ pub(super) fn events(old: &Rules, new: &Rules) -> Vec<(String, Text)> {
     if old.mode() != new.mode() {
         let what = match new.mode() {
             Mode::Off => "is off",
-            Mode::Report => "reports, and refuses nothing",
+            Mode::Report => "only reports, and refuses nothing",
             Mode::Enforce => "is enforcing",
         };
         events.push((GUARD.to_owned(), what.into()));

@@ -58,11 +58,12 @@ pub fn suggest(
             add_switches(&mut suggestion.rule, zone);
         }
         if suggestion.rule.hosts.is_empty() && suggestion.notes.is_empty() {
-            let note = "its host is not known: fill it in, or ask again when it is connected";
+            let note =
+                "its host is not known: fill it in, or run this again when the zone is connected";
             suggestion.notes.push(note.to_owned());
         }
         if suggestion.rule.prefixes.is_empty() {
-            let note = "it has no prefixes, so it may advertise all that is not another zone's, even 0.0.0.0/1: give it --prefixes";
+            let note = "it has no prefixes, so it may advertise anything that no other zone owns, even 0.0.0.0/1: give it --prefixes";
             suggestion.notes.push(note.to_owned());
         }
         all.push(suggestion);
@@ -120,7 +121,7 @@ fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
             let others = sentence_list(&others.iter().collect::<Vec<_>>());
             suggestion.needs_force = true;
             suggestion.notes.push(format!(
-                "its prefixes overlap those of {others} today: take out what is not its own"
+                "its prefixes overlap those of {others} today: remove any that do not belong to it"
             ));
         }
     }
@@ -182,7 +183,7 @@ impl<'a> ZoneHosts<'a> {
             _ => {
                 let writers = sentence_list(&writers);
                 return notes.push(format!(
-                    "several clusters write it, from {writers}: only the right one belongs in its rule"
+                    "several clusters write its rows, from {writers}: put only the right one in its rule"
                 ));
             }
         };
@@ -190,7 +191,7 @@ impl<'a> ZoneHosts<'a> {
             if hosts.is_empty() {
                 hosts.from.push(IpAddr::from(Ipv4Addr::LOCALHOST).into());
             }
-            let note = "it uses the Unix socket, which is the operator's: the guard can only withhold its routes";
+            let note = "it uses the Unix socket, which has operator rights: the guard can only withhold its routes";
             return notes.push(note.to_owned());
         };
         let clients = self.clients.get(host).map_or(&[][..], Vec::as_slice);

@@ -114,7 +114,7 @@ az2       certificate az2  10.17.0.0/16   0       2
 operator  10.9.0.5
 
 Withheld  az2  0.0.0.0/1     not among its prefixes (4 min)
-          az2  10.16.0.0/16  not among its prefixes; az1 has it (4 min)
+          az2  10.16.0.0/16  not among its prefixes; az1 owns it (4 min)
 Refused   10.0.7.3           in no rule; 4 connections (2 s ago)
 ";
     assert_eq!(screen(&view), expected);
@@ -125,7 +125,7 @@ Refused   10.0.7.3           in no rule; 4 connections (2 s ago)
     );
     assert_eq!(findings(&view, FindingKind::SubnetOverlap), []);
     assert_eq!(findings(&view, FindingKind::NoSubnet), []);
-    assert!(crate::page::render(&view).contains("not among its prefixes; az1 has it"));
+    assert!(crate::page::render(&view).contains("not among its prefixes; az1 owns it"));
 
     let trace = observer.trace(240_000, "az1", "11.0.0.1").unwrap();
     let text = "There is no path to 11.0.0.1: the guard withholds 0.0.0.0/1 of az2 (not among its prefixes).";

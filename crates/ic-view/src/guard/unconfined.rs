@@ -91,17 +91,17 @@ impl Unconfined {
                         client.host,
                         wording::names(&others)
                     ),
-                    "Give each zone an address or a certificate of its own.",
+                    "Give each zone its own address or certificate.",
                     "guard suggest".to_owned(),
                 ),
                 (true, Some(_)) => (
                     text!("connects from {:address}, an operator's host", client.host),
-                    "Remove that operator, or give the zone a certificate that its rule names.",
+                    "Remove that operator, or give the zone a certificate and name it in the zone's rule.",
                     removal(rules, Role::Operator, client),
                 ),
                 (true, None) => (
                     Text::from("uses the Unix socket"),
-                    "Let its `ovn-ic` connect to the TCP ports.",
+                    "Connect its `ovn-ic` to the TCP ports instead.",
                     "guard".to_owned(),
                 ),
             };
@@ -143,7 +143,7 @@ pub fn overlap(zone: &GuardedZone) -> Option<Issue> {
         remedy,
     );
     issue.effect = text!(
-        "{:name} learns the route, as the guard does not confine it.",
+        "{:name} learns the route, because the guard does not confine that zone.",
         owner
     );
     let (zone, network) = (zone.name.clone(), route.network.clone());
@@ -172,7 +172,7 @@ pub fn shared_hosts(rules: &Rules) -> Vec<String> {
     shared
         .map(|(host, zones)| {
             format!(
-                "zones {} share {host}, and with it their rights",
+                "zones {} share {host}, and therefore each other's rights",
                 sentence_list(zones)
             )
         })

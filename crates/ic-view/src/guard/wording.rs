@@ -64,7 +64,7 @@ pub fn reason(route: &WithheldRoute) -> Text {
         WithheldReason::NoRule => "the zone has no rule",
     });
     match &route.owner {
-        Some(owner) => text!("{}; {:name} has it", text, owner),
+        Some(owner) => text!("{}; {:name} owns it", text, owner),
         None => text,
     }
 }

@@ -59,7 +59,7 @@ fn json_has_the_values_as_they_were_written() {
             }],
             "routes": [route("10.2.0.1/16"), route("10.11.0.1/16"), route("fd00::/64")]
         }],
-        "troubles": ["Transit router tr is missing in the southbound database"]
+        "troubles": ["Transit router tr is missing from the southbound database"]
     });
     assert_eq!(json!(Listing::of(&northbound, &southbound)), expected);
 }
@@ -94,10 +94,10 @@ fn troubles_are_the_issues_of_the_view() {
         "Subnets of az1 and az2 overlap",
         "az3 has no gateway",
         "Port ts2-az1 of az1 is bound to chassis-lost, which is not one of its gateways",
-        "Routes of az1 lead to 169.254.103.41, which none of its ports has",
+        "Routes of az1 point to 169.254.103.41, which none of its ports has",
         "ts and ts2 have the same tunnel key",
-        "Transit switch ts3 is missing in the southbound database",
-        "Transit switch gone is missing in the northbound database",
+        "Transit switch ts3 is missing from the southbound database",
+        "Transit switch gone is missing from the northbound database",
         "Transit switch ts2 has several tunnel keys",
     ];
     assert_eq!(troubles, expected);

@@ -57,7 +57,7 @@ impl Acceptances {
         let mut events = Vec::new();
         for key in before.keys().filter(|key| !self.stored.contains_key(*key)) {
             let what = text!("finding {:code}", key);
-            events.push((key.clone(), text!("{} is not accepted any more", what)));
+            events.push((key.clone(), text!("{} is no longer accepted", what)));
         }
         let stored = self.stored.iter();
         for (key, new) in stored.filter(|(key, new)| before.get(*key) != Some(new)) {

@@ -33,13 +33,13 @@ impl Observer {
                 PresenceChangeKind::Disconnected if disconnected > MAX_SINGLE_EVENTS => continue,
                 PresenceChangeKind::Connected(host) => text!("connected from {:address}", host),
                 PresenceChangeKind::Moved(from, to) => text!(
-                    "connected from {:address}, before from {:address}",
+                    "connected from {:address}, previously from {:address}",
                     to,
                     from
                 ),
                 PresenceChangeKind::Disconnected => Text::from("disconnected"),
                 PresenceChangeKind::Interrupted(count) => {
-                    text!("disconnected for a moment {} times in 10 min", count)
+                    text!("disconnected briefly {} times in 10 min", count)
                 }
             };
             self.events.add(now, change.time, &change.zone, what);
@@ -88,7 +88,7 @@ impl Observer {
                 let subject = findings.subject_of(&key).unwrap_or(own);
                 (now, subject.to_owned(), what)
             });
-            let verb = "were accepted, or are not any more";
+            let verb = "were accepted, or are no longer accepted";
             events.extend(summarize(now, own, verb, changes.collect()));
         }
         for (time, subject, what) in events {
@@ -104,7 +104,7 @@ impl Observer {
             .member_events
             .update(&self.host, &members, &databases, is_gone);
         let restored = self.members.take_restorations().into_iter();
-        let what = "files of its databases were deleted; written again";
+        let what = "its database files were deleted, and have been rewritten";
         for (host, what) in events
             .into_iter()
             .chain(restored.map(|host| (host, Text::from(what))))

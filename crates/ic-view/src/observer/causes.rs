@@ -69,7 +69,7 @@ pub fn without_symptoms(mut issues: Vec<Issue>) -> Vec<Issue> {
             && deferred.contains(&(issue.kind, owner(first)))
         {
             issue.remedy = text!(
-                "First connect the ovn-ic of {:name}: it registers the ports that its routers have.",
+                "First connect the ovn-ic of {:name}, which registers the zone's router ports.",
                 zone
             );
             issue.commands.clear();

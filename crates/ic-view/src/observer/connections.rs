@@ -74,8 +74,8 @@ impl Observer {
             _ => " are",
         };
         let text = text!(
-            "{}{} connected by count, so a standby ovn-ic could hide one that has exited. \
-             To name the sessions: ",
+            "{}{} assumed to be connected from the number of sessions, so a standby ovn-ic could \
+             mask one that has exited. To identify the sessions, run ",
             listed(&names, |name| text!("{:name}", name), "and"),
             verb
         );

@@ -101,21 +101,22 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
         names(late, " has", " have")
     );
     let remedy = text!(
-        "See whether its `ovn-ic` is paused, hangs, is only a standby, or does not reach the databases of its own zone."
+        "Check whether its `ovn-ic` is paused, hung, only a standby, or unable to reach its own zone's databases."
     );
     let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-    issue.effect =
-        Text::from("Its changes are not learned, and it does not learn those of others.");
+    issue.effect = Text::from("The zone neither advertises nor learns changes.");
     let writers = zones.named(late).flat_map(|zone| &zone.writers);
     let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
     issue.evidence = match hosts.len() == late.len() {
         true => text!(
-            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so its release would answer.",
+            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so it is new enough to answer.",
             listed(&hosts, |host| text!("{:address}", host), "and")
         ),
         false => {
-            text!("Each ovn-ic that may be its monitors nb_ic_cfg, so its release would answer.")
+            text!(
+                "Every ovn-ic that may belong to the zone monitors nb_ic_cfg, so it is new enough to answer."
+            )
         }
     };
     for zone in zones.named(late).take(MAX_LOGS) {
@@ -137,21 +138,22 @@ fn names(zones: &[String], singular: &str, plural: &str) -> Text {
 fn runaway(counters: &Counters, zones: &[String]) -> Issue {
     let (requested, reached) = (counters.requested, counters.reached);
     let what = text!(
-        "{}`nb_ic_cfg` without end",
-        names(zones, " counts up ", " count up ")
+        "{}`nb_ic_cfg` in a loop",
+        names(zones, " increments ", " increment ")
     );
     // The zones' own counters are no target: they have moved on before a command is typed.
     let remedy = text!(
-        "Set the northbound's counter to {}, as the southbound has it.",
+        "Set the northbound counter to {} to match the southbound database.",
         reached
     );
     let (kind, key) = (FindingKind::CountersRunAway, "counters".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-    issue.effect =
-        Text::from("Each step is a transaction, which the databases and all zones must process.");
+    issue.effect = Text::from(
+        "Each increment is a transaction that the databases and all zones must process.",
+    );
     issue.evidence = text!(
-        "The northbound database asks for {}, which they have passed already. \
-         That happens if it alone was lost, or replaced by an older backup.",
+        "The northbound database requests {}, but the zones are already past that value. This \
+         happens if only the northbound database was lost or restored from an older backup.",
         requested
     );
     let set = format!("{IC_NBCTL} set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
@@ -163,14 +165,14 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
 fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
     let what = text!("{}`--wait=sb`", names(late, " holds up ", " hold up "));
     let remedy = text!(
-        "See that each `ovn-ic` runs, is not paused and is from OVN 24.03 or newer. \
-         Remove a zone that is gone."
+        "Check that each `ovn-ic` is running, is not paused, and is from OVN 24.03 or newer. \
+         Remove any zone that no longer exists."
     );
     let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.effect = Text::from("A command that waits for all zones does not return.");
     issue.evidence = text!(
-        "The northbound database asks for nb_ic_cfg {}, which ",
+        "The northbound database requests nb_ic_cfg {}, which ",
         counters.requested
     );
     issue.evidence = text!("{}{}", issue.evidence, names(late, " has", " have"));

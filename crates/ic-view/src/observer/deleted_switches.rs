@@ -205,14 +205,14 @@ impl DeletedSwitches {
             .find(|it| it.gateways.is_empty() && it.platform.may_be_kube_ovn())?;
         let last = self.switches.last()?;
         let what = text!(
-            "Transit switch {:name} was deleted, and no other one is left",
+            "Transit switch {:name} was deleted, and it was the last one",
             last.name
         );
         let (kind, key) = (FindingKind::NoSwitch, "no-switch".to_owned());
         let remedy =
-            text!("Create it again. Kube-OVN then gives the zones their gateways and ports.");
+            text!("Recreate the switch. Kube-OVN then sets up the zones' gateways and ports.");
         let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-        issue.effect = text!("No zone reaches another one.");
+        issue.effect = text!("The zones cannot reach each other.");
         issue.evidence = last.evidence();
         issue.commands = self.switches.iter().map(DeletedSwitch::creation).collect();
         issue.subjects = Vec::from_iter(zones.iter().map(|it| Subject::Zone(it.name.clone())));
@@ -242,28 +242,28 @@ impl DeletedSwitch {
         let what = match lost.len() {
             0 => return None,
             1 => text!(
-                "Transit switch {:name} was deleted, and with it the port of {}",
+                "Transit switch {:name} was deleted, along with the port of {}",
                 self.name,
                 names
             ),
             _ => text!(
-                "Transit switch {:name} was deleted, and with it the ports of {}",
+                "Transit switch {:name} was deleted, along with the ports of {}",
                 self.name,
                 names
             ),
         };
         let remedy = match exists {
             true => text!(
-                "It exists again. In each zone, connect it to the port that the router still has."
+                "The switch exists again. In each zone, reconnect it to the existing router port."
             ),
             false => text!(
-                "It is missing in the northbound database. Create it again. Then, in each zone, connect it to the port that the router still has."
+                "The switch is missing from the northbound database. Recreate it. Then, in each zone, reconnect it to the existing router port."
             ),
         };
         let (kind, key) = (FindingKind::SwitchDeleted, key_of("deleted", &self.name));
         let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
         issue.effect = text!(
-            "No traffic passes between these zones over it. A restore does not bring the ports back."
+            "No traffic passes between these zones over this switch. Restoring a backup does not bring the ports back."
         );
         issue.evidence = self.evidence();
         issue.commands = Vec::from_iter((!exists).then(|| self.creation()));
@@ -280,7 +280,7 @@ impl DeletedSwitch {
         match &self.change {
             Some(it) => text!("A client at {:address} deleted it{}.", it.host, means(it)),
             None => text!(
-                "Its row of Transit_Switch was deleted. No member has reported by which client."
+                "Its Transit_Switch row was deleted. No member has reported which client deleted it."
             ),
         }
     }

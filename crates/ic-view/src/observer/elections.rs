@@ -70,17 +70,17 @@ impl Elections {
             .filter(|most| **most >= MIN_ELECTIONS)?;
         let what = format!("The leader was lost {most} times in {WINDOW_MINUTES} min");
         let remedy = Text::from(
-            "See whether the members crash, their hosts stall, or the links between them lose packets. If stalls cannot \
-             be avoided, raise the election timer above their length.",
+            "Check for crashing members, stalling hosts, and packet loss between members. If \
+             stalls cannot be avoided, set the election timer higher than the longest stall.",
         );
         let (kind, key) = (FindingKind::FrequentElections, "elections".to_owned());
         let mut issue = Issue::new(kind, Severity::Warning, key, Text::from(what), remedy);
         issue.effect = Text::from(
-            "Each time, changes wait for the election, and the zones connect to the new leader. Traffic continues.",
+            "Each time, changes are delayed until the election ends, and the zones reconnect to the new leader. Traffic continues.",
         );
         let counts = counts.iter();
-        let counts = counts.map(|(name, count)| text!("{} of {}", count, name));
-        let evidence = Text::from("Elections without a transfer of the leadership: ");
+        let counts = counts.map(|(name, count)| text!("{} for {}", count, name));
+        let evidence = Text::from("Elections, excluding leadership transfers: ");
         issue.evidence = text!("{}.", wording::list(evidence, counts, "and"));
         let events = format!("ovn-ic-db events --since {WINDOW_MINUTES}m");
         issue.commands = vec![Command::new("", events)];

@@ -77,12 +77,12 @@ impl<'a> Failures<'a> {
                 match is_at_raft_port(failure) {
                     true => sentence(now, failure),
                     false => text!(
-                        "{} Check the client's log, its addresses and ports, and any certificate. Or stop that client.",
+                        "{} Check the client's log, addresses, ports and certificate (if any), or stop the client.",
                         sentence(now, failure)
                     ),
                 },
             );
-            issue.effect = text!("If it is the ovn-ic of a zone, that zone learns no changes.");
+            issue.effect = text!("If the client is an ovn-ic, its zone learns no changes.");
             let zones = zones.at(host);
             issue.subjects = zones.map(|it| Subject::Zone(it.name.clone())).collect();
             issue.since = Some(failure.first);
@@ -155,8 +155,8 @@ fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
     };
     match is_at_raft_port(failure) {
         true => text!(
-            "{} Give it the client ports, by default 6645 and 6646: in `--ic-nb-db` and `--ic-sb-db` of ovn-ic, or in \
-             `ic-nb-port` and `ic-sb-port` of Kube-OVN.",
+            "{} Point it at the client ports, by default 6645 and 6646: set ovn-ic's `--ic-nb-db` \
+             and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
             seen
         ),
         false => seen,

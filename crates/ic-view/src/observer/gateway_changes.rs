@@ -19,7 +19,7 @@ pub fn gateway_events(before: &Zone, after: &Zone) -> Vec<Text> {
     for gateway in &after.gateways {
         let what = match former.get(&*gateway.chassis) {
             None => " added",
-            Some(former) if former.addresses != gateway.addresses => " has other tunnels",
+            Some(former) if former.addresses != gateway.addresses => " changed its tunnels",
             Some(_) => continue,
         };
         let mut what = text!("{}{}", named(gateway), what);
@@ -51,8 +51,8 @@ fn bindings(before: &[Port], after: &[Port]) -> Vec<Text> {
             (Some(from), Some(to)) if from != to => {
                 Some(text!("{} moved from {:name} to {:name}", text, from, to))
             }
-            (Some(from), None) => Some(text!("{} is none now; it was {:name}", text, from)),
-            (None, Some(to)) => Some(text!("{} is {:name} now; it had none", text, to)),
+            (Some(from), None) => Some(text!("{} is now unset; it was {:name}", text, from)),
+            (None, Some(to)) => Some(text!("{} is now {:name}; it was unset", text, to)),
             _ => None,
         }
     });
@@ -100,12 +100,12 @@ mod tests {
             Vec::from_iter(events.iter().map(Text::to_string)).join(" | ")
         });
         let expected = [
-            "the gateway of ts is a now; it had none",
+            "the gateway of ts is now a; it was unset",
             "gateway b added, at 10.0.0.2",
             "",
             "gateway a removed | the gateway of ts moved from a to b",
-            "gateway b has other tunnels, at 10.0.0.3",
-            "gateway b removed | gateway b added, at 10.0.0.3 | the gateway of ts is none now; it was b",
+            "gateway b changed its tunnels, at 10.0.0.3",
+            "gateway b removed | gateway b added, at 10.0.0.3 | the gateway of ts is now unset; it was b",
         ];
         assert_eq!(events.collect::<Vec<_>>(), expected);
     }

@@ -60,13 +60,14 @@ impl GatewayMoves {
             zone.name
         );
         let remedy = text!(
-            "{} claim it in turn, as gateways do when BFD between them fails. Check the tunnel between them (UDP 6081 \
-             for Geneve), and their load. If BFD stays up, see what changes the port's gateway priorities.",
+            "{} take turns claiming the port, which happens when BFD between gateways fails. Check their load and the \
+             tunnel between them (UDP 6081 for Geneve). If BFD stays up, find out what is changing the port's gateway \
+             priorities.",
             listed(&hosts, |it| text!("{:name}", it), "and")
         );
         let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
         issue.effect = text!("Other zones keep switching tunnels, and packets can be lost.");
-        issue.evidence = text!("The gateway in its row of Port_Binding changes again and again.");
+        issue.evidence = text!("The gateway in the port's Port_Binding row keeps changing.");
         for host in hosts.iter().map(shell_word) {
             let at_zone = |line: String| [Command::new(&zone.name, line)];
             issue.commands.extend(zone.platform.commands(

@@ -27,18 +27,18 @@ pub fn issue(host: &str, switches: &[String], zones: &ZoneList) -> Option<Issue>
         Severity::Critical,
         "lock-owner".to_owned(),
         text!(
-            "The ovn-ic {} owns the lock, and creates no datapath for {}",
+            "The ovn-ic {} owns the lock, but has not created a datapath for {}",
             owner,
             listed(switches, |it| text!("{:name}", it), "and")
         ),
         text!(
-            "See whether it hangs, is a standby, or does not reach the databases of its own zone. \
-             If it exits, the lock passes to another ovn-ic."
+            "Check whether it is hung, a standby, or unable to reach its own zone's databases. If \
+             it exits, the lock passes to another ovn-ic."
         ),
     );
     issue.effect = text!("No zone can use a transit switch that has no datapath.");
     issue.evidence = text!(
-        "A session from {:address} owns the lock `ovn_ic_sb`, and the other zones leave that work to the owner.",
+        "A session from {:address} owns the lock `ovn_ic_sb`, and the other zones rely on the lock owner to create datapaths.",
         host
     );
     let platform = zone.map(|zone| zone.platform).unwrap_or_default();

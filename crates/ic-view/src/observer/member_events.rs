@@ -101,7 +101,7 @@ impl MemberEvents {
                 continue;
             };
             if !former.votes && member.votes {
-                add(host, Text::from("has a vote now"));
+                add(host, Text::from("is now a voting member"));
             }
             if !former.is_gone && member.is_gone {
                 let note = members.iter().find(|m| m.host == *host).map(|m| &*m.note);
@@ -126,7 +126,7 @@ impl MemberEvents {
                 _ => {}
             }
             let consequence = match is_clustered {
-                true => "no space left on its disk; stops following",
+                true => "no space left on its disk; stops replicating",
                 false => "no space left on its disk; changes are not saved",
             };
             if !former.is_disk_full && member.is_disk_full {

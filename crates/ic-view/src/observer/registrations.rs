@@ -50,16 +50,16 @@ impl Registrations {
         let issues = loops.map(|(name, (_, first, _))| {
             let zone = zones.iter().find(|it| it.name == *name);
             let platform = zone.map(|it| it.platform).unwrap_or_default();
-            let what = text!("{:name} is removed and registered again and again", name);
+            let what = text!("{:name} is repeatedly removed and registered again", name);
             let remedy = platform.remedy(
-                text!("If its controller logs an error, correct its ConfigMap, most often `gw-nodes`, and restart it. \
-                       If not, see in `events` which client removes the zone."),
-                text!("See in `events` which client removes it."),
+                text!("If the zone's controller logs an error, correct its ConfigMap (usually `gw-nodes`) and restart \
+                       the controller. If not, check `events` to see which client removes the zone."),
+                text!("Check `events` to see which client removes the zone."),
             );
             let (kind, key) = (FindingKind::RegistrationLoop, key_of("registration", name));
             let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-            issue.effect = text!("Its gateways, ports and routes go each time, so no zone reaches it.");
-            issue.evidence = text!("Its row of Availability_Zone keeps being deleted.");
+            issue.effect = text!("Its gateways, ports and routes are deleted each time, so no zone can reach it.");
+            issue.evidence = text!("Its Availability_Zone row keeps being deleted.");
             let kube_ovn = [kube_ovn::log(name)].into_iter().chain(kube_ovn::correct_gateways(name));
             issue.commands = platform.commands(kube_ovn, []);
             issue.subjects = vec![Subject::Zone(name.clone())];

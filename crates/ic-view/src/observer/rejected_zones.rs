@@ -104,8 +104,8 @@ pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -
 fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     let what = text!("The {} database rejects ", session.side.word());
     let what = match session.zone.as_str() {
-        "" => text!("{}the writes of {:address}", what, session.host),
-        name => text!("{}the writes of {:name}", what, name),
+        "" => text!("{}writes from {:address}", what, session.host),
+        name => text!("{}writes from {:name}", what, name),
     };
     let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
     super::wording::shorten(&mut error, MAX_DETAILS);
@@ -135,11 +135,11 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
     } = session.rejection;
     issue.evidence = match count.saturating_mul(1000) / last.saturating_sub(first).max(1) {
         0..10 => text!(
-            "Each transaction of the ovn-ic at {:address} fails.",
+            "Every transaction from the ovn-ic at {:address} fails.",
             session.host
         ),
         rate => text!(
-            "Each transaction of the ovn-ic at {:address} fails, {} times a second.",
+            "Every transaction from the ovn-ic at {:address} fails, {} times a second.",
             session.host,
             crate::format::count(rate)
         ),
@@ -157,17 +157,17 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
 fn advice(error: &str) -> Text {
     if error.starts_with("unknown column") || error.contains("No table named") {
         text!(
-            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to its release or a later one, \
-             or to `incus` if Incus uses the databases, and unset `OVN_IC_DB_SCHEMA_UPGRADE`. \
-             If the schema is the latest already, upgrade ovn-ic-db. The error:"
+            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to the zone's OVN \
+             release or a later one (or to `incus` if Incus uses the databases), and unset \
+             `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the latest, upgrade ovn-ic-db. The error:"
         )
     } else if error.contains("is not one of the allowed values") {
         text!(
-            "Its `ovn-ic` writes a value that this schema lacks. Stop using that value in the zone, or set \
-             `OVN_IC_DB_SCHEMA` on all nodes to a release that has it and suits the other zones. The error:"
+            "Its `ovn-ic` writes a value that this schema does not allow. Stop using that value in the zone, or set \
+             `OVN_IC_DB_SCHEMA` on all nodes to a release that allows it and works with the other zones. The error:"
         )
     } else {
-        text!("Remove the cause of this error, which its `ovn-ic` logs too:")
+        text!("Fix the cause of this error, which its `ovn-ic` also logs:")
     }
 }
 
@@ -184,17 +184,17 @@ fn explain(
     let (noun, advice) = match (duplicate.table, duplicate.columns) {
         ("Encap", _) => (
             Some(": the tunnel address "),
-            "Give its gateway a tunnel address that no other has, or make another node its gateway.",
+            "Give its gateway a unique tunnel address, or make another node its gateway.",
         ),
         ("Gateway", _) => (
             Some(": the chassis name "),
-            "Give its gateway a system-id that no other has.",
+            "Give its gateway a unique system-id.",
         ),
         ("Port_Binding", "\"logical_port\"") => (
             Some(": the port name "),
             "Give its port on the transit switch a name that no other zone uses.",
         ),
-        _ => (None, "Change one of the two."),
+        _ => (None, "Change one of the two conflicting rows."),
     };
     issue.details.push(duplicate.values.to_owned());
     if let Some(zone) = zones.iter().find(|zone| zone.name == session.zone) {
@@ -221,12 +221,12 @@ fn explain(
         (None, _, Some(id)) => text!("{}{}", rule, format!(", and the row {:08x}", id >> 96)),
         (None, _, None) => text!("{}, and another row of the same transaction", rule),
     };
-    issue.remedy = text!("{} {} has it.", advice, rule);
+    issue.remedy = text!("{} {} already uses it.", advice, rule);
     let is_left_over =
         |it: &&Zone| it.name != session.zone && matches!(it.connection, Connection::Gone { .. });
     if let Some(holder) = holder.filter(is_left_over) {
         issue.remedy = text!(
-            "If {:name} is its former name or is gone permanently, remove it. Otherwise: {}",
+            "If {:name} is this zone's former name or is gone permanently, remove it. Otherwise: {}",
             holder.name,
             issue.remedy
         );
@@ -285,8 +285,8 @@ fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
     let mut issue = super::rejections::too_old(zone);
     issue.effect = Text::from("None of its changes reaches the other zones.");
     issue.evidence = text!(
-        "It writes a route twice, as an ovn-ic before OVN 22.12 does. \
-         The table Route allows {:name} only once.",
+        "It writes duplicate routes, as ovn-ic did before OVN 22.12. The Route table allows \
+         {:name} only once.",
         duplicate.values
     );
     issue

@@ -76,11 +76,11 @@ pub fn too_old(zone: &Zone) -> Issue {
         zone.name
     );
     let remedy = Text::from(
-        "If it is older than OVN 22.12, upgrade it. Otherwise see whether its log has rejected rows.",
+        "If it is older than OVN 22.12, upgrade it. Otherwise check its log for rejected rows.",
     );
     let mut issue =
         super::zone_issues::issue(FindingKind::OvnIcTooOld, "too-old", zone, what, remedy);
-    issue.effect = Text::from("No zone learns a route to it.");
+    issue.effect = Text::from("Other zones learn no routes to this zone.");
     issue.evidence = Text::from(
         "The southbound database keeps rejecting transactions, and only this zone has no routes. An ovn-ic before \
          OVN 22.12 writes routes that newer schemas reject.",
@@ -93,8 +93,8 @@ pub fn too_old(zone: &Zone) -> Issue {
 fn of_unknown_zone(platform: Platform) -> Issue {
     let what = Text::from("The southbound database keeps rejecting writes");
     let remedy = Text::from(
-        "Find the ovn-ic or other client that logs it. Upgrade an ovn-ic before OVN 22.12, which is too old for the schema, or \
-         change the name or tunnel address that is used twice.",
+        "Find the ovn-ic or other client that logs the error. If it is an ovn-ic older than OVN 22.12, upgrade it, \
+         because it is too old for the schema. Otherwise change the duplicate name or tunnel address.",
     );
     let mut issue = Issue::new(
         FindingKind::WritesRejected,
@@ -103,8 +103,9 @@ fn of_unknown_zone(platform: Platform) -> Issue {
         what,
         remedy,
     );
-    issue.effect = Text::from("If it is an ovn-ic, its zone's changes are not learned.");
-    issue.evidence = Text::from("Transactions violate a constraint of the schema again and again.");
+    issue.effect =
+        Text::from("If the client is an ovn-ic, its changes do not reach the other zones.");
+    issue.evidence = Text::from("Transactions keep violating a schema constraint.");
     issue.commands = platform.ovn_ic_log("each zone");
     issue
 }

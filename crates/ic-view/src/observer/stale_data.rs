@@ -10,17 +10,18 @@ const MAX_NAMED: usize = 3;
 
 /// Returns the finding for a standalone server. It has no log index, so no client finds its data stale.
 pub fn of_standalone(clients: Text, databases: &str, platform: Platform) -> Issue {
-    let what = text!("{} keep leaving without reading any rows", clients);
+    let what = text!("{} keep disconnecting without reading any rows", clients);
     let remedy = text!(
-        "If their log says `does not have`, they use the wrong port: correct their northbound and southbound ports. \
-         If they time out, check the network to them and the server's load."
+        "If their log says `does not have`, they use the wrong port: correct their northbound and \
+         southbound ports. If they time out, check their network connectivity and the server's load."
     );
     let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
-    issue.effect =
-        text!("If one is an ovn-ic, its zone keeps the routes that it has, and learns no changes.");
+    issue.effect = text!(
+        "If one of them is an ovn-ic, its zone keeps its existing routes, but learns no changes."
+    );
     issue.evidence = text!(
-        "They ask for the state of {} and disconnect at once, again and again.",
+        "They repeatedly ask for the state of {} and then disconnect immediately.",
         databases
     );
     issue.commands = platform.ovn_ic_log("the zone");
@@ -33,7 +34,8 @@ pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize)
     let mut issue = of_standalone(clients, databases, platform);
     issue.remedy = text!(
         "{} If their log says `stale data` and the databases were rebuilt, first restore a backup or create the \
-         transit switches: a zone drops the switches that it does not find here. Then restart each `ovn-ic` that logs it.",
+         transit switches, because a zone deletes any switch that it does not find here. Then restart each `ovn-ic` \
+         that logs this message.",
         issue.remedy
     );
     let places = match (hosts..=MAX_NAMED).contains(&zones.len()) {

@@ -12,7 +12,7 @@ impl Observer {
     pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
         if self.members.databases(now).iter().any(|it| it.removed) {
             let text = Text::from(
-                "This node was removed from its cluster, so its rows are old: ask a member with ",
+                "This node was removed from its cluster, so its data is stale: query a member with ",
             );
             return Err(text!("{}`--host`.", text));
         }
@@ -27,7 +27,7 @@ impl Observer {
         let accepted = accepted.find(|it| Some(&it.key) == trace.finding.as_ref());
         // A zone that advertises nothing on purpose is reached by other means, if at all.
         if let Some(finding) = accepted.filter(|it| it.kind == FindingKind::NoSubnet) {
-            trace.conclude_unknown(&text!("{}, which was accepted", finding.what));
+            trace.conclude_unknown(&text!("{} (an accepted finding)", finding.what));
             (trace.remedy, trace.commands) = Default::default();
         }
         self.guard.explain_trace(&self.contents, &mut trace);
@@ -42,7 +42,7 @@ impl Observer {
             if let Some(way) = ways
                 .find(|way| way.from == zone.name || way.legs.iter().any(|leg| leg.to == zone.name))
             {
-                let note = " is not connected: its rows may be old, and it learns no changes.";
+                let note = " is not connected: its rows may be stale, and it learns no changes.";
                 way.notes.push(text!("{:name}{}", zone.name, note));
             }
         }

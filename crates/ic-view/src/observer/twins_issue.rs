@@ -19,9 +19,8 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
     let what = text!("{} clusters are registered as {:name}", number, name);
     let remedy = remedy(zone.platform);
     let mut issue = issue(FindingKind::ZoneTwice, "twins", zone, what, remedy);
-    issue.effect = Text::from(
-        "The other zones learn the subnets of one and then of the other, many times a second.",
-    );
+    issue.effect =
+        Text::from("The other zones flip between the clusters' subnets many times a second.");
     let rate = match contest.rate() {
         0 | 1 => "all the time".to_owned(),
         rate => format!("{} times a second", count(rate)),
@@ -51,12 +50,12 @@ pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
 /// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
 fn remedy(platform: Platform) -> Text {
     let kube_ovn = text!(
-        "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. \
-         While it runs, it deletes the rows of the old name: those of the other cluster."
+        "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. A running \
+         controller would delete the rows under the old name, which the other cluster still uses."
     );
     let other = text!(
-        "In one of them, stop `ovn-ic`, change the zone's name and the names of ports that both \
-         have, and only then restart it."
+        "In one of them, stop `ovn-ic`, rename the zone and any ports that have the same name in \
+         both clusters, and only then restart it."
     );
     platform.remedy(kube_ovn, other)
 }

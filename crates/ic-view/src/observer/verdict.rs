@@ -41,7 +41,7 @@ pub fn verdict<'a>(
     let lag = members.iter().find(|member| member.host == own);
     if let (Some(finding), Some(lag)) = (own_lag, lag.and_then(|member| member.lag)) {
         let lag = wording::entries(lag);
-        let text = format!("This member is {lag} behind: what it shows may be old.");
+        let text = format!("This member is {lag} behind, so its data may be stale.");
         return sentence(Some(finding.severity), Text::from(text));
     }
     if databases.iter().any(|database| !database.served) {
@@ -52,7 +52,7 @@ pub fn verdict<'a>(
         let what = if has_quorum { "No leader" } else { "No quorum" };
         let since = unserved.filter_map(|database| database.leaderless_since);
         let since = wording::clock_time(now, since.min().unwrap_or(now));
-        let text = format!("{what}: nothing can be changed since {since}.");
+        let text = format!("{what}: no changes have been possible since {since}.");
         return sentence(Some(Severity::Critical), Text::from(text));
     }
 
@@ -120,7 +120,7 @@ fn paths(reach: Reach) -> &'static str {
         Reach::All => ", and are offered each other's subnets.",
         Reach::Neighbors => ", and those that share a transit switch are offered routes over it.",
         Reach::NoRoutes => {
-            ". No subnets are advertised, and routes that were set by hand are not seen."
+            ". No subnets are advertised, and static routes inside the zones are not visible here."
         }
         Reach::Unproven => ".",
         // It becomes a finding if it lasts, unless it was accepted.

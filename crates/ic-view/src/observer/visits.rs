@@ -282,7 +282,7 @@ fn cause_of_others(now: Timestamp, visits: &[&HostVisits], round: Duration) -> O
 }
 
 fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Issue {
-    let what = text!("{} look for the leader only at followers", clients);
+    let what = text!("{} look for the leader, but try only followers", clients);
     let remedy = text!(
         "If they need the leader, give them the addresses of all members ({:code}), or turn \
          their leader-only option off: followers forward writes. If they only monitor a \
@@ -291,10 +291,10 @@ fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Is
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only-others".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
-    issue.effect = Text::from("A client that works only with the leader cannot connect.");
+    issue.effect = Text::from("A client that requires the leader cannot connect.");
     issue.evidence = text!(
-        "They leave followers of {} as soon as they have read their role, again and again, and \
-         are not handed over to the leader. They are not OVN's own programs.",
+        "They repeatedly disconnect from members of {} as soon as they see that the member is a \
+         follower, and are not handed over to the leader. They are not OVN's own programs.",
         databases
     );
     issue.grace = REPORT_DELAY;
@@ -316,14 +316,14 @@ fn follower_only(
             "Set {:code} in the ConfigMap ovn-ic-config while the controller is stopped.",
             hosts
         ),
-        text!("List all members in `--ic-nb-db` and `--ic-sb-db` of ovn-ic."),
+        text!("List all members in ovn-ic's `--ic-nb-db` and `--ic-sb-db`."),
     );
     let transfer = format!("ovn-ic-db cluster transfer-leader {reached}");
     let remedy = text!(
-        "Until the next election, let a member that they reach lead: {:code}. \
-         Then see why sessions are not handed over: \
-         a member may be too old, have `OVN_IC_DB_HAND_OVER=false`, or not reach the leader's Raft port. \
-         Or give the clients the addresses of all members, and open the ports to them. ",
+        "As a workaround until the next election, transfer leadership to a member that they can reach: \
+         {:code}. Then find out why sessions are not handed over: a member may be too old, have \
+         `OVN_IC_DB_HAND_OVER=false`, or be unable to reach the leader's Raft port. Alternatively, give the \
+         clients the addresses of all members, and open the ports to them. ",
         transfer
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
@@ -334,11 +334,10 @@ fn follower_only(
         what,
         text!("{}{}", remedy, setting),
     );
-    issue.effect =
-        Text::from("An ovn-ic works only with the leader, so its zone learns no changes.");
+    issue.effect = Text::from("An ovn-ic requires the leader, so its zone learns no changes.");
     issue.evidence = text!(
-        "They leave followers of {} as soon as they have read their role, again and again, and \
-         are not handed over to the leader. A follower that tries and fails logs why.",
+        "They repeatedly disconnect from members of {} as soon as they see that the member is a follower, \
+         and are not handed over to the leader. If a hand-over fails, the follower logs the reason.",
         databases
     );
     let kube_ovn = kube_ovn::while_stopped("the zone", [kube_ovn::edit("the zone", hosts)]);

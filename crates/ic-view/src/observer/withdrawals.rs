@@ -168,18 +168,18 @@ impl Withdrawals {
             zones(&names(&mut rivals.clone()))
         );
         let cure = zone.platform.remedy(
-            text!("Unless the subnet was deleted or hidden on purpose, take it out of `ic-route-blacklist` while the controller is stopped."),
-            text!("See whether its deny list has the subnet."),
+            text!("Unless the subnet was deleted or hidden on purpose, remove it from `ic-route-blacklist` while the controller is stopped."),
+            text!("Check whether the subnet is on the zone's deny list."),
         );
         let remedy = match &blocking[..] {
             [] => cure,
             others if is_curable => text!(
-                "Only if {} has left for good: remove it first. {}",
+                "First remove {}, but only if it has left for good. {}",
                 zones(others),
                 cure
             ),
             others => text!(
-                "The overlap would return. First give {:name} or {} another subnet.",
+                "Advertising it again would bring back the overlap. First give {:name} or {} another subnet.",
                 zone.name,
                 zones(others)
             ),
@@ -192,11 +192,11 @@ impl Withdrawals {
             remedy,
         );
         issue.effect = text!(
-            "Other zones do not reach the pods of {:name} in that subnet.",
+            "Other zones cannot reach the pods of {:name} in that subnet.",
             zone.name
         );
         issue.evidence = text!(
-            "Its route was deleted within {} s of the overlap's beginning.",
+            "The route was deleted within {} s after the overlap began.",
             REACTION_TIME.as_secs()
         );
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");

@@ -155,11 +155,11 @@ impl WriteLoops {
             _ => text!("{}a transit router", what),
         };
         let remedy = text!(
-            "See that each `ovn-ic` uses this northbound database. \
-             With transit routers, all need a release that knows them."
+            "Check that every `ovn-ic` uses this northbound database. If you use transit routers, \
+             every zone needs an OVN release that supports them."
         );
         let (what, key) = (
-            text!("{} is rewritten without end", what),
+            text!("{} is rewritten in a loop", what),
             "datapath-loop".to_owned(),
         );
         let mut issue = Issue::new(
@@ -192,7 +192,7 @@ impl WriteLoops {
             Identity::Gateway(chassis) => text!("{}gateway {:name}", what, chassis),
             Identity::Datapath(..) => return None,
         };
-        let (what, remedy) = (text!("{} without end", what), remedy(zone, &series.row));
+        let (what, remedy) = (text!("{} in a loop", what), remedy(zone, &series.row));
         let mut issue = zone_issues::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
         issue.commands = zone.platform.ovn_ic_log(&zone.name);
         Some(series.explain(issue))
@@ -202,10 +202,10 @@ impl WriteLoops {
 impl Series {
     fn explain(&self, mut issue: Issue) -> Issue {
         issue.effect = Text::from(
-            "The other zones may not learn it. The databases and each ovn-ic must process all these changes.",
+            "The other zones may fail to learn this row. The databases and every ovn-ic must process all these changes.",
         );
         let rate = count(self.rate);
-        issue.evidence = text!("It is written at least {} times a second.", rate);
+        issue.evidence = text!("The row is written at least {} times a second.", rate);
         issue.since = Some(self.first);
         issue
     }
@@ -213,8 +213,8 @@ impl Series {
 
 fn remedy(zone: &Zone, row: &Identity<String>) -> Text {
     let unknown = text!(
-        "See the log of its `ovn-ic`. The row may keep changing inside the zone, a second cluster may have the \
-         same name, or another client may write it, which `events` would show."
+        "Check the zone's `ovn-ic` log. The row may keep changing inside the zone, a second cluster may \
+         have the same name, or another client may be writing the row, which `events` would show."
     );
     let Identity::Route { prefix, switch } = row else {
         return unknown;

@@ -128,7 +128,7 @@ fn compare(
     match before {
         None => events.push(Text::from(REGISTERED)),
         Some(before) if before.name != zone.name => {
-            events.push(text!("renamed; it was {:name}", before.name));
+            events.push(text!("renamed from {:name}", before.name));
         }
         Some(_) => {}
     }

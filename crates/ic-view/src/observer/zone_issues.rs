@@ -17,12 +17,12 @@ pub const GONE: &str = "gone";
 const MAX_NAMES: usize = 3;
 
 /// What it means that a zone's `ovn-ic` is not connected.
-const EFFECT: &str = "The other zones keep their routes to it, and traffic may still flow. Its changes are not \
-                      learned, and it does not learn those of others.";
+const EFFECT: &str = "The other zones keep their routes to it, and traffic may still flow. The \
+                      zone neither advertises nor learns changes.";
 
 /// What it means that a zone's `ovn-ic` does not reach the northbound database.
-const NORTHBOUND_EFFECT: &str = "It does not learn of new transit switches. An ovn-ic that was started like this \
-                                 neither advertises nor learns routes.";
+const NORTHBOUND_EFFECT: &str = "The zone does not learn about new transit switches. An ovn-ic that starts \
+                                 without this connection neither advertises nor learns routes.";
 
 /// Returns the finding that a zone is not connected, or `None` if it may be. `is_northbound_only` is whether its
 /// host has a session at that database, and none at the other.
@@ -48,22 +48,21 @@ fn gone(age: &str, zone: &Zone, presence: &ZonePresence, is_northbound_only: boo
     let name = &zone.name;
     let what = text!("{:name} has not been connected for {}", name, age);
     let remedy = text!(
-        "See why its `ovn-ic` does not connect. If {:name} is gone permanently, remove it.",
+        "Check why its `ovn-ic` is not connecting. If {:name} is gone for good, remove it.",
         name
     );
     let mut issue = issue(FindingKind::ZoneGone, GONE, zone, what, remedy);
     issue.effect = Text::from(EFFECT);
     issue.evidence = match presence.host() {
         Some(host) => text!("It last connected from {:address}.", host),
-        None => Text::from("No session is known to be its, and it is not known where it runs."),
+        None => Text::from("No session is known to belong to this zone, and its host is unknown."),
     };
     issue.commands = zone.platform.ovn_ic_log(name);
     if !zone.possible_hosts.is_empty() {
         let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
         issue.remedy = text!(
-            "The ovn-ic at {} may be its, or another zone's: \
-             find out with `doctor --roll-call`. \
-             If {:name} runs and is too old to answer, use `doctor accept`.",
+            "The ovn-ic at {} may belong to this zone or to another: find out with `doctor \
+             --roll-call`. If {:name} is running but is too old to answer, use `doctor accept`.",
             hosts,
             name
         );
@@ -92,7 +91,7 @@ fn without_northbound(zone: &Zone) -> Issue {
     issue.effect = Text::from(NORTHBOUND_EFFECT);
     let hosts = listed(&zone.possible_hosts, |host| text!("{:address}", host), "or");
     issue.evidence = text!(
-        "Its ovn-ic at {} has a session at the southbound database only.",
+        "Its ovn-ic at {} is connected only to the southbound database.",
         hosts
     );
     issue.commands = zone.platform.ovn_ic_log(&zone.name);
@@ -111,10 +110,11 @@ fn reach_remedy(platform: Platform, side: Side) -> Text {
             format!("ic-{short}-port"),
             " in its ConfigMap ovn-ic-config.",
         ),
-        check(format!("--ic-{short}-db"), " of its ovn-ic."),
+        check(format!("--ic-{short}-db"), " on its ovn-ic command line."),
     );
     let word = side.word();
-    let open = format!("Open the {word} port (by default {port}) of all members to it. ");
+    let open =
+        format!("Allow the zone to reach the {word} port (by default {port}) on all members. ");
     text!("{}{}", open, setting)
 }
 
@@ -132,7 +132,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     };
     let members = || zones.named(&shortage.zones);
     if let Some(host) = shortage.hosts.first().filter(|_| shortage.has_common_host) {
-        what = text!("{}, which come from {:address},", what, host);
+        what = text!("{}, which connect from {:address},", what, host);
     }
     let platform = Platform::common(members().map(|zone| zone.platform));
     let hosts = listed(&shortage.hosts, |host| text!("{:address}", host), "and");
@@ -150,10 +150,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
                 if is_one { " is" } else { " are" }
             ),
             EFFECT,
-            text!(
-                "Sessions of ovn-ic that cannot be named come from {}",
-                hosts
-            ),
+            text!("Unidentified ovn-ic sessions come from {}", hosts),
         ),
         Side::Northbound => (
             FindingKind::NorthboundUnreached,
@@ -164,13 +161,11 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
                 if is_one { " does" } else { " do" }
             ),
             NORTHBOUND_EFFECT,
-            text!(
-                "Too few sessions of ovn-ic at that database come from {}",
-                hosts
-            ),
+            text!("That database has too few ovn-ic sessions from {}", hosts),
         ),
     };
-    let remedy = text!("Find out which with `doctor --roll-call`, or in the log of each `ovn-ic`.");
+    let remedy =
+        text!("To find out which, run `doctor --roll-call` or check the log of each `ovn-ic`.");
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.effect = Text::from(effect);
     let all = shortage.zones.len();

@@ -171,13 +171,13 @@ fn numbers_stand_at_what_findings_are_about() {
         1
         Traffic to 10.16.128.0/17 is sent to az4, even from az1's own subnets.
         2
-        az1 and az4 do not reach each other; other zones reach only one of them over ts.
+        az1 and az4 cannot reach each other; other zones can reach only one of them over ts.
         3
         Traffic to az2 alternates between two clusters.
         4
         az3 neither advertises nor learns changes. The others keep its routes, so traffic may still flow.
         5
-        No zone reaches az6, though all learn its subnet.
+        No zone can reach az6, although they all learn its subnet.
         ",
     );
     let members = between(&html, "<table class=\"members\">", "</table>").concat();

@@ -91,7 +91,7 @@ impl Subject {
 impl Finding {
     /// The sentence before a list of pending findings.
     pub(crate) const PENDING: &str =
-        "What is pending may be a change in progress. It counts only if it lasts.";
+        "A pending finding may be a change in progress. It counts only if it persists.";
 
     /// Returns whether the finding is about a zone or something of it.
     pub fn is_about(&self, zone: &str) -> bool {

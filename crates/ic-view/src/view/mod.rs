@@ -76,7 +76,7 @@ impl View {
     /// Returns why an acceptance has no finding, as a sentence without a full stop.
     pub fn why_unused(&self, acceptance: &Acceptance) -> String {
         match self.findings.iter().find(|it| it.key == acceptance.key) {
-            Some(other) => format!("Finding {} is not what was accepted", other.number),
+            Some(other) => format!("Finding {} differs from what was accepted", other.number),
             None => "No such finding at present".to_owned(),
         }
     }

@@ -56,7 +56,7 @@ impl Trace {
     /// Concludes that the answer is unknown. The reason is the second half of a sentence.
     pub(crate) fn conclude_unknown(&mut self, reason: &Text) {
         let text = text!(
-            "The rows do not show whether there is a path from {:name} to {:name}: {}.",
+            "The databases do not show whether there is a path from {:name} to {:name}: {}.",
             self.from,
             self.to,
             reason
@@ -101,7 +101,7 @@ impl Trace {
     /// Takes back a path whose links are all in the rows, if one of these findings makes the rows unreliable.
     pub fn check_against(&mut self, findings: &[Finding]) {
         if let Some(finding) = self.unreliable_rows(findings).filter(|_| self.has_path) {
-            self.conclude_unknown(&"a zone on it has a critical finding".into());
+            self.conclude_unknown(&"a zone on the path has a critical finding".into());
             self.finding = Some(finding.key.clone());
             self.remedy = text!("{}. {}", finding.what, finding.remedy);
             self.commands.clone_from(&finding.commands);
@@ -198,7 +198,7 @@ pub struct Check {
 
 impl Check {
     /// The sentence before a list of checks.
-    pub const INTRODUCTION: &str = "If packets are lost, check what was not looked at:";
+    pub const INTRODUCTION: &str = "If packets are lost, check what this command did not cover:";
     /// The word that stands for the addresses of the interconnection's servers.
     pub const SERVER: &str = "IC_DB_HOST";
     /// The flags that stand for the databases of two zones.

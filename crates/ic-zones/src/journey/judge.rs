@@ -38,7 +38,7 @@ impl<'a> Walk<'a, '_, '_> {
                 address,
                 self.to.zone
             );
-            let remedy = "Exempt the subnets of other zones from this rule, or let them have a route to its address.";
+            let remedy = "Exempt the subnets of other zones from this rule, or give those zones a route to the NAT address.";
             at.snat = Some(Fault {
                 scope: Scope::Pods,
                 ..lost(what, remedy)
@@ -48,7 +48,7 @@ impl<'a> Walk<'a, '_, '_> {
                 LinkKind::Zone,
                 false,
                 text!(
-                    "in {:name}, NAT gives it the source {:address}",
+                    "in {:name}, NAT changes the source to {:address}",
                     zone,
                     address
                 ),
@@ -102,7 +102,7 @@ impl<'a> Walk<'a, '_, '_> {
             {
                 lost(
                     text!("{} sends {} to another next hop", policy.policy(), packet),
-                    "Allow the packets by a policy of higher priority. Kube-OVN adds one for each learned route, but not for a route by hand.",
+                    "Allow the packets with a higher-priority policy. Kube-OVN adds one for each learned route, but not for static routes.",
                 )
             }
             (End::Output(port), None) => lost(
@@ -111,7 +111,7 @@ impl<'a> Walk<'a, '_, '_> {
                     packet,
                     port
                 ),
-                "See whether ovn-northd runs and reaches both databases, and whether two ports have this address.",
+                "Check that ovn-northd is running and can reach both databases, and that no two ports share this address.",
             ),
             (End::Unresolved, None) if !branch.agrees_with(&course.hops) => lost(
                 text!(
@@ -119,7 +119,7 @@ impl<'a> Walk<'a, '_, '_> {
                     packet,
                     course.hops.last()?
                 ),
-                "See whether ovn-northd runs and reaches both databases.",
+                "Check that ovn-northd is running and can reach both databases.",
             ),
             _ => return None,
         };

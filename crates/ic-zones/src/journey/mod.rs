@@ -227,13 +227,17 @@ impl<'a> Walk<'a, '_, '_> {
             if start.zones_passed >= MAX_ZONES || outcomes.len() + open.len() >= MAX_PATHS {
                 if self.journey.is_read {
                     let failure = text!(
-                        "A packet from {:name} to {:name} was not followed to its end: the routes lead in a circle, or over too many zones or paths.",
+                        "A packet from {:name} to {:name} was not traced to the end: the routes form a loop, or span too many zones or paths.",
                         self.from.zone,
                         self.to.zone
                     );
                     push_new(&mut self.runs.failures, failure);
                 }
-                outcomes.push(Outcome::Unknown(text!("the routes lead in a circle, through more than {} zones, or over more than {} paths", MAX_ZONES, MAX_PATHS)));
+                outcomes.push(Outcome::Unknown(text!(
+                    "the routes form a loop, or span more than {} zones or more than {} paths",
+                    MAX_ZONES,
+                    MAX_PATHS
+                )));
                 continue;
             }
             (start.leg.from, start.leg.to) = (start.zone.to_owned(), start.zone.to_owned());
@@ -302,7 +306,7 @@ impl<'a> Walk<'a, '_, '_> {
         };
         let (kind, _) = near.tunnels.iter().find(is_common).ok_or_else(|| {
             Outcome::Unknown(text!(
-                "{:name} and {:name} have no kind of tunnel in common",
+                "{:name} and {:name} have no tunnel type in common",
                 near.host,
                 far.host
             ))
@@ -332,7 +336,7 @@ fn worst(outcomes: Vec<Outcome>) -> Outcome {
         all: outcomes.len(),
     };
     let worst = outcomes.into_iter().min_by_key(Outcome::rank);
-    let mut worst = worst.unwrap_or_else(|| Outcome::Unknown("no path was followed".into()));
+    let mut worst = worst.unwrap_or_else(|| Outcome::Unknown("no path was traced".into()));
     if let Outcome::Lost(fault) = &mut worst {
         fault.paths = (count.all > 1).then_some(count);
     }

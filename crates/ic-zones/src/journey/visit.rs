@@ -67,7 +67,8 @@ impl<'a> Walk<'a, '_, '_> {
                 if let Some(translated) = translated.clone() {
                     (at.source, at.snat) = translated;
                     let gap = text!(
-                        "In {:name}, `ovn-trace` takes only some of the equal routes. The others were followed by their rows.",
+                        "In {:name}, `ovn-trace` takes only some of the equal-cost routes. The \
+                         others were traced from the database rows.",
                         zone.name
                     );
                     push_new(&mut self.journey.gaps, gap);
@@ -121,7 +122,7 @@ impl<'a> Walk<'a, '_, '_> {
             None => self.from.port,
         };
         let Some(((port, mac), router_mac)) = sender.zip(entry.mac) else {
-            self.untraced(zone, "a port on the way has no Ethernet address".into());
+            self.untraced(zone, "a port on the path has no Ethernet address".into());
             return Vec::new();
         };
         // The flows have the address of the southbound database, which differs while `ovn-northd` is stopped.
@@ -146,7 +147,7 @@ impl<'a> Walk<'a, '_, '_> {
     fn untraced(&mut self, zone: &Zone, why: Text) {
         self.journey.is_traced = false;
         let gap = text!(
-            "In {:name}, the routes were followed, but not all NAT rules, policies and ACLs: {}.",
+            "In {:name}, the routes were checked, but not all NAT rules, policies and ACLs: {}.",
             zone.name,
             why
         );
@@ -177,7 +178,7 @@ impl<'a> Walk<'a, '_, '_> {
                 Outcome::lost(wrong_route(zone, router, route, effect))
             }
             _ => Outcome::Unknown(text!(
-                "the rows of {:name} do not show where its route to {:address} leads",
+                "the databases of {:name} do not show where its route to {:address} leads",
                 zone.name,
                 self.to.address
             )),
@@ -191,7 +192,7 @@ impl<'a> Walk<'a, '_, '_> {
         push_new(
             &mut self.journey.gaps,
             text!(
-                "The router of {:name} was not read, and is taken to have learned what it is offered.",
+                "The router of {:name} was not read, and is assumed to have learned the routes offered to it.",
                 zone
             ),
         );

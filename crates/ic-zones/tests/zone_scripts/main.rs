@@ -131,7 +131,7 @@ impl Script {
         }
         out.extend(view.pending.iter().map(|it| format!("? {}", it.key)));
         let checks = view.checks.iter().map(|it| format!("ok: {it}"));
-        out.extend(checks.filter(|it| !it.contains("agree with")));
+        out.extend(checks.filter(|it| !it.contains("match the interconnection")));
         out.extend(view.notes.iter().map(|it| format!("note: {it}")));
         out
     }

@@ -172,7 +172,7 @@ fn node_that_waits_to_join_says_for_whom_and_why() -> Result<()> {
         1,
         "closed at once by @1, as by an enforcing guard",
     )?;
-    nodes.wait(2, "doctor", 1, "type ovn-ic-db cluster add @2 on a member")?;
+    nodes.wait(2, "doctor", 1, "run ovn-ic-db cluster add @2 on a member")?;
     nodes.wait(1, "cluster add @2", 0, "")?;
     nodes.wait(2, "health", 0, "").map(drop)
 }

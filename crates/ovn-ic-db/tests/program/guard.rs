@@ -78,7 +78,7 @@ fn rules_are_stored_in_both_databases_as_people_type_them() -> Result<()> {
         (
             "guard enforce $TCP",
             1,
-            "comes from 127.0.0.1, which no rule makes an operator",
+            "comes from 127.0.0.1, which no operator rule covers",
         ),
     ] {
         program.cli_with_ports()?.expect(line, status, text)?;
@@ -187,7 +187,7 @@ fn withheld_routes_are_shown_until_report_publishes_them() -> Result<()> {
     let program = with_withheld_route()?;
     program.cli().wait_shown(
         "guard",
-        "az2  10.1.0.0/24  not among its prefixes; az1 has it",
+        "az2  10.1.0.0/24  not among its prefixes; az1 owns it",
     )?;
     program
         .cli()

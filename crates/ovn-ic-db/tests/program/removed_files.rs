@@ -129,7 +129,7 @@ fn deleted_database_is_written_again_and_another_file_is_left_alone() -> Result<
     program.wait_for_output("nb_db.db: deleted by another program; written again")?;
     program
         .cli()
-        .wait_shown("events", "were deleted; written again")?;
+        .wait_shown("events", "were deleted, and have been rewritten")?;
 
     // This writes into the file in use, so only the server's memory has the data.
     fs::write(&file, "a backup")?;

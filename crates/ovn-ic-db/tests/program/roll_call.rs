@@ -79,7 +79,7 @@ fn rejected_write_is_reported_with_zone_value_and_holder() -> Result<()> {
         Ok(findings.find(|it| it["key"] == "rejected-az3").cloned())
     })?;
     let text = format!("{} {}", finding["what"], finding["remedy"]);
-    for words in ["of az3", "address 127.0.0.2", "Encap", "node2 of az2"] {
+    for words in ["from az3", "address 127.0.0.2", "Encap", "node2 of az2"] {
         ensure!(text.contains(words), "no {words:?} in {text}");
     }
     program.stop()

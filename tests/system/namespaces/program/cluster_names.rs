@@ -112,7 +112,7 @@ fn files_with_names_are_served_with_names_with_addresses_and_without_variables()
         3,
         "status",
         1,
-        &format!("This node waits for its own address: {reason}."),
+        &format!("This node is waiting for its own address: {reason}."),
     )?;
     nodes.wait(3, "health", 1, reason)?;
     nodes.node_mut(3).wait_for_log("sb", reason)?;

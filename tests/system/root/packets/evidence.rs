@@ -58,7 +58,8 @@ fn check_loss(world: &World, probe: &Probe) -> Result<()> {
 fn check_healthy(world: &World, script: &Script) -> Result<()> {
     let doctor = world.json("db1", &format!("ovn-ic-db doctor {ZONES} --format json"))?;
     let mut findings = doctor["findings"].as_array().into_iter().flatten();
-    let is_from_zones = findings.any(|it| it["evidence"] == "The zone's own databases show it.");
+    let is_from_zones =
+        findings.any(|it| it["evidence"] == "This was found in the zone's own databases.");
     ensure!(!is_from_zones, "a finding is false:\n{doctor:#}");
     for probe in script
         .probes

@@ -48,7 +48,10 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
         _ => (Text::from("all but one of them"), "All have "),
     };
     let platform = Platform::common(zones.iter().skip(1).chain([last]).map(|it| it.platform));
-    let another = text!("another address than {:address}", first_address.to_string());
+    let another = text!(
+        "an address other than {:address}",
+        first_address.to_string()
+    );
     let remedy = platform.remedy(
         mend::rejoin_remedy(who.clone(), text!("with {}", another)),
         text!("Give the router port of {} {}.", who, another),
@@ -65,14 +68,14 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
     issue.evidence = text!("{}.", list(Text::from(have), shown, "addresses"));
     if platform == Platform::KubeOvn {
         issue.evidence = text!(
-            "{} Kube-OVN draws a free address when a zone joins; two that join at once can draw \
-             the same one.",
+            "{} Kube-OVN picks a free address when a zone joins, so two zones that join at the \
+             same time can pick the same address.",
             issue.evidence
         );
     }
     issue.effect = text!(
         "{}.",
-        on_switches("Other zones reach only one of them directly over ".into())
+        on_switches("Other zones can reach only one of them directly over ".into())
     );
     issue.commands = commands(zones, addresses, free);
     issue.subjects = zones

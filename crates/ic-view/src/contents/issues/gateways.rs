@@ -92,16 +92,20 @@ fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
 }
 
 fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
-    let what = text!("Port {:name} of {:name} is bound to ", port.name, zone.name);
+    let what = text!("Port {:name} of {:name} is ", port.name, zone.name);
     let (about, what) = match &port.chassis {
         Some(chassis) => (
             "unknown-gateway",
-            text!("{}{:name}, which is not one of its gateways", what, chassis),
+            text!(
+                "{}bound to {:name}, which is not one of its gateways",
+                what,
+                chassis
+            ),
         ),
-        None => ("unbound", text!("{}no gateway", what)),
+        None => ("unbound", text!("{}not bound to a gateway", what)),
     };
     let remedy = text!(
-        "Bind the port to its gateway {:name}, and see whether `ovn-controller` runs there.",
+        "Bind the port to its gateway {:name}, and check that `ovn-controller` is running there.",
         gateway
     );
     let mut issue = zone.issue(
@@ -113,8 +117,8 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
     );
     issue.effect = "Other zones have no tunnel to this port.".into();
     issue.evidence = match port.chassis {
-        Some(_) => "The zone has no row in Gateway for that chassis.".into(),
-        None => "Its row of Port_Binding names none. A node that was installed again has a new chassis name.".into(),
+        Some(_) => "The zone has no Gateway row for that chassis.".into(),
+        None => "Its Port_Binding row names no gateway. Reinstalling a node changes the node's chassis name.".into(),
     };
     issue.grace = match port.chassis {
         Some(_) => UNKNOWN_GATEWAY_GRACE,

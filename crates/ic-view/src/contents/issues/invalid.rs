@@ -25,7 +25,7 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
             zone.name,
             prefix
         );
-        let remedy = "Remove the route, and mend the program that wrote it.".into();
+        let remedy = "Remove the route, and fix the program that wrote it.".into();
         let mut issue = zone.issue(
             FindingKind::InvalidRow,
             Severity::Warning,
@@ -33,9 +33,9 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
             what,
             remedy,
         );
-        issue.effect = "No zone learns it.".into();
+        issue.effect = "No zone learns the route.".into();
         if ids.len() > 1 {
-            issue.evidence = text!("{} of its routes have such a prefix.", ids.len());
+            issue.evidence = text!("{} of the zone's routes have an invalid prefix.", ids.len());
         }
         let remove = |id: &_| Command::new("", format!("{IC_SBCTL} destroy Route {}", uuid(*id)));
         issue.commands = ids.iter().take(MAX_MENDED).map(remove).collect();
@@ -86,7 +86,7 @@ pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
             zone.name,
             value
         );
-        let remedy = "Correct it in that zone.".into();
+        let remedy = "Correct the address in that zone.".into();
         let mut issue = zone.issue(
             FindingKind::InvalidRow,
             Severity::Warning,
@@ -123,7 +123,7 @@ fn invalid_subnets(contents: &Contents, switch: &str) -> Option<Issue> {
         list(what, invalid.into_iter(), "words"),
         text!("Correct its `external_ids:subnet`."),
     );
-    issue.effect = "Zones that join cannot draw an address from it.".into();
+    issue.effect = "New zones cannot allocate an address from this subnet.".into();
     let line = format!(
         "{IC_NBCTL} find Transit_Switch {}",
         column_argument("name", switch)

@@ -29,7 +29,8 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             ("have", "them")
         };
         let platform = Platform::common(zones.iter().map(|zone| zone.platform));
-        let kube_ovn = text!("See in the log of its `ovn-ic-controller` why it makes none.");
+        let kube_ovn =
+            text!("Check the zone's `ovn-ic-controller` log to see why no port is created.");
         let other = match platform {
             Platform::Incus => "Create a remote peer for one of its networks.",
             _ => "Connect one of its routers to a transit switch.",
@@ -45,8 +46,8 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             ),
             platform.remedy(kube_ovn, other.into()),
         );
-        issue.effect = text!("No zone reaches {}.", it);
-        issue.evidence = text!("No row of Port_Binding belongs to {}.", it);
+        issue.effect = text!("No zone can reach {}.", it);
+        issue.evidence = text!("No Port_Binding row belongs to {}.", it);
         issue.commands = commands(contents, &zones[0], free);
         issue
     })
@@ -83,17 +84,22 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
         };
         let connect = match switch_for(contents, zone) {
             Some(switch) => text!("Connect its router to {:name}.", switch),
-            None => text!("Connect its router to the switch of the zones that it is to reach."),
+            None => {
+                text!("Connect its router to the transit switch of the zones that it should reach.")
+            }
         };
         let remedy = match zone.platform {
             Platform::Incus => {
                 text!(
-                    "Give the peered networks the same project and name, or set \
-                     `ovn.transit.pattern` of the integration, and peer again."
+                    "Give the peered networks the same project and name, or set the integration's \
+                     `ovn.transit.pattern`. Then recreate the peering."
                 )
             }
             platform => platform.remedy(
-                mend::rejoin_remedy(text!("{:name}", zone.name), "with a port on each switch"),
+                mend::rejoin_remedy(
+                    text!("{:name}", zone.name),
+                    "so that it gets a port on each switch",
+                ),
                 connect,
             ),
         };
@@ -110,7 +116,7 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             .collect();
         let evidence = text!("{:name} is the only zone on ", zone.name);
         issue.evidence = text!("{}.", list(evidence, own.into_iter(), "switches"));
-        issue.effect = text!("No zone reaches {:name}.", zone.name);
+        issue.effect = text!("No zone can reach {:name}.", zone.name);
         issue.commands = match zone.platform {
             Platform::Incus => vec![zone.command("incus network integration list")],
             platform => platform.commands(
@@ -271,9 +277,9 @@ pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
             subnet,
         } = way;
         let [hub, spoke, other] = [hub, spoke, other].map(|id| NamedZone::new(contents, id));
-        let what = text!("{:name} has no way back to {:address}", spoke.name, subnet);
+        let what = text!("{:name} has no return route to {:address}", spoke.name, subnet);
         let remedy = text!(
-            "Give the router of {:name} a static route to that subnet, which it then advertises.",
+            "On the router of {:name}, add a static route to that subnet. The router then advertises the route.",
             hub.name
         );
         let what = text!("{} of {:name}", what, other.name);
@@ -285,12 +291,12 @@ pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
             remedy,
         );
         issue.evidence = text!(
-            "{:name} leads {:name} to it by a static route, and advertises none for the other \
-             direction. Routes that were set by hand are not seen.",
+            "{:name} advertises a static route that takes traffic from {:name} to this zone, but \
+             no route for the replies. Static routes that are not advertised are not visible here.",
             hub.name,
             other.name
         );
-        issue.effect = "Packets arrive, and their replies are lost.".into();
+        issue.effect = "Packets arrive, but the replies are lost.".into();
         let topology = &contents.topology;
         let routes = contents
             .routes

@@ -79,7 +79,7 @@ pub fn quoted(address: &IpNet) -> String {
 /// Returns how Kube-OVN makes the ports of a zone again. It removes the zone's rows by itself.
 pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
     text!(
-        "Let {} join again, {}: turn `enable-ic` off there, then on.",
+        "Make {} rejoin {}: turn `enable-ic` off there, then on again.",
         who,
         purpose.into()
     )

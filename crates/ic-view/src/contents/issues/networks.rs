@@ -30,7 +30,8 @@ pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issu
         let mut issue = issue(contents, zone, lost.or(strays.first())?);
         if lost.is_none() {
             issue.severity = Severity::Warning;
-            issue.effect = "Traffic takes another transit switch, so this one is no spare.".into();
+            issue.effect =
+                "Traffic uses another transit switch, and cannot fail over to this one.".into();
         }
         issue.commands = commands(zone, strays, free);
         issue.subjects = strays
@@ -100,8 +101,7 @@ fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
     let remedy = match has_address {
         true => text!("Give its router port an address in {:address}.", network),
         false => text!(
-            "See whether its router is enabled, and has the port that `options:router-port` \
-             names."
+            "Check that its router is enabled and has the port named in `options:router-port`."
         ),
     };
     let mut issue = zone.issue(
@@ -112,13 +112,13 @@ fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
         remedy,
     );
     issue.evidence = text!(
-        "Port {:name} has {:address}. \
-         A router only uses a next hop within a network of its own port.",
+        "Port {:name} has {:address}. A router can only use a next hop that is in the network of \
+         one of its own ports.",
         other.name,
         address(other).unwrap_or_else(|| network.to_string())
     );
     issue.effect = text!(
-        "{:name} and {:name} do not reach each other over {:name}.",
+        "{:name} and {:name} cannot reach each other over {:name}.",
         zone.name,
         other_zone,
         port.switch

@@ -69,12 +69,14 @@ fn unknown<'a>(
     let addresses = addresses
         .into_iter()
         .map(|it| Span::Address(it.to_string()));
-    let what = text!("Routes of {:name} lead to ", zone.name);
+    let what = text!("Routes of {:name} point to ", zone.name);
     let what = text!(
         "{}, which none of its ports has",
         list(what, addresses, "addresses")
     );
-    let remedy = text!("See whether its `ovn-ic` runs: it replaces such routes.");
+    let remedy = text!(
+        "Check that the zone's `ovn-ic` is running, because it normally replaces such routes."
+    );
     let mut issue = zone.issue(
         FindingKind::UnknownNextHop,
         Severity::Critical,
@@ -89,7 +91,7 @@ fn unknown<'a>(
     if !left.is_empty() {
         let names = left.iter().map(|name| Span::Name((*name).to_owned()));
         let remedy = list(Text::from("Remove its routes on "), names, "switches");
-        issue.remedy = text!("{}, where it has no port any more.", remedy);
+        issue.remedy = text!("{}, where it no longer has a port.", remedy);
         let remove = |switch: &&str| {
             let (zone, switch) = (uuid(zone.id), column_argument("transit_switch", switch));
             let find = format!(
@@ -114,7 +116,7 @@ fn without_ipv6(
         "{:name} has IPv6 subnets, but no IPv6 address on ",
         zone.name
     );
-    let remedy = text!("Give the router ports on that switch IPv6 addresses in one network.");
+    let remedy = text!("Give the router ports on that switch IPv6 addresses in the same network.");
     let what = list(what, names, "switches");
     let mut issue = zone.issue(
         FindingKind::UnknownNextHop,
@@ -124,8 +126,8 @@ fn without_ipv6(
         remedy,
     );
     issue.evidence =
-        "Their next hop is a link-local address, and no ovn-ic learns such a route. Its own \
-        ovn-ic deletes and inserts it without end."
+        "These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic \
+        keeps deleting and reinserting them."
             .into();
     issue.effect = "No zone has a route to these subnets.".into();
     for switch in switches.iter().take(MAX_MENDED) {

@@ -57,7 +57,7 @@ fn issue(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap], first: 
         "switches",
     );
     issue.remedy = text!(
-        "{} The routes meet on transit {} {}.",
+        "{} The routes conflict on transit {} {}.",
         issue.remedy,
         noun,
         switches
@@ -124,17 +124,17 @@ impl<'a> Inner<'a> {
         let changed = if changes_outer { outer_zone } else { zone };
         let remedy = match static_route {
             Some(_) => text!(
-                "Remove the static route of {:name} to {:address}.",
+                "In {:name}, remove the static route to {:address}.",
                 changed.name,
                 network
             ),
             None if changes_outer => text!(
-                "Give {:name} a smaller subnet in the place of {:address}.",
+                "Give {:name} a smaller subnet instead of {:address}.",
                 changed.name,
                 outer
             ),
             None => text!(
-                "Give {:name} another subnet in the place of {:address}.",
+                "Give {:name} another subnet instead of {:address}.",
                 changed.name,
                 network
             ),
@@ -156,8 +156,12 @@ impl<'a> Inner<'a> {
         );
         issue.evidence = match zones.len().saturating_sub(2) {
             0 => issue.evidence,
-            1 => text!("{} 1 more zone has a subnet there.", issue.evidence),
-            more => text!("{} {} more zones have subnets there.", issue.evidence, more),
+            1 => text!("{} 1 more zone has a subnet in that range.", issue.evidence),
+            more => text!(
+                "{} {} more zones have subnets in that range.",
+                issue.evidence,
+                more
+            ),
         };
         issue.effect = text!(
             "Traffic to {:address} is sent to {:name}, even from {:name}’s own subnets.",
@@ -217,9 +221,9 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
         remedy,
     );
     issue.evidence = Text::from(if is_pair {
-        "Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP)."
+        "Both routes have the same prefix, so zones that learn both split traffic evenly between them (ECMP)."
     } else {
-        "All routes have the same prefix, so zones that learn them use them in equal parts (ECMP)."
+        "All routes have the same prefix, so zones that learn them split traffic evenly among them (ECMP)."
     });
     issue.effect = match zones {
         [a, b] if has_others => text!(
@@ -228,7 +232,7 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
             b.name
         ),
         _ if has_others => Text::from("Other zones spread the connections over all of them."),
-        _ => Text::from("They do not reach each other there."),
+        _ => Text::from("The zones cannot reach each other at these addresses."),
     };
     let changed = changed.iter().take(MAX_MENDED);
     issue.commands = changed.flat_map(|zone| commands(zone, overlaps)).collect();

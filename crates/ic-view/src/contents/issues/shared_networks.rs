@@ -106,7 +106,7 @@ fn issue(contents: &Contents, switch: &str, renumbering: &Renumbering) -> Issue 
     let key = key("network-twice", &[text_key(switch)]);
     let mut issue = Issue::new(FindingKind::NoPath, Severity::Critical, key, what, remedy);
     issue.evidence =
-        "A router sends through any of its ports whose network contains the next hop.".into();
+        "A router may send a packet through any port whose network contains the next hop.".into();
     issue.effect = "Traffic for one of the two switches leaves on the other, and is lost.".into();
     issue.subjects = zones.iter().map(NamedZone::subject).collect();
     issue.grace = CONFLICT_GRACE;

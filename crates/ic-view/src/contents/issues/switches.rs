@@ -39,10 +39,10 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
         Severity::Critical,
         key("datapaths", &[text_key(name)]),
         text!("Transit switch {:name} has several tunnel keys", name),
-        Text::from("Remove all of its datapaths but one."),
+        Text::from("Remove all but one of its datapaths."),
     );
-    issue.evidence = "Several rows of Datapath_Binding belong to it.".into();
-    issue.effect = "Zones that use different keys do not reach each other over it.".into();
+    issue.evidence = "The switch has several Datapath_Binding rows.".into();
+    issue.effect = "Zones that use different keys cannot reach each other over this switch.".into();
     let others = contents.switches.datapaths(name).skip(1).take(MAX_MENDED);
     let remove = |id| command(format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(id)));
     issue.commands = others.map(remove).collect();
@@ -52,38 +52,39 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
 }
 
 fn without_datapath(name: &str) -> Issue {
-    let remedy =
-        text!("See whether the `ovn-ic` of any zone is connected: each of them creates it.");
+    let remedy = text!(
+        "Check that at least one zone's `ovn-ic` is connected. Any of them can create the switch there."
+    );
     let mut issue = issue("switch", name, "southbound", Severity::Critical, remedy);
-    issue.evidence = "No row of Datapath_Binding belongs to it.".into();
-    issue.effect = "No zone can use it.".into();
+    issue.evidence = "The switch has no Datapath_Binding row.".into();
+    issue.effect = "No zone can use the switch.".into();
     issue.commands = vec![command("ovn-ic-db zone list".to_owned())];
     issue
 }
 
 fn router_without_datapath(name: &str) -> Issue {
     let remedy = text!(
-        "Check that an `ovn-ic` is connected, and the release of each: \
-         older ones do not know transit routers, and remove them."
+        "Check that an `ovn-ic` is connected, and check each zone's OVN version. Older versions \
+         do not support transit routers, and remove them."
     );
     let mut issue = issue("router", name, "southbound", Severity::Critical, remedy);
-    issue.evidence = "No row of Datapath_Binding belongs to it.".into();
-    issue.effect = "No zone can use it.".into();
+    issue.evidence = "The router has no Datapath_Binding row.".into();
+    issue.effect = "No zone can use the router.".into();
     issue
 }
 
 fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
     if ports == 0 {
         let remedy = text!(
-            "See whether the `ovn-ic` of any zone is connected: \
-             each of them removes what is left of it."
+            "Check that at least one zone's `ovn-ic` is connected. Any of them can remove the \
+             leftover datapath."
         );
         let mut issue = issue("switch", name, "northbound", Severity::Warning, remedy);
-        issue.evidence = "It has a row of Datapath_Binding.".into();
+        issue.evidence = "The switch still has a Datapath_Binding row.".into();
         issue.commands = vec![command("ovn-ic-db zone list".to_owned())];
         return issue;
     }
-    let remedy = "Create it again, or remove the ports that are left of it.";
+    let remedy = "Recreate the switch, or remove its leftover ports.";
     let mut issue = issue(
         "switch",
         name,
@@ -92,10 +93,10 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
         remedy.into(),
     );
     issue.evidence = match ports {
-        1 => "It has 1 row of Port_Binding.".into(),
-        _ => text!("It has {} rows of Port_Binding.", ports),
+        1 => "The switch still has 1 Port_Binding row.".into(),
+        _ => text!("The switch still has {} Port_Binding rows.", ports),
     };
-    issue.effect = "Zones do not use it any more.".into();
+    issue.effect = "Zones no longer use the switch.".into();
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
         recreate_switch(contents, name),
@@ -124,7 +125,7 @@ pub fn recreate_switch(contents: &Contents, name: &str) -> Command {
 
 fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {
     let what = text!(
-        "Transit {} {:name} is missing in the {} database",
+        "Transit {} {:name} is missing from the {} database",
         kind,
         name,
         database

@@ -28,8 +28,7 @@ pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
                 list(Text::new(), datapaths.iter().cloned(), "switches")
             );
             let remedy = text!(
-                "Remove the datapath of one of them: \
-                 an `ovn-ic` creates it again, with another key."
+                "Remove one of the datapaths. An `ovn-ic` then recreates it with a different key."
             );
             let mut issue = Issue::new(
                 FindingKind::TunnelKeyTwice,
@@ -38,7 +37,7 @@ pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
                 what,
                 remedy,
             );
-            issue.evidence = format!("Their rows of Datapath_Binding have the key {tunnel_key}.")
+            issue.evidence = format!("Their Datapath_Binding rows have the key {tunnel_key}.")
                 .as_str()
                 .into();
             issue.effect = "Traffic on one of them can arrive on the other.".into();
@@ -81,17 +80,14 @@ pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
                 "{} have the same tunnel address",
                 names(Text::from("Gateways of "), &zones)
             ),
-            text!(
-                "Give the nodes different addresses, or set another `ovn-encap-ip` on one of \
-                 them."
-            ),
+            text!("Give the nodes different addresses, or change `ovn-encap-ip` on one of them."),
         );
         let addresses = addresses
             .iter()
             .map(|address| Span::Address(address.to_string()));
         issue.evidence = text!(
             "{}.",
-            list(Text::from("They have "), addresses, "addresses")
+            list(Text::from("They share "), addresses, "addresses")
         );
         issue.effect = "Traffic to one of them can arrive at the other.".into();
         let gateways = contents.topology.gateways.values();
@@ -129,7 +125,7 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
                     clash.to_string()
                 ),
                 text!(
-                    "Remove one of them: its `ovn-ic` creates it again, with another key. {}",
+                    "Remove one of the ports. Its `ovn-ic` then recreates it with a different key. {}",
                     ovn_bugs::stale_flows()
                 ),
             );
@@ -209,7 +205,7 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
             kind
         ),
         None => text!(
-            "Give {:name} a tunnel address that {:name} reaches, of the same family as its own.",
+            "Give {:name} a tunnel address that {:name} can reach, in the same address family.",
             gateway.host,
             other.host
         ),
@@ -228,9 +224,9 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
             other.tunnels_text()
         ),
         Some((switch, key)) => text!(
-            "{:name} has the tunnel key {}, and {} carries keys up to {}. \
-             If all zones have OVN 25.03 or newer, `options:vxlan_mode=true` in IC_NB_Global \
-             makes the keys small enough.",
+            "{:name} has the tunnel key {}, but {} only carries keys up to {}. If all zones run \
+             OVN 25.03 or newer, `options:vxlan_mode=true` in IC_NB_Global makes the keys small \
+             enough.",
             switch,
             key,
             VXLAN,
@@ -238,7 +234,7 @@ fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismat
         ),
     };
     issue.effect = text!(
-        "{:name} and {:name} do not reach each other.",
+        "{:name} and {:name} cannot reach each other.",
         zone.name,
         other_zone
     );

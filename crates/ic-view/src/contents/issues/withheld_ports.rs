@@ -87,8 +87,9 @@ fn issue(contents: &Contents, port: &TransitPort, free: &mut FreeAddresses) -> O
         what,
         remedy,
     );
-    issue.effect =
-        Text::from("The other zones learn neither the port nor its routes, and are not disturbed.");
+    issue.effect = Text::from(
+        "The other zones learn neither the port nor its routes, so they are not affected.",
+    );
     let taken = port
         .addresses
         .networks

@@ -40,24 +40,24 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
         if let [zone] = zones {
             let (switches, subnets) = ports_and_subnets(contents, zone);
             issue.effect = match subnets {
-                0 => text!("No zone reaches {:name}.", zone.name),
+                0 => text!("No zone can reach {:name}.", zone.name),
                 1 => text!(
-                    "No zone reaches {:name}, though all learn its subnet.",
+                    "No zone can reach {:name}, although they all learn its subnet.",
                     zone.name
                 ),
                 _ => text!(
-                    "No zone reaches {:name}, though all learn its subnets.",
+                    "No zone can reach {:name}, although they all learn its subnets.",
                     zone.name
                 ),
             };
             issue.evidence = match switches.len() {
-                0 => Text::from("It is registered, and has neither a gateway nor a port."),
+                0 => Text::from("The zone is registered, but has neither a gateway nor a port."),
                 1 => text!(
-                    "{} is bound to no gateway, so there is no tunnel to it.",
+                    "{} is not bound to a gateway, so there is no tunnel to it.",
                     list(Text::from("Its port on "), switches.into_iter(), "switches")
                 ),
                 _ => text!(
-                    "{} are bound to no gateway, so there is no tunnel to them.",
+                    "{} are not bound to a gateway, so there is no tunnel to them.",
                     list(
                         Text::from("Its ports on "),
                         switches.into_iter(),
@@ -66,7 +66,7 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
                 ),
             };
         } else {
-            issue.effect = "No zone reaches them.".into();
+            issue.effect = "No zone can reach them.".into();
         }
         let zone = &zones[0];
         let line = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
@@ -86,7 +86,7 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
         );
         if contents.has_no_switch() && zone.platform.may_be_kube_ovn() {
             issue.remedy = text!(
-                "First create a transit switch: without one, Kube-OVN marks no node as a gateway."
+                "First create a transit switch: without one, Kube-OVN does not mark any node as a gateway."
             );
             issue.commands = vec![create_switch("ts", DEFAULT_SUBNET, true)];
         }
@@ -122,11 +122,12 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
         let zone = &zones[0];
         let mut remedy = platform(zones).remedy(
             text!(
-                "Check whether `auto-route` is off, or its subnets have `disableInterConnection`. They can stay in \
-                 `ic-route-blacklist` afterwards: take out those that overlap no other zone's."
+                "Check whether `auto-route` is off, or the subnets have `disableInterConnection` set. Subnets can \
+                 remain in `ic-route-blacklist` after you fix that: remove those that do not overlap another zone's \
+                 subnets."
             ),
             text!(
-                "Check whether `ic-route-adv` is off, a deny list or filter excludes its subnets, or its router has none."
+                "Check whether `ic-route-adv` is off, a deny list or filter excludes the subnets, or the zone's router has no subnets."
             ),
         );
         if (contents.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
@@ -140,10 +141,11 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
             remedy,
         );
         issue.effect = text!(
-            "No zone learns a route to {}; routes that were set by hand still work.",
+            "No zone learns a route to {}. Static routes still work.",
             it
         );
-        issue.evidence = "Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema."
+        issue.evidence = "Other zones advertise routes. An ovn-ic older than OVN 22.12 may be \
+         unable to write its routes to a database with a newer schema."
             .into();
         let turn_on = "ovn-nbctl set NB_Global . options:ic-route-adv=true options:ic-route-learn=true  # if they are off";
         let edit = kube_ovn::edit(&zone.name, "auto-route: \"true\"");
@@ -175,12 +177,30 @@ pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
     let zones = find(contents, |id, _| silent_port(id).is_some());
     let issues = zones.iter().filter_map(|zone| {
         let port = silent_port(zone.id)?;
-        let what = text!("{:name} advertises no subnet on {:name}", zone.name, port.switch);
-        let remedy = "See whether its router on that switch has subnets, and whether a filter excludes them.";
-        let mut issue = zone.issue(FindingKind::NoSubnet, Severity::Warning, "silent-router", what, remedy.into());
+        let what = text!(
+            "{:name} advertises no subnet on {:name}",
+            zone.name,
+            port.switch
+        );
+        let remedy =
+            "Check that its router on that switch has subnets, and that no filter excludes them.";
+        let mut issue = zone.issue(
+            FindingKind::NoSubnet,
+            Severity::Warning,
+            "silent-router",
+            what,
+            remedy.into(),
+        );
         issue.effect = "No zone learns a route to the subnets of that router.".into();
-        issue.evidence = "Other zones have routes on that switch, and so has another router of this zone on its own.".into();
-        issue.commands = zone.nbctl(|nbctl| format!("{nbctl} show {} -- get NB_Global . options", shell_word(&port.router)));
+        issue.evidence = "Other zones advertise routes on that switch, and another router in this \
+         zone advertises routes on its own switch."
+            .into();
+        issue.commands = zone.nbctl(|nbctl| {
+            format!(
+                "{nbctl} show {} -- get NB_Global . options",
+                shell_word(&port.router)
+            )
+        });
         issue.grace = MISSING_GRACE;
         Some(issue)
     });
@@ -206,7 +226,8 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
             text!("Upgrade it, or add `external_ids:lr-id` to its routes."),
         );
         issue.effect = "Zones with OVN 23.09.0 to 23.09.6, 24.03.0 to 24.03.6, 24.09.0 to 24.09.3, 25.03.0, 25.03.1 or 25.09.0 do not learn its subnets.".into();
-        issue.evidence = "Its routes do not name their router, and those of other zones do.".into();
+        issue.evidence =
+            "Unlike the routes of other zones, its routes do not name their router.".into();
         issue.commands = (zones[0].platform).beside_ovn_ic(&zones[0].name, "ovn-ic --version");
         issue.commands.extend(add_router(contents, &zones[0]));
         issue
@@ -259,15 +280,12 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
                 1 => text!("A row belongs to a zone that is not registered"),
                 _ => text!("{} rows belong to a zone that is not registered", count),
             },
-            Text::from("Find them with these commands, and remove them."),
+            Text::from("Find the rows with these commands, and remove them."),
         );
         if !rows.routes.is_empty() {
-            issue.effect = "Other zones may learn its routes all the same.".into();
+            issue.effect = "Other zones may still learn that zone's routes.".into();
         }
-        issue.evidence = text!(
-            "No row of Availability_Zone has the UUID {:code}.",
-            uuid(*id)
-        );
+        issue.evidence = text!("No Availability_Zone row has the UUID {:code}.", uuid(*id));
         let tables = tables.iter().filter(|(_, count)| *count > 0);
         issue.commands = tables
             .map(|(table, _)| Command {

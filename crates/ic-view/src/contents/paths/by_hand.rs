@@ -103,7 +103,7 @@ impl Contents {
             };
             if open.is_none() && traces.len() <= MAX_PAIRS {
                 trace.text = text!(
-                    "{} No zone advertises {} as its own, so it is taken to lie in one that advertises nothing.",
+                    "{} No zone advertises {} as its own, so it is assumed to be in a zone that advertises nothing.",
                     trace.text,
                     end
                 );
@@ -116,7 +116,7 @@ impl Contents {
         }
         trace.finding = None;
         trace.conclude_unknown(&text!(
-            "no zone advertises {} as its own, so it may lie in one that advertises nothing",
+            "no zone advertises {} as its own, so it may be in a zone that advertises nothing",
             end
         ));
         let silent = silent.iter().take(MAX_PAIRS).map(|it| self.zone_name(*it));
@@ -127,7 +127,11 @@ impl Contents {
                 && zones.any(|zone| silent.iter().any(|it| it == zone))
         });
         if let Some(issue) = issue {
-            trace.remedy = text!("This may be on its path: {}. {}", issue.what, issue.remedy);
+            trace.remedy = text!(
+                "This finding may affect the path: {}. {}",
+                issue.what,
+                issue.remedy
+            );
             trace.commands.clone_from(&issue.commands);
         }
         trace

@@ -115,16 +115,16 @@ impl Contents {
             }
             Fault::Table => (
                 text!(
-                    "its routes are in route tables, and {} advertises none in them",
+                    "the routes are in route tables where {} advertises nothing",
                     from
                 ),
                 text!(
-                    "{} is not seen to use that table: it advertises no route in it",
+                    "{} does not appear to use that table: it advertises no route in it",
                     from
                 ),
             ),
             Fault::Hop(HopFault::Unknown) => (
-                text!("the route of {} leads to none of its ports", to),
+                text!("the route of {} does not point to any of its ports", to),
                 text!("no port of {} on {} has {}", to, switch(), hop()),
             ),
             Fault::Hop(HopFault::LinkLocal) => (
@@ -155,7 +155,7 @@ impl Contents {
             }
             Fault::Exit(exit) => (
                 text!(
-                    "the router of {} has one network on {} and {:name}",
+                    "the router of {} uses the same network on {} and {:name}",
                     from,
                     switch(),
                     exit.switch
@@ -184,23 +184,23 @@ impl Contents {
                     "{}{}",
                     switch(),
                     match fault {
-                        SwitchFault::Deleted => " is missing in the northbound database",
+                        SwitchFault::Deleted => " is missing from the northbound database",
                         SwitchFault::NoDatapath => " has no datapath",
                         SwitchFault::SeveralDatapaths => " has several datapaths",
-                        SwitchFault::KeyTwice => " has the tunnel key of another datapath",
+                        SwitchFault::KeyTwice => " shares its tunnel key with another datapath",
                     }
                 );
                 (text!("transit switch {}", line), line)
             }
             Fault::Gateway(fault, own) => {
-                let bound = text!("{} is bound to ", port(own));
+                let bound = text!("{} is ", port(own));
                 let line = match (fault, &own.chassis) {
                     (GatewayFault::Unknown, Some(chassis)) => text!(
-                        "{}{:name}, which is not a gateway of its zone",
+                        "{}bound to {:name}, which is not a gateway of its zone",
                         bound,
                         chassis
                     ),
-                    _ => text!("{}no gateway", bound),
+                    _ => text!("{}not bound to a gateway", bound),
                 };
                 (
                     text!("the port of {} has no gateway", self.zone_text(own.zone)),

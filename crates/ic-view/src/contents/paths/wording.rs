@@ -85,9 +85,9 @@ impl Contents {
             text!("{}: no zone advertises a subnet that contains it.", text),
         );
         trace.remedy = match inner {
-            Some(inner) => text!("Trace a part of it, such as {:address}.", inner),
-            None => "See whether its zone advertises routes, and whether it excludes that subnet. Routes that were \
-                     set by hand are not seen, nor are load balancers."
+            Some(inner) => text!("Trace a subnet within it, such as {:address}.", inner),
+            None => "Check that its zone advertises routes and does not exclude that subnet. \
+                     Static routes and load balancers inside the zones are not visible here."
                 .into(),
         };
         trace
@@ -136,21 +136,25 @@ impl Contents {
         };
         if is_unknown {
             trace.conclude_unknown(&reason);
-            trace.remedy = "See whether the routers have routes to each other.".into();
+            trace.remedy = "Check that the routers have routes to each other.".into();
             trace.commands = vec![Command::new(look.at, look.line)];
             return trace;
         }
         let text = match (there.outcome, is_partial(direction)) {
             (Outcome::Arrived, true) => text!(
-                "There is a path {}, but a part of the way back is broken: {}.",
+                "There is a path {}, but some of the return paths are broken: {}.",
                 between,
                 reason
             ),
             (Outcome::Arrived, false) => {
-                text!("There is a path {}, but none back: {}.", between, reason)
+                text!(
+                    "There is a path {}, but no return path: {}.",
+                    between,
+                    reason
+                )
             }
-            (Outcome::Unknown, _) => text!("The path {} has no way back: {}.", between, reason),
-            (_, true) => text!("Only a part of the paths {} works: {}.", between, reason),
+            (Outcome::Unknown, _) => text!("Traffic {} has no return path: {}.", between, reason),
+            (_, true) => text!("Only some of the paths {} work: {}.", between, reason),
             (_, false) => text!("There is no path {}: {}.", between, reason),
         };
         trace.conclude(Answer::NoPath, text);
@@ -209,14 +213,14 @@ impl Contents {
             return match to.assumed {
                 _ if !has_others => text!("{} advertises no subnet", zone),
                 Some(it) => text!("{} does not advertise {}", zone, network_text(it)),
-                None => text!("{} advertises no subnet of that family", zone),
+                None => text!("{} advertises no subnet of that address family", zone),
             };
         };
         let (start, walk) = (direction.start.zone, &direction.walk);
         let is_near = |zone: &RowId| self.topology.are_neighbors(start, *zone);
         match (walk.end, walk.steps.last()) {
             (_, None) if !to.owners.iter().any(is_near) => {
-                "they share no transit switch, and no hub leads there".into()
+                "they share no transit switch, and no hub routes between them".into()
             }
             (_, None) => text!(
                 "no route to {} is offered to {}",
@@ -225,17 +229,17 @@ impl Contents {
             ),
             (Some(end), Some(step)) if step.origin == Some(Origin::Connected) => {
                 text!(
-                    "{} leads to {} instead",
+                    "{} is routed to {} instead",
                     network_text(target),
                     self.zone_text(end)
                 )
             }
             (Some(end), _) => text!(
-                "the rows end at {}, which is offered no route to {}",
+                "the known path ends at {}, which is offered no route to {}",
                 self.zone_text(end),
                 network_text(target)
             ),
-            (None, _) => text!("the routes to {} lead in a circle", network_text(target)),
+            (None, _) => text!("the routes to {} form a loop", network_text(target)),
         }
     }
 
@@ -282,7 +286,7 @@ impl Contents {
         }
         let is_unrouted = direction.outcome != Outcome::Arrived && direction.walk.fault().is_none();
         if is_unrouted {
-            notes.push("Routes that were set by hand are not seen.".into());
+            notes.push("Static routes inside the zones are not visible here.".into());
             notes.extend(self.common_router(direction.start.zone, to));
         }
         Way {
@@ -311,12 +315,12 @@ impl Contents {
                 ));
             }
             (_, true) => text!(
-                "The rows end at {}: they do not show where its route leads.",
+                "The known path ends at {}: the databases do not show where its route leads.",
                 zone
             ),
             (_, false) => text!(
-                "{} is a hub. \
-                 The rows show the routes that it is offered, not where its own leads.",
+                "{} is a hub. The databases show the routes offered to it, but not where its own \
+                 route leads.",
                 zone
             ),
         };
@@ -342,7 +346,7 @@ impl Contents {
             zones.is_some_and(|zones| to.owners.iter().any(|it| *it != zone && zones.contains(it)))
         })?;
         Some(text!(
-            "Both zones have ports on {:name}, whose routes these databases do not hold.",
+            "Both zones have ports on {:name}, whose routes are not stored in these databases.",
             port.switch
         ))
     }

@@ -36,7 +36,7 @@ fn nested_subnets_are_a_critical_overlap() {
         join az4 44 10.16.128.1/17 10.24.0.0/24";
     let expected = "
         overlap-az1-az4 (critical): Subnets of az1 and az4 overlap
-          Give az4 another subnet in the place of 10.16.128.0/17. The routes meet on transit switch ts.
+          Give az4 another subnet instead of 10.16.128.0/17. The routes conflict on transit switch ts.
           Traffic to 10.16.128.0/17 is sent to az4, even from az1’s own subnets.
           10.16.128.0/17 of az4 lies within 10.16.0.0/16 of az1, and the longer prefix wins.
           az4$ kubectl get subnet | grep -wF -e 10.16.128.0/17
@@ -53,9 +53,9 @@ fn subnet_contains_those_of_several_zones() {
         join hub 44 10.0.0.0/8 10.9.0.0/16";
     let expected = "
         overlap-10.0.0.0.8 (critical): Subnets of az1, az2 and 2 more zones overlap
-          Give hub a smaller subnet in the place of 10.0.0.0/8. The routes meet on transit switch ts.
+          Give hub a smaller subnet instead of 10.0.0.0/8. The routes conflict on transit switch ts.
           Traffic to 10.1.0.0/16 is sent to az1, even from hub’s own subnets.
-          10.1.0.0/16 of az1 lies within 10.0.0.0/8 of hub, and the longer prefix wins. 2 more zones have subnets there.
+          10.1.0.0/16 of az1 lies within 10.0.0.0/8 of hub, and the longer prefix wins. 2 more zones have subnets in that range.
           hub$ kubectl get subnet | grep -wF -e 10.0.0.0/8
           about az1 10.1.0.0/16, az2 10.2.0.0/16, az3 10.3.0.0/16, az3 10.4.0.0/16, hub 10.0.0.0/8";
     check(rows, expected);
@@ -69,9 +69,9 @@ fn two_zones_advertise_the_same_subnet() {
         join az31 71 10.46.0.254/16";
     let expected = "
         overlap-az8-az31 (critical): az8 and az31 both advertise 10.46.0.0/16
-          Give one of them another subnet. The routes meet on transit switch ts.
+          Give one of them another subnet. The routes conflict on transit switch ts.
           Other zones send half of the connections to az8 and half to az31.
-          Both routes have the same prefix, so zones that learn both use them in equal parts (ECMP).
+          Both routes have the same prefix, so zones that learn both split traffic evenly between them (ECMP).
           az31$ kubectl get subnet | grep -wF -e 10.46.0.0/16
           about az8 10.46.0.0/16, az31 10.46.0.0/16";
     check(rows, expected);
@@ -133,9 +133,9 @@ fn zones_use_the_same_address() {
         datapath ts1 2";
     let expected = "
         address-az1-az4 (critical): az1 and az4 use the same address on ts1
-          Let az4 join again, with another address than 169.254.101.41: turn enable-ic off there, then on.
-          Other zones reach only one of them directly over ts1.
-          Both have 169.254.101.41. Kube-OVN draws a free address when a zone joins; two that join at once can draw the same one.
+          Make az4 rejoin with an address other than 169.254.101.41: turn enable-ic off there, then on again.
+          Other zones can reach only one of them directly over ts1.
+          Both have 169.254.101.41. Kube-OVN picks a free address when a zone joins, so two zones that join at the same time can pick the same address.
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"false\"
           az4$ kubectl -n kube-system edit cm ovn-ic-config  # enable-ic: \"true\"
           about az1 ts1, az4 ts1";
@@ -158,32 +158,32 @@ fn zones_lack_something() {
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
           Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller.
-          No zone reaches az6, though all learn its subnet.
-          Its port on ts is bound to no gateway, so there is no tunnel to it.
+          No zone can reach az6, although they all learn its subnet.
+          Its port on ts is not bound to a gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           about az6
         no-gateway-az7 (critical): az7 has no gateway
           With Kube-OVN: Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller. Otherwise: Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
-          No zone reaches az7.
-          It is registered, and has neither a gateway nor a port.
+          No zone can reach az7.
+          The zone is registered, but has neither a gateway nor a port.
           az7$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az7$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
           az7$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
           az7$ systemctl start ovn-controller  # there, if it does not run
           about az7
         no-port-az8 (critical): az8 has no port on any transit switch
-          With Kube-OVN: See in the log of its ovn-ic-controller why it makes none. Otherwise: Connect one of its routers to a transit switch.
-          No zone reaches it.
-          No row of Port_Binding belongs to it.
+          With Kube-OVN: Check the zone's ovn-ic-controller log to see why no port is created. Otherwise: Connect one of its routers to a transit switch.
+          No zone can reach it.
+          No Port_Binding row belongs to it.
           az8$ kubectl -n kube-system logs --tail=20 deploy/ovn-ic-controller
           az8$ ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | grep 'networks.*\"169[.]254[.]100[.][^\"]*.24\"' || ovn-nbctl lrp-add $(ovn-nbctl --bare --columns=_uuid list Logical_Router) lrp-ts-az8 02:1c:b6:6e:84:e0 169.254.100.254/24 -- lrp-set-gateway-chassis lrp-ts-az8 chassis-w
           az8$ ovn-nbctl lsp-add ts lsp-ts-az8 -- set Logical_Switch_Port lsp-ts-az8 type=router addresses=router options:router-port=\"$(ovn-nbctl show $(ovn-nbctl --bare --columns=_uuid list Logical_Router) | awk '$1 == \"port\" { p = $2 } /networks.*\"169[.]254[.]100[.][^\"]*.24\"/ { print p }')\"
           about az8
         no-subnet-az9 (critical): az9 advertises no subnet
-          Check whether auto-route is off, or its subnets have disableInterConnection. They can stay in ic-route-blacklist afterwards: take out those that overlap no other zone's.
-          No zone learns a route to it; routes that were set by hand still work.
-          Other zones have routes. An ovn-ic before OVN 22.12 may be unable to write its own with a newer schema.
+          Check whether auto-route is off, or the subnets have disableInterConnection set. Subnets can remain in ic-route-blacklist after you fix that: remove those that do not overlap another zone's subnets.
+          No zone learns a route to it. Static routes still work.
+          Other zones advertise routes. An ovn-ic older than OVN 22.12 may be unable to write its routes to a database with a newer schema.
           az9$ kubectl ko nbctl get NB_Global . options
           az9$ kubectl -n kube-system scale deploy/ovn-ic-controller --replicas=0
           az9$ kubectl -n kube-system wait --for=delete pod -l app=ovn-ic-controller
@@ -217,9 +217,9 @@ fn routes_lead_to_addresses_of_ports() {
         route az1 ts fd01::/64 fe80::ff:fe00:2";
     let expected = "
         next-hop-az1 (critical): az1 has IPv6 subnets, but no IPv6 address on ts
-          Give the router ports on that switch IPv6 addresses in one network.
+          Give the router ports on that switch IPv6 addresses in the same network.
           No zone has a route to these subnets.
-          Their next hop is a link-local address, and no ovn-ic learns such a route. Its own ovn-ic deletes and inserts it without end.
+          These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic keeps deleting and reinserting them.
           $ ovn-ic-nbctl --no-leader-only set Transit_Switch ts 'external_ids:subnet=\"169.254.100.0/24,fd1c:4645:4e70::/64\"'
           az1$ kubectl ko nbctl add Logical_Router_Port \"$(kubectl ko nbctl get Logical_Switch_Port ts-az1 options:router-port | xargs)\" networks '\"fd1c:4645:4e70::fe/64\"'
           about az1";
@@ -231,9 +231,9 @@ fn rows_belong_to_no_registered_zone() {
     let rows = "port az2 ts 169.254.100.46\nroute az2 ts 10.27.0.1/16 169.254.100.46";
     let expected = "
         unregistered-6ce58f89 (warning): 2 rows belong to a zone that is not registered
-          Find them with these commands, and remove them.
-          Other zones may learn its routes all the same.
-          No row of Availability_Zone has the UUID 6ce58f89-cb65-9b87-1f4f-9c0baac41e80.
+          Find the rows with these commands, and remove them.
+          Other zones may still learn that zone's routes.
+          No Availability_Zone row has the UUID 6ce58f89-cb65-9b87-1f4f-9c0baac41e80.
           $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Port_Binding availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
           $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Route availability_zone=6ce58f89-cb65-9b87-1f4f-9c0baac41e80
           about ";
@@ -250,15 +250,15 @@ fn tunnel_keys_and_addresses_are_used_twice() {
         datapath ts1 1";
     let expected = "
         tunnel-key-1 (critical): ts and ts1 have the same tunnel key
-          Remove the datapath of one of them: an ovn-ic creates it again, with another key.
+          Remove one of the datapaths. An ovn-ic then recreates it with a different key.
           Traffic on one of them can arrive on the other.
-          Their rows of Datapath_Binding have the key 1.
+          Their Datapath_Binding rows have the key 1.
           $ ovn-ic-sbctl --no-leader-only destroy Datapath_Binding f23d7764-10fc-76b9-5d72-9124bf5b9b39
           about ts, ts1
         tunnel-address-az1-az2 (critical): Gateways of az1 and az2 have the same tunnel address
-          Give the nodes different addresses, or set another ovn-encap-ip on one of them.
+          Give the nodes different addresses, or change ovn-encap-ip on one of them.
           Traffic to one of them can arrive at the other.
-          They have 192.168.71.41.
+          They share 192.168.71.41.
           az1-worker$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
           w$ ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip
           about az1, az2";
@@ -274,26 +274,26 @@ fn one_database_lacks_a_switch() {
         port az1 ts5 169.254.105.41
         router tr1";
     let expected = "
-        switch-ts3 (critical): Transit switch ts3 is missing in the southbound database
-          See whether the ovn-ic of any zone is connected: each of them creates it.
-          No zone can use it.
-          No row of Datapath_Binding belongs to it.
+        switch-ts3 (critical): Transit switch ts3 is missing from the southbound database
+          Check that at least one zone's ovn-ic is connected. Any of them can create the switch there.
+          No zone can use the switch.
+          The switch has no Datapath_Binding row.
           $ ovn-ic-db zone list
           about ts3
-        router-tr1 (critical): Transit router tr1 is missing in the southbound database
-          Check that an ovn-ic is connected, and the release of each: older ones do not know transit routers, and remove them.
-          No zone can use it.
-          No row of Datapath_Binding belongs to it.
+        router-tr1 (critical): Transit router tr1 is missing from the southbound database
+          Check that an ovn-ic is connected, and check each zone's OVN version. Older versions do not support transit routers, and remove them.
+          No zone can use the router.
+          The router has no Datapath_Binding row.
           about tr1
-        switch-ts4 (warning): Transit switch ts4 is missing in the northbound database
-          See whether the ovn-ic of any zone is connected: each of them removes what is left of it.
-          It has a row of Datapath_Binding.
+        switch-ts4 (warning): Transit switch ts4 is missing from the northbound database
+          Check that at least one zone's ovn-ic is connected. Any of them can remove the leftover datapath.
+          The switch still has a Datapath_Binding row.
           $ ovn-ic-db zone list
           about ts4
-        switch-ts5 (warning): Transit switch ts5 is missing in the northbound database
-          Create it again, or remove the ports that are left of it.
-          Zones do not use it any more.
-          It has 1 row of Port_Binding.
+        switch-ts5 (warning): Transit switch ts5 is missing from the northbound database
+          Recreate the switch, or remove its leftover ports.
+          Zones no longer use the switch.
+          The switch still has 1 Port_Binding row.
           $ ovn-ic-nbctl --no-leader-only -- --may-exist ts-add ts5 -- set Transit_Switch ts5 external_ids:subnet=169.254.105.0/24 external_ids:vendor=kube-ovn
           $ ovn-ic-sbctl --no-leader-only --columns=_uuid find Port_Binding transit_switch=ts5
           about ts5";
@@ -314,21 +314,21 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
         route b ts 10.16.1.0/24 169.254.100.41";
     let expected = "
         overlap-az1-b (critical): Subnets of az1 and b overlap
-          Give b another subnet in the place of 10.16.1.0/24. The routes meet on transit switch ts.
+          Give b another subnet instead of 10.16.1.0/24. The routes conflict on transit switch ts.
           Traffic to 10.16.1.0/24 is sent to b, even from az1’s own subnets.
           10.16.1.0/24 of b lies within 10.16.0.0/16 of az1, and the longer prefix wins.
           b$ ovn-nbctl --columns=name,networks list Logical_Router_Port
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway
           Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
-          No zone reaches b, though all learn its subnet.
-          Its port on ts is bound to no gateway, so there is no tunnel to it.
+          No zone can reach b, although they all learn its subnet.
+          Its port on ts is not bound to a gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
           b$ systemctl start ovn-controller  # there, if it does not run
           about b
         address-az1-b (critical): az1 and b use the same address on ts
-          Give the router port of b another address than 169.254.100.41.
-          Other zones reach only one of them directly over ts.
+          Give the router port of b an address other than 169.254.100.41.
+          Other zones can reach only one of them directly over ts.
           Both have 169.254.100.41.
           b$ ovn-nbctl set Logical_Router_Port \"$(ovn-nbctl get Logical_Switch_Port lsp-ts-b options:router-port | xargs)\" networks=169.254.100.254/24
           about az1 ts, b ts";

@@ -26,17 +26,17 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue
         _ => text!("the missing transit switches {}", names),
     };
     let remedy = text!(
-        "Do not restart `ovn-ic`: its zone would lose this protection. If the server lacks its volume or its \
-         settings, such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before the loss, or create {}: \
-         the protection ends 60 s after the last one that you add, at the latest. \
-         If nothing is missing, or you meant to start empty, run `ovn-ic-db zone release`.",
+        "Do not restart `ovn-ic`: its zone would lose this protection. If the server is missing its volume \
+         or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before \
+         the loss, or create {}. The protection ends at most 60 s after you add the last one. If nothing is \
+         missing, or you meant to start empty, run `ovn-ic-db zone release`.",
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
     let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
     issue.effect = Text::from(
-        "The zones keep their ports for now. Once served, they delete each transit switch that is missing here, with \
-         their ports on it.",
+        "The zones keep their ports for now. Once released, they delete every transit switch that \
+         is missing here, along with their ports on it.",
     );
     issue.evidence = Text::from(
         "These clients ask for the changes since a transaction that this database never had.",
@@ -74,7 +74,7 @@ pub fn released(hosts: &[String]) -> Issue {
         listed(hosts, |it| text!("{:address}", it), "and")
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "zones-released".to_owned());
-    let remedy = Text::from("Wait for its next attempt.");
+    let remedy = Text::from("Wait for its next connection attempt.");
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.grace = Duration::MAX;
     issue

@@ -28,7 +28,7 @@ pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
     let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();
     let hosts = members.members(now).len();
     let scope = match reports.len() < hosts {
-        true => format!(", at {} of {hosts} members", reports.len()),
+        true => format!(", on {} of {hosts} members", reports.len()),
         false => String::new(),
     };
     let is_whole_cluster = hosts > 1 && reports.len() == hosts;
@@ -63,14 +63,14 @@ fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
 fn clocks(members: &Members, now: Timestamp) -> Option<String> {
     let difference = members.clock_difference(now)?;
     (Duration::from_millis(difference) < MAX_CLOCK_DIFFERENCE)
-        .then(|| format!("Clocks differ by {difference} ms at most"))
+        .then(|| format!("Clocks differ by at most {difference} ms"))
 }
 
 fn syncs(reports: &[&MemberReport]) -> Option<String> {
     let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
     // Only syncs that have succeeded were measured.
     (sync <= MAX_SYNC && all_write(reports))
-        .then(|| format!("Disks sync in {sync:.1} ms (p99) at most"))
+        .then(|| format!("Disk syncs take at most {sync:.1} ms (p99)"))
 }
 
 fn all_write(reports: &[&MemberReport]) -> bool {
@@ -80,7 +80,7 @@ fn all_write(reports: &[&MemberReport]) -> bool {
 fn free_disk(reports: &[&MemberReport]) -> Option<String> {
     let free = reports.iter().filter_map(|report| report.disk_free).min()?;
     (free >= MIN_DISK_FREE && all_write(reports))
-        .then(|| format!("Free disk: {} at least", format::size(free)))
+        .then(|| format!("Free disk: at least {}", format::size(free)))
 }
 
 fn open_files(reports: &[&MemberReport]) -> Option<String> {
@@ -90,7 +90,7 @@ fn open_files(reports: &[&MemberReport]) -> Option<String> {
         .max_by_key(|&(open, limit)| u128::from(open) * 1_000_000 / u128::from(limit.max(1)))?;
     (open < limit / 10 * 9).then(|| {
         let (open, limit) = (format::count(open), format::count(limit));
-        format!("Open files: {open} of {limit} at most")
+        format!("Open files: at most {open} of {limit}")
     })
 }
 

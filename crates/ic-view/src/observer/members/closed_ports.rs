@@ -62,13 +62,15 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
             let tls = closed_ports(report).next()?;
             let remedy = match &tls.key_error {
                 Some(error) => text!(
-                    "Give it the files that the row SSL names; the port then opens without a restart. {}.",
+                    "Install the files named in the SSL row. The port then opens without a restart. {}.",
                     error
                 ),
-                None => Text::from("Restart it, as the rows no longer ask for TLS."),
+                None => {
+                    Text::from("Restart the member, because the database no longer requires TLS.")
+                }
             };
             let what = text!(
-                "Member {:address} keeps port {} closed, as it lacks the TLS keys",
+                "Member {:address} keeps port {} closed, because it lacks the TLS keys",
                 host,
                 tls.port
             );
@@ -90,13 +92,13 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
                 .as_ref()
                 .filter(|it| it.contains(SYMPTOM))?;
             let what = text!(
-                "Member {:address} closes TLS connections at port {}",
+                "Member {:address} closes TLS connections on port {}",
                 host,
                 tls.port
             );
             (
                 what,
-                Text::from("See whether it has the key files that the row SSL names."),
+                Text::from("Check that the member has the key files named in the SSL row."),
                 GRACE,
             )
         }
@@ -109,7 +111,7 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
         what,
         remedy,
     );
-    issue.effect = Text::from("It remains a member, but serves no client at that port.");
+    issue.effect = Text::from("It remains a member, but serves no clients on that port.");
     issue.commands = vec![Command::new(host, "ovn-ic-db health")];
     issue.grace = grace;
     Some(issue)

@@ -16,10 +16,12 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
         let remedy = match &database.repair {
             // The command comes first, so that a terminal has it in one line.
             Some(repair) => text!(
-                "Type {:code} on it if there is no quorum while all nodes run.",
+                "If all nodes are running and there is still no quorum, run {:code} on this member.",
                 repair
             ),
-            None => Text::from("Start the other nodes. If there is no quorum then, see its log."),
+            None => Text::from(
+                "Start the other nodes. If there is still no quorum, check this member's log.",
+            ),
         };
         let severity = if has_quorum {
             Severity::Warning

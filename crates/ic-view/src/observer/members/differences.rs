@@ -55,16 +55,16 @@ pub fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
         return None;
     }
     let what = format!(
-        "The clocks of members differ by {}",
+        "The members' clocks differ by {}",
         format::age(difference, 0)
     );
     let remedy =
-        Text::from("Synchronize the clocks of all members, with chrony or another client of NTP.");
+        Text::from("Synchronize the clocks of all members with chrony or another NTP client.");
     let kind = FindingKind::ClocksDiffer;
     let key = "clocks".to_owned();
     let what = Text::from(what);
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
-    issue.effect = Text::from("Times of events are wrong, and certificates can be refused.");
+    issue.effect = Text::from("Event times are wrong, and certificates may be rejected.");
     issue.subjects = members
         .fresh_reports(now)
         .map(|report| Subject::Member(report.host.clone()))

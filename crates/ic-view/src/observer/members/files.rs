@@ -30,11 +30,12 @@ pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Op
         host
     );
     let remedy = Text::from(
-        "To keep the data in use, move the new file away. To use the new file, restart ovn-ic-db there.",
+        "To keep the data being served, move the new file away. To use the new file, restart ovn-ic-db on that node.",
     );
     let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
     let mut issue = issue(kind, severity, "replaced", host, what, remedy);
-    issue.effect = Text::from("After a restart, the server lacks all that the new file lacks.");
+    issue.effect =
+        Text::from("A restart discards any data on this server that is not in the new file.");
     issue.evidence = text!("{}.", displacement);
     issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
     Some(issue)

@@ -36,17 +36,17 @@ pub(super) fn issue_of(
             let lag = member.lag.filter(|lag| *lag > 0);
             let lag = lag.map_or_else(|| "falling".to_owned(), wording::entries);
             let what = text!("Member {:address} is {} behind", host, lag);
-            let remedy = "See whether its disk, its CPU or the network to it is too slow.";
+            let remedy = "Check whether its disk, CPU or network connection is too slow.";
             let mut issue = new(FindingKind::MemberBehind, "behind", what, remedy);
             issue.evidence = Text::from(format!(
-                "Changes take more than {} s to reach it, so what it shows may be old.",
+                "Changes take more than {} s to reach the member, so its data may be stale.",
                 MAX_DELAY.as_secs()
             ));
             Some(issue)
         }
         Impairment::LosesLeader => {
             let what = text!("Member {:address} keeps losing its leader", host);
-            let remedy = "Check its load, and the network to it in both directions.";
+            let remedy = "Check its load, and its network connectivity in both directions.";
             let mut issue = new(FindingKind::MemberGone, "loses-leader", what, remedy);
             issue.grace = ELECTION_TIME;
             Some(issue)

@@ -110,8 +110,8 @@ pub(super) fn what_is_left(databases: &[Database]) -> Text {
     let end = match spare {
         0 if database.connected < needed => "there is no quorum".to_owned(),
         0 => "if one more fails, there is no quorum".to_owned(),
-        1 => "one more may fail".to_owned(),
-        _ => format!("{spare} more may fail"),
+        1 => "the cluster can tolerate one more failure".to_owned(),
+        _ => format!("the cluster can tolerate {spare} more failures"),
     };
     text!(
         "{} of {} members are connected: {}.",
@@ -126,7 +126,7 @@ pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
     let clustered = databases.iter().filter(|database| database.clustered);
     match clustered.min_by_key(|database| database.connected) {
         Some(worst) if worst.has_no_margin() => {
-            text!("{} No further member may fail.", remedy)
+            text!("{} The cluster cannot tolerate another failure.", remedy)
         }
         _ => Text::from(remedy),
     }
@@ -145,7 +145,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
     let (what, remedy) = if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
         let verb = if stalled.len() == 1 { "takes" } else { "take" };
         let what = format!(
-            "{} of {} members {verb} no entries",
+            "{} of {} members {verb} no new Raft log entries",
             stalled.len(),
             list.len()
         );
@@ -159,7 +159,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         let remedy = match reports.any(|report| report.damage.is_some()) {
             true => "Repair the damaged files.".to_owned(),
             false => format!(
-                "See whether the members reach each other on ports {}.",
+                "Check that the members can reach each other on ports {}.",
                 members.ports()
             ),
         };
@@ -183,17 +183,17 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         };
         (
             Text::from(what),
-            text!("{} Where it runs already, check the network.", remedy),
+            text!("{} If it is already running, check the network.", remedy),
         )
     };
     let kind = FindingKind::NoQuorum;
     let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
     issue.effect = Text::from(
-        "Zones keep the routes that they have, and traffic continues. New subnets, gateways and zones are not exchanged \
-         until there is a quorum.",
+        "Zones keep their existing routes, and traffic continues. New subnets, gateways and zones \
+         are not propagated until there is a quorum.",
     );
     let first = Text::from(
-        "If the other members are lost permanently, the copy of this one can become a new cluster: ",
+        "If the other members are lost permanently, you can start a new cluster from this member's data: ",
     );
     issue.evidence = text!("{}`ovn-ic-db cluster recover`.", first);
     issue.commands = gone
@@ -213,20 +213,21 @@ fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
     let host = &member.host;
     let what = text!("Member {:address} does not answer", host);
     let remedy = Text::from(
-        "Start ovn-ic-db on it, or remove it from the cluster. If it runs, check its load and the network to it.",
+        "Start ovn-ic-db on that node, or remove it from the cluster. If it is already running, check its load and network connectivity.",
     );
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "member", host, what, remedy);
     issue.effect = what_is_left(databases);
     let failure = members.servers.get(host).and_then(|s| s.failure.as_deref());
     if let Some(failure) = failure {
-        issue.evidence = text!("The last attempt to connect to it: {}.", failure);
+        issue.evidence = text!("Last connection attempt: {}.", failure);
     }
     issue.commands = members.service_commands(host, "start");
     let remove = format!("ovn-ic-db cluster remove {host}");
     issue.commands.push(Command::new("", remove));
     if failure.is_some_and(|failure| failure.ends_with("does not resolve")) {
-        issue.remedy = Text::from("Make its name resolve, or remove it from the cluster.");
+        issue.remedy =
+            Text::from("Fix name resolution for the member, or remove it from the cluster.");
         issue.commands.retain(|command| command.at.is_empty());
     }
     issue.grace = RESTART_TIME;
@@ -250,18 +251,21 @@ fn disk(
     let (what, remedy) = match (&report.disk_failure, report.disk_free) {
         (Some(_), _) if report.is_disk_stalled => (
             text!("{} hangs", of_member("The disk")),
-            "See what blocks its storage, such as a lost path or a frozen file system; then it continues by itself.",
+            "Find out what is blocking its storage, such as a lost storage path or a frozen file \
+             system. The server resumes automatically once that is fixed.",
         ),
         (Some(_), _) if is_disk_full(report) => (
             text!("{} is full", of_member("The disk")),
             match is_clustered {
-                true => "Make room on it; then it catches up by itself.",
-                false => "Make room on it; then changes are saved again by themselves.",
+                true => "Free up disk space. The member then catches up automatically.",
+                false => {
+                    "Free up disk space. The server then resumes saving changes automatically."
+                }
             },
         ),
         (Some(_), _) => (
             text!("{} cannot be written", of_member("A database file")),
-            "See what is wrong with its disk.",
+            "Check the disk for errors.",
         ),
         (None, Some(free)) if free < MIN_DISK_FREE => (
             text!(
@@ -269,7 +273,7 @@ fn disk(
                 of_member("The disk"),
                 format::size(free)
             ),
-            "Make room on it.",
+            "Free up disk space.",
         ),
         _ => return None,
     };
@@ -287,7 +291,7 @@ fn disk(
         issue.effect = match is_clustered {
             true => what_is_left(databases),
             false => {
-                Text::from("Traffic continues. New subnets, gateways and zones are not exchanged.")
+                Text::from("Traffic continues. New subnets, gateways and zones are not propagated.")
             }
         };
     }
@@ -323,11 +327,14 @@ fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Iss
         ),
         None => (Severity::Critical, text!("{} has expired", what)),
     };
-    let remedy = text!("Put a new `key` and `cert` in place; nothing has to be restarted.");
+    let remedy = text!("Install a new `key` and `cert`. No restart is needed.");
     let kind = FindingKind::CertificateEnds;
     let mut issue = issue(kind, severity, "certificate", host, what, remedy);
     let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");
-    issue.effect = text!("After {}, clients and members refuse it.", time.to_string());
+    issue.effect = text!(
+        "After {}, clients and members reject the certificate.",
+        time.to_string()
+    );
     let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
     issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
     issue.details = vec![end.to_string()];
@@ -345,11 +352,11 @@ fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
     });
     let issue = |(report, decision): (&MemberReport, &str)| {
         let host = &report.host;
-        let what = text!("Member {:address} waits for a decision", host);
-        let remedy = Text::from("Decide which data is kept, on that host.");
+        let what = text!("Member {:address} is waiting for a decision", host);
+        let remedy = Text::from("On that host, choose which data to keep.");
         let (kind, severity) = (FindingKind::DecisionNeeded, Severity::Critical);
         let mut issue = issue(kind, severity, "decision", host, what, remedy);
-        issue.effect = Text::from("It serves nothing until then.");
+        issue.effect = Text::from("The member serves no clients until you decide.");
         issue.evidence = Text::from(decision);
         issue.commands = vec![
             Command::new(host, "ovn-ic-db cluster keep-this   # its own data"),

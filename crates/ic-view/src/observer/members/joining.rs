@@ -19,7 +19,7 @@ impl Members {
     pub fn joining_verdict(&self) -> Option<Text> {
         let wait = wait_of(self.own_report()?)?;
         let state = match wait.lacks_address {
-            true => "waits for its own address",
+            true => "is waiting for its own address",
             false => "has not joined its cluster yet",
         };
         Some(text!("This node {}: {}.", state, wait.reason))
@@ -64,18 +64,19 @@ impl Members {
             unreachable.partition(|other| self.should_listen(now, other));
         issue.commands = Vec::new();
         issue.remedy = if wait.lacks_address {
-            let text =
-                Text::from("Make its name resolve to its own address, which must be one of ");
-            text!("{}`NODE_IPS`; then it continues by itself.", text)
+            let text = Text::from(
+                "Make the node's name resolve to its own address, which must be listed in ",
+            );
+            text!("{}`NODE_IPS`. The node then continues automatically.", text)
         } else if let Some(member) = wait.closing.first() {
             let add = format!("ovn-ic-db cluster add {}", shell_argument(host));
             issue.commands.push(Command::new(member, add.clone()));
-            let text = text!("If the guard is enforcing, type {:code}", add);
-            text!("{} on a member; then it joins by itself.", text)
+            let text = text!("If the guard is enforcing, run {:code}", add);
+            text!("{} on a member. The node then joins automatically.", text)
         } else if !wait.untrusted.is_empty() {
             let text = text!("Give all nodes the same `ENABLE_SSL`");
             text!(
-                "{}, and certificates of the same CA. The log has the error.",
+                "{}, and certificates from the same CA. See the log for the error.",
                 text
             )
         } else if let Some(other) = blocked.iter().find(|it| self.is_on_loopback(now, it)) {
@@ -86,27 +87,30 @@ impl Members {
         } else if !blocked.is_empty() {
             let ports = self.raft_ports();
             let text = format!(
-                "Let the firewall pass the Raft ports {ports} between all nodes: only the client ports of "
+                "Open the Raft ports {ports} in the firewall between all nodes: only the client ports of "
             );
-            text!("{} answer.", addresses(Text::from(text), &blocked, "and"))
+            text!(
+                "{} are reachable.",
+                addresses(Text::from(text), &blocked, "and")
+            )
         } else if !wait.unresolved.is_empty() {
             let names = Vec::from_iter(wait.unresolved.iter().map(String::as_str));
             text!(
-                "{} resolve on it; then it continues by itself.",
+                "{} resolve on that node. It then continues automatically.",
                 addresses(Text::from("Make "), &names, "and")
             )
         } else if !silent.is_empty() {
             let start = |other: &&str| self.service_commands(other, "start");
             issue.commands = silent.iter().flat_map(start).collect();
             text!(
-                "{}. If it runs there, let the firewall pass ports {} between all nodes.",
+                "{}. If it is already running, open ports {} in the firewall between all nodes.",
                 addresses(Text::from("Start ovn-ic-db on "), &silent, "and"),
                 self.ports()
             )
         } else if host != self.own {
-            Text::from("See its log and that of the leader, which must send it the data.")
+            Text::from("Check the logs of the node and of the leader, which must send it the data.")
         } else {
-            text!("See `ovn-ic-db doctor` on the other nodes: a leader must add it.")
+            text!("Run `ovn-ic-db doctor` on the other nodes: only a leader can add this node.")
         };
     }
 }
@@ -114,12 +118,13 @@ impl Members {
 /// Returns an issue if this node waits to join. `database` is not served.
 pub fn own(members: &Members, now: Timestamp, database: &Database) -> Option<Issue> {
     let (host, wait) = (&members.own, wait_of(members.own_report()?)?);
-    let what = text!("Node {:address} waits to join its cluster", host);
+    let what = text!("Node {:address} is waiting to join its cluster", host);
     let (kind, severity) = (FindingKind::MemberJoining, Severity::Critical);
     let mut issue = issue(kind, severity, "joining", host, what, Text::new());
     members.advise_joining(now, host, wait, &mut issue);
-    issue.effect =
-        Text::from("It serves no zone, and does not know whether the members have a quorum.");
+    issue.effect = Text::from(
+        "The node serves no zones, and does not know whether the members have a quorum.",
+    );
     issue.evidence = evidence(wait);
     issue.grace = ELECTION_TIME;
     issue.since = database.leaderless_since;
@@ -127,5 +132,5 @@ pub fn own(members: &Members, now: Timestamp, database: &Database) -> Option<Iss
 }
 
 pub(super) fn evidence(wait: &JoinWait) -> Text {
-    text!("It runs, and reports: {}.", wait.reason)
+    text!("The node is running, and reports: {}.", wait.reason)
 }

@@ -73,7 +73,7 @@ fn unreachable(members: &Members, now: Timestamp, list: &[Member]) -> Option<Iss
         address
     );
     let remedy = text!(
-        "Let the firewall pass ports {} between all members.",
+        "Open ports {} in the firewall between all members.",
         members.ports()
     );
     let mut issue = warning("unreachable", &report.host, what, remedy);
@@ -89,11 +89,11 @@ fn on_loopback(member: &Member) -> Option<Issue> {
         address
     );
     let remedy = text!(
-        "Give the name its real address in `/etc/hosts` there. A container needs a restart to see that."
+        "Map the name to the node's real address in its `/etc/hosts`. A container must be restarted to pick up the change."
     );
     let mut issue = warning("loopback", host, what, remedy);
     issue.effect = Text::from(
-        "Other nodes cannot connect to its Raft ports. While it leads, no node can join, and followers serve no zone.",
+        "Other nodes cannot connect to its Raft ports. While it is the leader, no node can join, and followers cannot serve zones.",
     );
     let lookup = format!("getent ahosts {}", shell_argument(host));
     issue.commands = vec![Command::new(host, lookup)];
@@ -109,13 +109,14 @@ fn without_reports(members: &Members, now: Timestamp, member: &Member) -> Option
     }
     let what = text!("Member {:address} does not answer on its client port", host);
     let remedy = text!(
-        "Run `ovn-ic-db health` on it. If that passes, check the network to it, and ports {} in the firewall.",
+        "Run `ovn-ic-db health` on it. If that passes, check its network connectivity, and that ports {} are open in the firewall.",
         members.ports()
     );
     let mut issue = warning("client-ports", host, what, remedy);
-    issue.effect =
-        Text::from("It counts for the quorum, but its clients and its disk are not seen.");
-    issue.evidence = text!("The last attempt to ask it: {}.", failure);
+    issue.effect = Text::from(
+        "The member counts toward the quorum, but the state of its clients and its disk is unknown.",
+    );
+    issue.evidence = text!("Last status request: {}.", failure);
     issue.commands = vec![Command::new(host, "ovn-ic-db health")];
     issue.grace = RESTART_TIME;
     Some(issue)
@@ -137,12 +138,14 @@ fn failing_hand_over(members: &Members, now: Timestamp, host: &str) -> Option<Is
         leader
     );
     let remedy = text!(
-        "Let the firewall pass ports {} between them, in both directions and without NAT. If it does, see their logs.",
+        "Open ports {} in the firewall between them, in both directions and without NAT. If the \
+         ports are already open, check both members' logs.",
         members.ports()
     );
     let kind = FindingKind::HandOverFails;
     let mut issue = issue(kind, Severity::Warning, "hand-over", host, what, remedy);
-    issue.effect = Text::from("Zones that reach only this member exchange no changes.");
+    issue.effect =
+        Text::from("Zones that can reach only this member neither advertise nor learn changes.");
     issue.evidence = text!("It reports: {}.", error);
     issue.grace = ELECTION_TIME;
     Some(issue)

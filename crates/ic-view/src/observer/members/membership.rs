@@ -40,10 +40,11 @@ pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
     };
     let host = &members.own;
     let what = text!("Node {:address} was removed from {}", host, cluster);
-    let remedy = Text::from("Stop ovn-ic-db on it, or restart it to let it join again.");
+    let remedy = Text::from("Stop ovn-ic-db on that node, or restart it to rejoin the cluster.");
     let (kind, severity) = (FindingKind::MemberRemoved, Severity::Critical);
     let mut issue = issue(kind, severity, "removed", host, what, remedy);
-    issue.effect = Text::from("It serves no zone, and does not know the state of the members.");
+    issue.effect =
+        Text::from("The node serves no zones, and does not know the state of the members.");
     issue.commands = members.service_commands(host, "restart");
     Some(issue)
 }
@@ -105,13 +106,13 @@ fn outdated(
     let what = addresses(what, &outdated, "and");
     let assignment = format!("NODE_IPS={}", hosts.join(","));
     let remedy = text!(
-        "Set {:code} there. It takes effect with the next restart, which can wait.",
+        "Set {:code} there. It takes effect at the next restart; you do not need to restart now.",
         assignment
     );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.effect = Text::from(
-        "The cluster works. But a node that loses its disk looks for its cluster at the nodes of its list.",
+        "The cluster works, but a node that loses its disk relies on this list to find the cluster again.",
     );
     issue.evidence = text!(
         "If one of these nodes is not meant to be a member, use `ovn-ic-db cluster remove` \
@@ -147,12 +148,12 @@ fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Iss
             !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
         })?;
         let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
-        let remedy = Text::from("Start or restart ovn-ic-db on it. If it does not join then, see its log. If it is gone permanently, add another node, or take it out of ");
+        let remedy = Text::from("Start or restart ovn-ic-db on it. If it still does not join, check its log. If it is gone permanently, add another node, or remove it from ");
         let remedy = text!("{}`NODE_IPS`.", remedy);
         let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
         let mut issue = issue(kind, severity, "missing", host, what, remedy);
         issue.effect = what_is_left(databases);
-        issue.evidence = text!("`NODE_IPS` names it.");
+        issue.evidence = text!("The node is listed in `NODE_IPS`.");
         issue.commands = members.service_commands(host, "restart");
         if let Some(wait) = members.wait_of_node(now, host) {
             members.advise_joining(now, host, wait, &mut issue);

@@ -46,7 +46,7 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
         None => "then restart the server",
     };
     let cause = if failure.is_downwards {
-        "Remove what the older schema has no room for"
+        "Remove the data that the older schema cannot store"
     } else if failure.reason.contains("stt") {
         "Change the gateways that use STT to Geneve"
     } else {
@@ -60,9 +60,12 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
     );
     let (kind, what) = (FindingKind::ConversionFailed, Text::from(what));
     let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
-    issue.effect = text!("It is served with schema {}, and has all its data.", from);
+    issue.effect = text!(
+        "The database is still served with schema {}, and no data was lost.",
+        from
+    );
     issue.details = vec![to.clone(), reason];
-    issue.evidence = text!("Server {:address} has tried it.", report.host);
+    issue.evidence = text!("Server {:address} attempted the conversion.", report.host);
     Some(issue)
 }
 
@@ -85,11 +88,11 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
     let what = wording::list(Text::from("Schema settings differ: "), each, "and");
     let remedy = text!(
         "Give all nodes the same `OVN_IC_DB_SCHEMA` and `OVN_IC_DB_SCHEMA_UPGRADE`, and restart \
-         one after the other."
+         one node at a time."
     );
     let (kind, key) = (FindingKind::SchemaSettingsDiffer, "schema-settings");
     let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
-    issue.effect = Text::from("No database is converted until they are equal.");
+    issue.effect = Text::from("No database is converted until the settings match.");
     issue.commands = members.change_commands();
     let hosts = settings.iter().map(|(host, _)| (*host).clone());
     issue.subjects = hosts.map(Subject::Member).collect();
@@ -106,8 +109,8 @@ pub fn notes(members: &Members) -> Vec<Text> {
         // With the setting, the conversion is due, or its failure is a finding.
         Some(own) if own.incus_opens == Some(false) && !own.settings.contains("incus") => {
             vec![text!(
-                "The rows show Incus, which cannot open this southbound schema. If it fails to create or delete a peering, \
-             set `OVN_IC_DB_SCHEMA=incus` on all nodes."
+                "The databases contain rows from Incus, which cannot open this southbound schema. If Incus \
+             fails to create or delete a peering, set `OVN_IC_DB_SCHEMA=incus` on all nodes."
             )]
         }
         _ => Vec::new(),

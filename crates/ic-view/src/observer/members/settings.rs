@@ -81,17 +81,18 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
     let (kind, key) = (FindingKind::SettingsDiffer, "settings".to_owned());
     let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
     issue.commands = members.change_commands();
-    issue.effect =
-        Text::from("Behavior depends on which member leads, or which one a client reaches.");
+    issue.effect = Text::from(
+        "Behavior depends on which member is the leader, or which member a client connects to.",
+    );
     if different.contains_key("TS_NUM") {
         issue.remedy = text!(
-            "{} A lower `TS_NUM` deletes switches, with the zones' ports.",
+            "{} A lower `TS_NUM` deletes switches, along with the zones' ports on them.",
             issue.remedy
         );
     }
     if different.contains_key(RAFT_TRANSPORT) {
         let change = text!(
-            "To change a member to TLS, follow docs/user/tls.md#encrypt-the-traffic-between-members."
+            "To switch a member to TLS, follow docs/user/tls.md#encrypt-the-traffic-between-members."
         );
         if different.len() == 1 {
             issue.remedy = change;

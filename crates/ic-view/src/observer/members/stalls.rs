@@ -121,12 +121,12 @@ pub(super) fn stalled(
     if member.note != Member::STALLED || members.fresh(now, host).is_some_and(waits_for_cluster) {
         return None;
     }
-    let what = text!("Member {:address} takes no entries", host);
-    let remedy = with_margin("See its log, its disk and the network to it.", databases);
+    let what = text!("Member {:address} takes no new Raft log entries", host);
+    let remedy = with_margin("Check its log, disk and network connectivity.", databases);
     let kind = FindingKind::MemberGone;
     let mut issue = issue(kind, Severity::Warning, "stalled", host, what, remedy);
     issue.effect = what_is_left(databases);
-    issue.evidence = Text::from("It answers, but its copy of the log makes no progress.");
+    issue.evidence = Text::from("The member answers, but its Raft log is not advancing.");
     issue.commands = vec![Command::new(host, "ovn-ic-db status --all")];
     Some(issue)
 }

@@ -47,9 +47,9 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
             what,
             remedy,
         );
-        issue.effect = text!("Zones that connect to it get other data.");
+        issue.effect = text!("Zones that connect to this node do not see the cluster's data.");
         issue.evidence = text!(
-            "When it joins, the cluster's data replaces its own. It keeps a copy of its files."
+            "When the node joins, the cluster's data replaces its own. The node keeps a copy of its old files."
         );
         issue.grace = ELECTION_TIME;
         if hosts.contains(host) {
@@ -63,7 +63,7 @@ pub(super) fn issues(members: &Members, databases: &[Database]) -> Vec<Issue> {
             // The host may have been given another purpose.
             issue.severity = Severity::Warning;
             issue.remedy = text!(
-                "If it is not meant to join, take it out of `NODE_IPS`. Otherwise restart it with the cluster's settings."
+                "If it is not meant to join, remove it from `NODE_IPS`. Otherwise restart it with the cluster's settings."
             );
         }
         issue

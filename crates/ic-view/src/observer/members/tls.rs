@@ -44,12 +44,12 @@ pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
 
 /// Returns the name of a difference in keys, what it says of the port, and the remedy. `None` if it is not reported here.
 fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
-    const OPEN: &str = "accepts clients without TLS, although the rows ask for TLS only";
-    const OFF: &str = "serves no TLS, although the rows ask for it";
+    const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
+    const OFF: &str = "does not serve TLS, although a Connection row asks for it";
     let decide = || {
         text!(
-            "To refuse them, set `ENABLE_SSL=true` with the keys, and `OVN_IC_DB_PLAINTEXT=refuse`. \
-               To keep them, set `OVN_IC_DB_PLAINTEXT=allow`."
+            "To refuse such clients, provide the keys and set `ENABLE_SSL=true` and \
+               `OVN_IC_DB_PLAINTEXT=refuse`. To allow them, set `OVN_IC_DB_PLAINTEXT=allow`."
         )
     };
     let restart = || {
@@ -67,47 +67,49 @@ fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> 
         OpenWithoutKeys => (
             "keyless",
             OPEN,
-            text!("No row SSL names the keys. {}", decide()),
+            text!("There is no SSL row that names the keys. {}", decide()),
         ),
         OpenUntilRestart => (
             "open",
-            "accepts clients without TLS until the next start, although the rows ask for TLS only",
+            "accepts clients without TLS until the next start, although the Connection rows require TLS",
             restart(),
         ),
         ClosesAtRestart => (
             "pending",
-            "will require TLS after the next start, as all rows of Connection have it",
+            "will require TLS after the next start, because all Connection rows specify TLS",
             restart(),
         ),
         EndsAtRestart => (
             "ending",
-            "will serve no TLS after the next start, and accept any client",
+            "will stop serving TLS after the next start, and accept any client",
             text!(
-                "To keep TLS, bring back the rows with `set-ssl` and `set-connection`. \
-                 Otherwise add a `ptcp:` row, move all clients to it, and restart one node at a time."
+                "To keep TLS, recreate the rows with `set-ssl` and `set-connection`. Otherwise \
+                 add a `ptcp:` row, move all clients to it, and restart one node at a time."
             ),
         ),
         KeysUnusable => (
             "keys",
-            "has rows that ask for TLS, with keys that cannot be loaded",
-            text!("Put the files in place before any restart, or name others with `set-ssl`."),
+            "is configured for TLS with keys that cannot be loaded",
+            text!(
+                "Install the key files before any restart, or specify different files with `set-ssl`."
+            ),
         ),
         OffBySetting => (
             "disabled",
             OFF,
-            text!("Set `ENABLE_SSL=true` with the keys, or remove the `pssl:` row."),
+            text!("Provide the keys and set `ENABLE_SSL=true`, or remove the `pssl:` row."),
         ),
         OffUntilRestart => ("off", OFF, text!("Restart one node at a time.")),
         OtherKeys => (
             "certificates",
-            "serves TLS with other certificates than the row SSL names",
+            "serves TLS with certificates that differ from those in the SSL row",
             text!(
-                "The settings take precedence. Name the same files in both, or remove the row with `del-ssl`."
+                "The node's settings take precedence over the row. Use the same files in both, or remove the row with `del-ssl`."
             ),
         ),
         UnknownProtocols => (
             "protocols",
-            "accepts TLS 1.2 and 1.3, as the versions in the row SSL are not recognized",
+            "accepts TLS 1.2 and 1.3, because the versions in the SSL row are not recognized",
             text!("Set `ssl_protocols` to `TLSv1.2`, `TLSv1.3` or both."),
         ),
         Closed | Unknown => return None,
@@ -175,7 +177,7 @@ fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> O
     let key = format!("tls-{name}-{}", side.word());
     let mut issue = Issue::new(FindingKind::TlsMismatch, severity, key, what, remedy);
     if is_open {
-        issue.effect = Text::from("A host needs no certificate to connect.");
+        issue.effect = Text::from("Hosts can connect without a certificate.");
     }
     let (tool, table) = match side {
         Side::Northbound => (IC_NBCTL, "IC_NB_Global"),

@@ -40,7 +40,7 @@ fn report(host: &str) -> MemberReport {
 
 #[test]
 fn raft_ports_are_blamed_on_both_nodes_only_if_the_client_ports_answer() {
-    let firewall = "Let the firewall pass the Raft ports 6647 and 6648";
+    let firewall = "Open the Raft ports 6647 and 6648 in the firewall";
     for (own, answering, kind, remedy) in [
         ("a", &["a", "b"][..], FindingKind::MemberMissing, firewall),
         ("b", &["a", "b"], FindingKind::MemberJoining, firewall),

@@ -66,7 +66,10 @@ fn member_that_waits_for_a_decision_is_a_finding() {
         .iter()
         .find(|it| it.kind == FindingKind::DecisionNeeded);
     let finding = finding.expect("a finding");
-    assert_eq!(finding.what.to_string(), "Member a waits for a decision");
+    assert_eq!(
+        finding.what.to_string(),
+        "Member a is waiting for a decision"
+    );
     assert_eq!(finding.evidence.to_string(), "two clusters have data");
 }
 

@@ -84,7 +84,7 @@ fn acceptance_holds_at_all_members_for_the_same_finding() {
     assert_eq!(counts(&scene, 0), (1, 0, 1));
 
     store(&mut scene, None);
-    let revoked = "b: finding certificate-b is not accepted any more";
+    let revoked = "b: finding certificate-b is no longer accepted";
     assert_eq!(pass(&mut scene, 1), [revoked]);
     assert_eq!(counts(&scene, 0), (1, 0, 0));
 }

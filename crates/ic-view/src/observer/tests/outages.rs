@@ -67,7 +67,7 @@ fn zones_that_only_may_be_disconnected_do_not_count() {
     let (verdict, _) = after("192.168.70.1", &[restart, &back].concat());
     assert_eq!(
         verdict,
-        "30 of 30 zones have problems. 1 of 30 zones, which come from 192.168.70.1, is not connected."
+        "30 of 30 zones have problems. 1 of 30 zones, which connect from 192.168.70.1, is not connected."
     );
 
     let gateways = each(2..=3, "12:01:00 azN removes azN gateway wN");
