@@ -37,6 +37,14 @@ impl IcDatabase {
         }
     }
 
+    /// Returns the table that holds the database's single global row.
+    pub fn global_table(self) -> &'static str {
+        match self {
+            IcDatabase::Northbound => "IC_NB_Global",
+            IcDatabase::Southbound => "IC_SB_Global",
+        }
+    }
+
     /// Returns the default port for clients.
     pub fn default_port(self) -> u16 {
         match self {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ic_guard::judge::{global_table, has_never_had_rules, registered_zones};
 use ic_guard::rules::{Rules, zone_key};
+use ic_protocol::external_ids::write_operations;
 use ovsdb_engine::Version;
 use ovsdb_server::own_transaction;
 use serde_json::json;
@@ -78,26 +79,16 @@ impl Guard {
         let id = global_table(version.schema())?;
         let table = &*version.schema().table(id).name;
         let column = version.schema().table(id).find("external_ids")?;
-        let rows = version.table(id).rows().map(|row| {
-            let pairs = row
-                .get(column)
-                .pairs()
-                .iter()
-                .map(|(k, v)| (k.as_str(), v.as_str()));
-            json!({"external_ids": ["map", Vec::from_iter(pairs)]})
+        let seen = version.table(id).rows().next().map(|row| {
+            let ids = row.get(column).pairs().iter();
+            ids.filter_map(|(k, v)| Some((k.as_str()?.into(), v.as_str()?.into())))
+                .collect()
         });
-        let map = json!(["map", Vec::from_iter(&pairs)]);
-        let write = match version.table(id).is_empty() {
-            true => json!({"op": "insert", "table": table, "row": {"external_ids": map}}),
-            false => json!({"op": "mutate", "table": table, "where": [], "mutations": [
-                ["external_ids", "delete", ["set", Vec::from_iter(pairs.keys())]], ["external_ids", "insert", map]]}),
-        };
-        let params = json!([self.database,
-            {"op": "wait", "table": table, "where": [], "columns": ["external_ids"], "until": "==",
-                "rows": Vec::from_iter(rows), "timeout": 0},
-            write, {"op": "comment", "comment": why}]);
+        let changes = pairs.into_iter().map(|(k, v)| (k, Some(v))).collect();
+        let mut params = write_operations(table, seen.as_ref(), &changes, why);
+        params.insert(0, json!(self.database));
         let database = self.service.upgrade()?.database(self.database)?;
-        let execute = own_transaction::execute(&database, &version, params.to_string());
+        let execute = own_transaction::execute(&database, &version, json!(params).to_string());
         let results = tokio::time::timeout(WRITE_TIMEOUT, execute)
             .await
             .ok()?

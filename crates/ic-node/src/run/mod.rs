@@ -314,10 +314,7 @@ fn open_resources(
 
 /// Returns the column with the remotes that clients have configured, in the notation of `--remote`.
 pub(crate) fn connections_column(database: IcDatabase) -> String {
-    let table = match database {
-        IcDatabase::Northbound => "IC_NB_Global",
-        IcDatabase::Southbound => "IC_SB_Global",
-    };
+    let table = database.global_table();
     format!("db:{},{table},connections", database.database())
 }
 

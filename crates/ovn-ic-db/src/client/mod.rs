@@ -2,6 +2,7 @@
 
 mod access;
 mod fetch;
+mod global_ids;
 mod leader;
 mod nodes;
 mod remotes;
@@ -13,6 +14,7 @@ pub mod view_query;
 pub mod zones;
 
 pub use fetch::{Fetched, fetch, fetch_for_update};
+pub use global_ids::GlobalIds;
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
 pub use remotes::ServerAddresses;
 pub use transaction_outcome::{TransactionOutcome, read_results};

@@ -20,6 +20,7 @@ mod help;
 mod http;
 mod interconnection;
 mod log;
+mod lost_replies;
 mod no_room;
 mod operator;
 mod pod_labels;

@@ -12,7 +12,7 @@ use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, Standalone, find_member};
-use super::permissions::Permissions;
+use super::permissions;
 use super::{print_step, run_change};
 use crate::command_line::AddNodeFlags;
 
@@ -53,9 +53,9 @@ async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value
     check_addresses(host, &addresses, &members)?;
     let (mut added, mut has_changed) = (AddedNodes::default(), false);
     for (database, _) in &all {
-        let mut permissions = Permissions::read(local, *database).await?;
-        has_changed |= permissions.grant(host, &addresses).await?;
-        added.0.extend(permissions.nodes.0);
+        let (is_change, nodes) = permissions::grant(local, *database, host, &addresses).await?;
+        has_changed |= is_change;
+        added.0.extend(nodes.0);
     }
     let settings = NewSettings::of(host, members, &added);
     print_step(&flags.local, &settings.text(host, is_member));

@@ -13,7 +13,7 @@ use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
-use super::permissions::Permissions;
+use super::permissions;
 use super::{print_step, quorum, run_change};
 use crate::command_line::RemoveMemberFlags;
 
@@ -124,13 +124,8 @@ async fn remove_and_revoke(
     host: &str,
 ) -> anyhow::Result<bool> {
     let (database, host) = (removal.database, canonical(host));
-    let was_added = Permissions::has_local_copy(local, database, &host).await?;
-    let revoke = async || {
-        Permissions::read(local, database)
-            .await?
-            .revoke(&host)
-            .await
-    };
+    let was_added = permissions::exists(local, database, &host).await?;
+    let revoke = async || permissions::revoke(local, database, &host).await;
     // A member that has removed itself cannot write. Otherwise the removal goes first, as writes may wait for it.
     if was_added && removal.is_local {
         revoke().await?;
@@ -152,15 +147,10 @@ async fn remove_unjoined(local: &LocalMembers, flags: &RemoveMemberFlags) -> any
     let all = local.all(flags.local.only).await?;
     for (database, status) in &all {
         let may_be_added = status.leader.is_some()
-            || Permissions::has_local_copy(local, *database, &host)
+            || permissions::exists(local, *database, &host)
                 .await
                 .unwrap_or(false);
-        if may_be_added
-            && Permissions::read(local, *database)
-                .await?
-                .revoke(&host)
-                .await?
-        {
+        if may_be_added && permissions::revoke(local, *database, &host).await? {
             revoked.push(database.database());
         }
     }

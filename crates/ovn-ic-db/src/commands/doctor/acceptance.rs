@@ -2,8 +2,9 @@
 
 use std::process::ExitCode;
 
-use anyhow::{anyhow, ensure};
-use ic_view::acceptance::{MAX_ACCEPTANCES, StoredAcceptance};
+use anyhow::{Context, anyhow, ensure};
+use ic_schemas::IcDatabase;
+use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
 use ic_view::format::short_name;
 use ic_view::terminal::paragraph;
 use ic_view::view::{Finding, View};
@@ -11,7 +12,8 @@ use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
-use super::{keys, store, zones};
+use super::{keys, zones};
+use crate::client::GlobalIds;
 use crate::client::view_query::{ViewQuery, user_name};
 use crate::command_line::{AcceptFlags, OutputFormat, RevokeFlags};
 use crate::screen_output::{print_json, print_screen};
@@ -40,7 +42,7 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
             );
             Ok((key.to_owned(), Some(stored.to_value())))
         };
-        store::change(&query, decide).await?;
+        store(&query, decide).await?;
         let is_shown = |view: &View| {
             let mut accepted = view.accepted.iter();
             accepted.any(|it| it.key == key && it.time == Some(stored.time))
@@ -73,7 +75,7 @@ pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
         Ok((key.to_owned(), None))
     };
     let key = run(async {
-        let key = store::change(&query, decide).await?;
+        let key = store(&query, decide).await?;
         let is_shown = |view: &View| view.accepted.iter().all(|it| it.key != key);
         query.wait(is_shown).await;
         Ok(key)
@@ -85,6 +87,23 @@ pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
         ))),
         OutputFormat::Json => print_json(&json!({"revoked": key})),
     })
+}
+
+/// Stores or removes the acceptance that `decide` picks, given the keys of all accepted findings. Returns its key.
+async fn store(
+    query: &ViewQuery,
+    decide: impl Fn(&[&str]) -> anyhow::Result<(String, Option<String>)>,
+) -> anyhow::Result<String> {
+    let database = IcDatabase::Southbound;
+    let ids = GlobalIds::read(query.servers.of(database), database, query.limit).await;
+    let mut ids = ids.context("nothing was changed")?;
+    let changes = ids.change("ovn-ic-db doctor", |ids| {
+        let keys = ids.pairs().filter_map(|it| it.0.strip_prefix(KEY_PREFIX));
+        let (key, value) = decide(&Vec::from_iter(keys))?;
+        Ok([(format!("{KEY_PREFIX}{key}"), value)].into())
+    });
+    let (key, _) = changes.await?.pop_first().unwrap_or_default();
+    Ok(key.replacen(KEY_PREFIX, "", 1))
 }
 
 /// Returns the finding with a key, which may be accepted already.

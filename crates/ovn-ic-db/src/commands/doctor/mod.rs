@@ -3,7 +3,6 @@
 mod acceptance;
 mod keys;
 mod roll_call;
-mod store;
 mod zones;
 
 use std::process::ExitCode;

@@ -175,8 +175,8 @@ impl<'a> Change<'a> {
         let mut preview = Preview::of_rules(&old, new);
         if old != *new && old.mode().max(new.mode()) == Mode::Enforce {
             let of_rows = async {
-                let rows = present_rows(query, &mut southbound.server).await?;
-                Preview::of_rows(query, &mut southbound.server, (&rows, &rows), Some(new)).await
+                let rows = present_rows(query, &mut southbound.ids.server).await?;
+                Preview::of_rows(query, &mut southbound.ids.server, (&rows, &rows), Some(new)).await
             };
             preview = match of_rows.await {
                 Ok(preview) => preview,

@@ -29,8 +29,8 @@ const MAX_NETWORKS: usize = 500;
 /// Runs the command. Returns its exit status.
 pub async fn main(query: &ViewQuery, flags: &QueryFlags) -> anyhow::Result<ExitCode> {
     let mut copy = RulesCopy::read(query, IcDatabase::Southbound).await?;
-    let clients = connected_clients(&mut copy.server.client, query.limit).await?;
-    let advertised = advertised(&present_rows(query, &mut copy.server).await?);
+    let clients = connected_clients(&mut copy.ids.server.client, query.limit).await?;
+    let advertised = advertised(&present_rows(query, &mut copy.ids.server).await?);
     query
         .wait(|view| view.zones.len() >= advertised.len())
         .await;
