@@ -37,6 +37,7 @@ pub mod input;
 mod kube_ovn;
 pub mod learning;
 pub mod listing;
+pub mod listing_issues;
 pub mod observer;
 pub mod ovn_bugs;
 pub mod page;

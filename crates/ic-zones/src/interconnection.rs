@@ -1,10 +1,11 @@
-//! The ports, gateways and routes of the interconnection's southbound database, by name.
+//! The southbound [`Listing`] with parsed addresses, and lookups by name.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 
-use ic_addresses::{Mac, parse_mac, parse_prefix};
-use ic_view::input::{Row, RowChange};
+use ic_addresses::{Mac, parse_mac, parse_prefix, route_prefix};
+use ic_view::input::RowChange;
+use ic_view::listing::{ListedZone, Listing};
 use ipnet::IpNet;
 
 /// A gateway chassis.
@@ -66,120 +67,67 @@ pub struct Interconnection {
 impl Interconnection {
     /// Reads the rows of the southbound database.
     pub fn new(changes: &[RowChange]) -> Interconnection {
-        let rows = (changes.iter()).filter_map(|(id, row)| Some((*id, row.as_ref()?)));
-        let rows: HashMap<_, _> = rows.collect();
-        let zone_of = |row: &Row| match rows.get(&row.zone()?)? {
-            Row::Zone { name } => Some(name.clone()),
-            _ => None,
+        let listing = Listing::new(changes.iter(), false);
+        let switches = listing.switches.iter().filter(|it| it.kind == "switch");
+        let keys = switches.filter_map(|it| Some((it.name.clone(), *it.tunnel_keys.first()?)));
+        let mut all = Interconnection {
+            switch_keys: keys.collect(),
+            acceptances: listing.acceptances,
+            ..Interconnection::default()
         };
-        let tunnel = |id| match rows.get(id)? {
-            Row::Tunnel { kind, address, .. } => Some((kind.clone(), address.parse().ok()?)),
-            _ => None,
-        };
-        let mut all = Interconnection::default();
-        for row in rows.values() {
-            let (row, is_withheld) = match row {
-                Row::Withheld(route) => (&**route, true),
-                row => (*row, false),
-            };
-            match (row, zone_of(row)) {
-                (Row::Zone { name }, _) => all.zones.push(name.clone()),
-                (
-                    Row::Tunnel {
-                        kind,
-                        address,
-                        udp_port: Some(port @ 1..),
-                    },
-                    _,
-                ) => {
-                    if let Ok(address) = address.parse() {
-                        all.udp_ports.insert((kind.clone(), address), *port);
-                    }
-                }
-                (Row::Acceptances(pairs), _) => all.acceptances.clone_from(pairs),
-                (
-                    Row::Datapath {
-                        switch,
-                        key,
-                        is_router: false,
-                        ..
-                    },
-                    _,
-                ) => {
-                    all.switch_keys.insert(switch.clone(), *key);
-                }
-                (
-                    Row::Gateway {
-                        chassis,
-                        host,
-                        tunnels,
-                        ..
-                    },
-                    Some(zone),
-                ) => all.gateways.push(Gateway {
-                    zone,
-                    chassis: chassis.clone(),
-                    host: if host.is_empty() { chassis } else { host }.clone(),
-                    tunnels: tunnels.iter().filter_map(tunnel).collect(),
-                }),
-                (
-                    Row::Port {
-                        name,
-                        switch,
-                        gateway,
-                        address,
-                        key,
-                        ..
-                    },
-                    Some(zone),
-                ) => all.ports.push(TransitPort {
-                    zone,
-                    name: name.clone(),
-                    switch: switch.clone(),
-                    key: *key,
-                    mac: address.split_whitespace().next().and_then(parse_mac),
-                    networks: address
-                        .split_whitespace()
-                        .filter_map(parse_prefix)
-                        .collect(),
-                    gateway: gateway.clone().filter(|it| !it.is_empty()),
-                }),
-                (
-                    Row::Route {
-                        switch,
-                        table,
-                        prefix,
-                        next_hop,
-                        origin,
-                        ..
-                    },
-                    Some(zone),
-                ) => {
-                    if let (Some(prefix), Ok(next_hop)) = (parse_prefix(prefix), next_hop.parse()) {
-                        all.offers.push(Offer {
-                            zone,
-                            switch: switch.clone(),
-                            table: table.clone(),
-                            prefix: prefix.trunc(),
-                            next_hop,
-                            is_connected: origin == "connected",
-                            is_withheld,
-                        });
-                    }
-                }
-                _ => {}
-            }
+        for zone in listing.zones {
+            all.add_zone(zone);
         }
         // The ports of transit routers have no tunnels of their own.
         all.ports
             .retain(|it| all.switch_keys.contains_key(&it.switch));
-        all.zones.sort();
         all.gateways.sort_by(|a, b| a.chassis.cmp(&b.chassis));
-        all.ports
-            .sort_by(|a, b| (&a.zone, &a.switch, &a.name).cmp(&(&b.zone, &b.switch, &b.name)));
         all.offers
             .sort_by(|a, b| (&a.zone, a.prefix, a.next_hop).cmp(&(&b.zone, b.prefix, b.next_hop)));
         all
+    }
+
+    fn add_zone(&mut self, zone: ListedZone) {
+        for gateway in zone.gateways {
+            let mut tunnels = Vec::new();
+            for tunnel in gateway.tunnels {
+                let Ok(ip) = tunnel.ip.parse() else { continue };
+                let udp_port = tunnel.udp_port.map(|it| ((tunnel.kind.clone(), ip), it));
+                self.udp_ports.extend(udp_port);
+                tunnels.push((tunnel.kind, ip));
+            }
+            let host = Some(gateway.hostname).filter(|it| !it.is_empty());
+            self.gateways.push(Gateway {
+                zone: zone.name.clone(),
+                host: host.unwrap_or_else(|| gateway.name.clone()),
+                chassis: gateway.name,
+                tunnels,
+            });
+        }
+        for port in zone.ports {
+            let words = port.address.split_whitespace();
+            self.ports.push(TransitPort {
+                zone: zone.name.clone(),
+                name: port.name,
+                switch: port.switch,
+                key: port.tunnel_key,
+                mac: words.clone().next().and_then(parse_mac),
+                networks: words.filter_map(parse_prefix).collect(),
+                gateway: port.gateway.filter(|it| !it.is_empty()),
+            });
+        }
+        self.offers.extend(zone.routes.into_iter().filter_map(|it| {
+            Some(Offer {
+                zone: zone.name.clone(),
+                switch: it.switch,
+                table: it.route_table,
+                prefix: route_prefix(&it.prefix)?,
+                next_hop: it.next_hop.parse().ok()?,
+                is_connected: it.origin == "connected",
+                is_withheld: it.withheld,
+            })
+        }));
+        self.zones.push(zone.name);
     }
 
     /// Returns the ports of a zone.

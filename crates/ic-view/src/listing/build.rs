@@ -4,46 +4,27 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::{
     ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedTunnel, ListedZone, Listing,
-    RowsResult, Source,
 };
-use crate::contents::{Contents, Network};
-use crate::input::{Row, RowId};
+use crate::contents::Network;
+use crate::input::{Row, RowChange, RowId};
 
 type Rows<'a> = HashMap<RowId, &'a Row>;
 
 impl Listing {
-    /// Lists the rows. A database that could not be read leaves its part empty.
-    pub fn of(northbound: &RowsResult, southbound: &RowsResult) -> Listing {
-        let databases = [northbound, southbound].into_iter().flatten();
-        let changes = databases.flat_map(|database| &database.rows);
-        let rows: Rows = changes
-            .clone()
-            .filter_map(|(id, row)| Some((*id, row.as_ref()?)))
-            .collect();
+    /// Groups the rows. `has_northbound` is whether they include those of the northbound database.
+    pub fn new<'a>(rows: impl Iterator<Item = &'a RowChange>, has_northbound: bool) -> Listing {
+        let rows = Rows::from_iter(rows.filter_map(|(id, row)| Some((*id, row.as_ref()?))));
         let zones = zones(&rows);
-        let mut listing = Listing {
-            northbound: source(northbound),
-            southbound: source(southbound),
-            switches: switches(&rows, &zones, northbound.is_ok()),
+        let acceptances = rows.values().find_map(|row| match row {
+            Row::Acceptances(pairs) => Some(pairs.clone()),
+            _ => None,
+        });
+        Listing {
+            switches: switches(&rows, &zones, has_northbound),
             zones,
-            troubles: Vec::new(),
-        };
-        let mut contents = Contents::new();
-        contents.apply(changes.cloned());
-        if northbound.is_err() {
-            contents.set_northbound_unknown();
+            acceptances: acceptances.unwrap_or_default(),
+            ..Listing::default()
         }
-        let issues = contents.issues();
-        let issues = issues.iter().map(|issue| issue.what.to_string());
-        listing.troubles = listing.read_errors().chain(issues).collect();
-        listing
-    }
-}
-
-fn source(result: &RowsResult) -> Source {
-    Source {
-        remote: result.as_ref().ok().map(|read| read.remote.clone()),
-        error: result.as_ref().err().cloned(),
     }
 }
 
@@ -144,12 +125,18 @@ fn add_row(
 }
 
 fn tunnel(rows: &Rows, id: &RowId) -> Option<ListedTunnel> {
-    let Row::Tunnel { kind, address, .. } = rows.get(id)? else {
+    let Row::Tunnel {
+        kind,
+        address,
+        udp_port,
+    } = rows.get(id)?
+    else {
         return None;
     };
     Some(ListedTunnel {
         kind: kind.clone(),
         ip: address.clone(),
+        udp_port: udp_port.filter(|port| *port != 0),
     })
 }
 

@@ -1,7 +1,7 @@
-//! All rows by zone, with their values as they were written: the member `interconnection` of `status --format json`.
+//! A snapshot of all rows, grouped by zone, with their values as they were written.
 //!
-//! The view normalizes subnets and keeps only the first ones of a zone, so it cannot fill this member. The listing is
-//! made from the same rows as the view, and has no rules of its own about what is wrong.
+//! Commands use it: it is the field `interconnection` of `status --format json`, and the input of `ping` and `--zone`.
+//! [`crate::contents::Contents`] cannot serve these, because it normalizes routes and drops withheld ones.
 
 mod build;
 #[cfg(test)]
@@ -22,27 +22,30 @@ pub struct DatabaseRows {
 pub type RowsResult = Result<DatabaseRows, String>;
 
 /// The rows of both databases. All lists are sorted.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct Listing {
-    pub(crate) northbound: Source,
-    pub(crate) southbound: Source,
-    pub(crate) switches: Vec<ListedSwitch>,
-    pub(crate) zones: Vec<ListedZone>,
+    pub northbound: Source,
+    pub southbound: Source,
+    pub switches: Vec<ListedSwitch>,
+    pub zones: Vec<ListedZone>,
     /// The databases that could not be read, and the issues of the rows. An issue is listed at once; the view has it
     /// as a finding only after it has lasted.
-    pub(crate) troubles: Vec<String>,
+    pub troubles: Vec<String>,
+    /// The keys of accepted findings, each with its stored value.
+    #[serde(skip)]
+    pub acceptances: Vec<(String, String)>,
 }
 
 /// The server that a database was read from, or why there is none.
-#[derive(Debug, Serialize)]
-pub(crate) struct Source {
+#[derive(Debug, Default, Serialize)]
+pub struct Source {
     pub remote: Option<String>,
     pub error: Option<String>,
 }
 
 /// A transit switch or router that any row names.
 #[derive(Debug, Serialize)]
-pub(crate) struct ListedSwitch {
+pub struct ListedSwitch {
     pub name: String,
     /// `switch` or `router`.
     pub kind: &'static str,
@@ -54,7 +57,7 @@ pub(crate) struct ListedSwitch {
 }
 
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct ListedZone {
+pub struct ListedZone {
     pub name: String,
     pub gateways: Vec<ListedGateway>,
     pub ports: Vec<ListedPort>,
@@ -62,7 +65,7 @@ pub(crate) struct ListedZone {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct ListedGateway {
+pub struct ListedGateway {
     /// The chassis name.
     pub name: String,
     pub hostname: String,
@@ -70,14 +73,17 @@ pub(crate) struct ListedGateway {
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(crate) struct ListedTunnel {
+pub struct ListedTunnel {
     #[serde(rename = "type")]
     pub kind: String,
     pub ip: String,
+    /// `None` for the default port of the type.
+    #[serde(skip)]
+    pub udp_port: Option<u16>,
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct ListedPort {
+pub struct ListedPort {
     pub name: String,
     pub switch: String,
     #[serde(rename = "type")]
@@ -91,7 +97,7 @@ pub(crate) struct ListedPort {
 }
 
 #[derive(Debug, Serialize)]
-pub(crate) struct ListedRoute {
+pub struct ListedRoute {
     pub switch: String,
     pub prefix: String,
     pub next_hop: String,
@@ -104,7 +110,7 @@ pub(crate) struct ListedRoute {
 
 impl Listing {
     /// Returns a line for each database that could not be read.
-    pub(crate) fn read_errors(&self) -> impl Iterator<Item = String> {
+    pub fn read_errors(&self) -> impl Iterator<Item = String> {
         let sources = [
             (&self.southbound, "availability zones"),
             (&self.northbound, "configured transit switches"),

@@ -3,6 +3,7 @@ use serde_json::json;
 use super::*;
 use crate::contents::tests::rows::{changes, id};
 use crate::input::Row;
+use crate::listing_issues::listing_with_issues;
 use crate::terminal;
 
 fn read(remote: &str, rows: &str) -> RowsResult {
@@ -61,7 +62,10 @@ fn json_has_the_values_as_they_were_written() {
         }],
         "troubles": ["Transit router tr is missing from the southbound database"]
     });
-    assert_eq!(json!(Listing::of(&northbound, &southbound)), expected);
+    assert_eq!(
+        json!(listing_with_issues(&northbound, &southbound)),
+        expected
+    );
 }
 
 #[test]
@@ -71,7 +75,7 @@ fn all_routes_of_many_zones_are_listed() {
         format!("join az{zone} {zone}{subnets}\n")
     };
     let rows: String = (1..=120).map(zone).collect();
-    let listing = Listing::of(&unreadable(), &read("s", &rows));
+    let listing = listing_with_issues(&unreadable(), &read("s", &rows));
     let routes: Vec<usize> = listing.zones.iter().map(|zone| zone.routes.len()).collect();
     assert_eq!(routes, [25; 120]);
 }
@@ -89,7 +93,7 @@ fn troubles_are_the_issues_of_the_view() {
         port az2 gone 169.254.102.42
         route az1 ts 10.9.0.0/16 169.254.103.41";
     let northbound = read("n", "switch ts\nswitch ts2\nswitch ts3");
-    let troubles = Listing::of(&northbound, &read("s", southbound)).troubles;
+    let troubles = listing_with_issues(&northbound, &read("s", southbound)).troubles;
     let expected = [
         "Subnets of az1 and az2 overlap",
         "az3 has no gateway",
@@ -106,7 +110,7 @@ fn troubles_are_the_issues_of_the_view() {
 #[test]
 fn part_of_an_unreadable_database_is_empty() {
     let southbound = read("s", "datapath ts 5\njoin az1 41 10.16.0.1/16");
-    let listing = Listing::of(&unreadable(), &southbound);
+    let listing = listing_with_issues(&unreadable(), &southbound);
     let expected = "\
 Interconnection  1 zone, 1 gateway, 1 port, 1 route
   NAME  KIND    TUNNEL KEY  PORTS  ROUTES
@@ -127,7 +131,7 @@ Interconnection  1 zone, 1 gateway, 1 port, 1 route
     );
     assert_eq!(listing.switches[0].wanted, None);
 
-    let listing = Listing::of(&read("n", "switch ts"), &unreadable());
+    let listing = listing_with_issues(&read("n", "switch ts"), &unreadable());
     let expected = "\
 Interconnection
   NAME  KIND    PORTS  ROUTES

@@ -7,6 +7,7 @@ use std::time::Duration;
 use ic_node::repair::describe_failed_start;
 use ic_schemas::IcDatabase;
 use ic_view::listing::Listing;
+use ic_view::listing_issues::listing_with_issues;
 use ic_view::terminal;
 use ic_view::view::View;
 use ovsdb_daemon::program;
@@ -82,7 +83,7 @@ impl FullStatus {
             rows::publish_withheld(&mut rows);
         }
         let [northbound, southbound] = &rows;
-        let listing = Listing::of(northbound, southbound);
+        let listing = listing_with_issues(northbound, southbound);
         let view = match server_view {
             Ok(Some(reply)) => Some(reply.view),
             _ => rows::make_view(rows, &summaries, None).ok(),
