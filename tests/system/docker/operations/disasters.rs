@@ -42,8 +42,8 @@ fn one_node_is_replaced_under_writers() -> Result<()> {
     wait_for_members(&site, "ABC")?;
     writers.wait_until_all_write()?;
     site.lose('C')?;
-    site.follow("nodes.md#replace-a-node-at-another-address")?;
-    site.follow("nodes.md#end-the-warning")?;
+    site.follow("nodes.md#replace-a-node-at-a-new-address")?;
+    site.follow("nodes.md#clear-the-node_ips-warning")?;
     wait_for_members(&site, "ABD")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&site.places("ABD"))?;

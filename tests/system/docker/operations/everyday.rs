@@ -57,7 +57,7 @@ fn three_nodes_are_installed_copied_restored_and_upgraded() -> Result<()> {
     writers.wait_until_all_write()?;
     for (section, image) in [
         ("upgrade.md#upgrade", "ovn-ic-db:0.3.0"),
-        ("upgrade.md#go-back", "ovn-ic-db:latest"),
+        ("upgrade.md#roll-back", "ovn-ic-db:latest"),
     ] {
         site.follow(section)?;
         if section.ends_with("#upgrade") {

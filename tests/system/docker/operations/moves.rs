@@ -44,9 +44,9 @@ fn one_node_there_and_back() -> Result<()> {
     site.follow_on("A", "upgrade.md#replace-the-old-container")?;
     check(&site, "A", &["before"])?;
     write(&site, 'A', "meanwhile")?;
-    site.follow_on("A", "upgrade.md#go-back-to-the-old-container")?;
+    site.follow_on("A", "upgrade.md#roll-back-to-the-old-container")?;
     check(&site, "A", &["before", "meanwhile"])?;
-    site.follow_on("A", "upgrade.md#go-back-to-the-copy")?;
+    site.follow_on("A", "upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "A", &["before"])
 }
 
@@ -55,7 +55,7 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
     let site = prepared_hosts()?;
     site.start_old(Old::ClusterWithTls)?;
     write(&site, 'B', "before")?;
-    site.follow("upgrade.md#all-nodes-at-once")?;
+    site.follow("upgrade.md#migrate-all-nodes-at-once")?;
     check(&site, "ABC", &["before"])?;
     for machine in "ABC".chars() {
         let settings = fs::read_to_string(site.place(machine).path().join("etc/ovn-ic-db.env"))?;
@@ -73,9 +73,9 @@ fn three_nodes_at_once_there_and_back() -> Result<()> {
         wait_for_status_line(&site, machine, |line| line.contains("leader ssl:"))?;
     }
     write(&site, 'C', "meanwhile")?;
-    site.follow("upgrade.md#go-back-to-the-old-container")?;
+    site.follow("upgrade.md#roll-back-to-the-old-container")?;
     check(&site, "ABC", &["before", "meanwhile"])?;
-    site.follow("upgrade.md#go-back-to-the-copy")?;
+    site.follow("upgrade.md#restore-the-pre-migration-backup")?;
     check(&site, "ABC", &["before"])
 }
 
@@ -88,7 +88,7 @@ fn one_node_at_a_time_there_and_back_under_writers() -> Result<()> {
     writers.wait_until_all_write()?;
     site.follow("upgrade.md#replace-the-old-container")?;
     writers.wait_until_all_write()?;
-    site.follow("upgrade.md#go-back-to-the-old-container")?;
+    site.follow("upgrade.md#roll-back-to-the-old-container")?;
     writers.wait_until_all_write()?;
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");

@@ -17,7 +17,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     let writers = Writers::start(&places, &site.remotes("ABC", Side::Northbound))?;
     writers.wait_until_all_write()?;
     site.follow("tls.md#create-the-keys")?;
-    site.follow("tls.md#turn-tls-on")?;
+    site.follow("tls.md#enable-tls-on-running-nodes")?;
     site.follow("tls.md#check")?;
     writers.wait_until_all_write()?;
     site.follow("tls.md#encrypt-the-traffic-between-members")?;
@@ -32,7 +32,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
         // Each zone trusts a single CA at any time, as Incus does.
         wait_for_zone(&site, "ic-pki-new", 0)?;
         wait_for_zone(&site, "ic-pki", 0)?;
-        site.follow("tls.md#drop-the-old-ca")?;
+        site.follow("tls.md#remove-the-old-ca")?;
         site.follow("tls.md#check")?;
         wait_for_zone(&site, "ic-pki.~1~", 1)?;
         writers.wait_until_all_write()?;
@@ -44,7 +44,7 @@ fn tls_is_turned_on_renewed_and_demanded_while_others_write() -> Result<()> {
     drop(plain);
     let acknowledged = writers.finish(&places)?;
     println!("{acknowledged} acknowledged writes, and all of them are there");
-    site.follow("tls.md#reject-plain-connections")?;
+    site.follow("tls.md#reject-plaintext-connections")?;
 
     // A node that comes back empty gets settings and keys of another one.
     site.lose('C')?;

@@ -57,20 +57,20 @@ pub fn replace_dead_node(guard: Guard) -> Result<()> {
         )?;
 
         world.run("db3", lose_disk)?;
-        follow(world, traffic, "nodes.md#replace-a-node-at-another-address")?;
+        follow(world, traffic, "nodes.md#replace-a-node-at-a-new-address")?;
         // No zone has its address.
         make_leader(world, 4)?;
         traffic.check("the new node has become the leader")?;
         let list = nodes(&[1, 2, 4]).join(",");
         wait_for_doctor(world, "db1", &format!("grep NODE_IPS={list}"))?;
-        follow(world, traffic, "nodes.md#end-the-warning")?;
+        follow(world, traffic, "nodes.md#clear-the-node_ips-warning")?;
         wait_for_doctor(world, "db1", "not grep NODE_IPS")
     })
 }
 
 /// Moves the address away from `db1`. A zone that is still connected then would notice it only with its next probe.
 fn move_virtual_address(world: &World) -> Result<()> {
-    for step in steps("nodes.md#move-the-zones")? {
+    for step in steps("nodes.md#point-the-zones-at-the-new-nodes")? {
         if step.command.starts_with("ip address del") {
             let open = world.run(
                 "db1",
@@ -119,7 +119,7 @@ pub fn grow_from_one_node(guard: Guard) -> Result<()> {
         world.follow("nodes.md#grow-from-one-node-to-three")?;
         // The zones have no server during the restart.
         traffic.learn_subnet()?;
-        follow(world, traffic, "nodes.md#start-the-other-two")?;
+        follow(world, traffic, "nodes.md#start-the-new-nodes")?;
         make_leader(world, 2)?;
         traffic.check("a new node has become the leader")?;
         for zone in ZONES {

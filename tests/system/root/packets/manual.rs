@@ -22,7 +22,12 @@ fn follow_in(world: &World, link: &str, written: &str, zone: &str) -> Result<()>
 }
 
 fn reset(world: &World, zone: &str) -> Result<()> {
-    follow_in(world, "kube-ovn.md#optional-start-again", "az2", zone)?;
+    follow_in(
+        world,
+        "kube-ovn.md#optional-reset-the-interconnection",
+        "az2",
+        zone,
+    )?;
     // The model's controller must have finished before the next ConfigMap.
     world.run(zone, "await_round").map(drop)
 }
@@ -31,7 +36,7 @@ fn routes_are_set_by_hand(world: &World) -> Result<()> {
     for zone in ["az1", "az2"] {
         world.run(zone, ADD_POLICIES)?;
     }
-    world.follow("kube-ovn.md#optional-set-routes-by-hand")?;
+    world.follow("kube-ovn.md#optional-use-static-routes")?;
     // The manual says that a route needs its policy.
     world.run("az1", "ovn-nbctl lr-policy-del router 29400")?;
     world.wait_cut_off("pod1", "10.17.0.2")?;
@@ -74,7 +79,7 @@ fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
         world.follow("kube-ovn.md#ping-between-pods")?;
         routes_are_set_by_hand(world)?;
         world.follow("kube-ovn.md#connect-the-clusters")?;
-        world.follow("kube-ovn.md#turn-the-guard-on")?;
+        world.follow("kube-ovn.md#enable-the-guard")?;
         third_cluster_has_the_default_subnet(world)?;
 
         world.follow("zones.md#add-a-zone")?;
@@ -82,7 +87,7 @@ fn kube_ovn_tutorial_ends_with_pings_and_the_guard() -> Result<()> {
         world.follow("zones.md#rename-a-zone")?;
         world.follow("zones.md#rename-with-kube-ovn")?;
         let mut pings = world.start_pings("pod1", "10.17.0.2")?;
-        world.follow("zones.md#give-a-zone-other-server-addresses")?;
+        world.follow("zones.md#change-a-zones-server-addresses")?;
         pings.check_none_lost()
     })
 }
@@ -110,9 +115,9 @@ fn plain_zones_are_connected_guarded_renamed_and_removed() -> Result<()> {
 
         let mut pings = world.start_pings("pod1", "10.17.0.2")?;
         world.follow("guard.md#write-the-rules")?;
-        world.follow("guard.md#admit-other-machines")?;
-        world.follow("guard.md#try-the-rules")?;
-        world.follow("guard.md#enforce-them")?;
+        world.follow("guard.md#allow-remote-administration")?;
+        world.follow("guard.md#test-the-rules")?;
+        world.follow("guard.md#enforce-the-rules")?;
         world.follow("guard.md#check")?;
         world.follow("zones.md#rename-a-zone")?;
         world.follow("zones.md#rename-with-incus-or-plain-ovn")?;

@@ -1,6 +1,6 @@
 //! The list of all metrics, with names, types, labels and help texts.
 //!
-//! `docs/user/reference/metrics.md` has the same list; a test compares them.
+//! `docs/user/reference/metrics.md` describes the same metrics; a test compares their names, types and labels.
 
 /// The type of a metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -203,13 +203,15 @@ mod tests {
         let rows: Vec<&str> = document
             .lines()
             .filter(|line| line.starts_with("| `ovn_ic_db_") || line.starts_with("| `process_"))
+            // The last column is the page's own description, not the help text.
+            .map(|line| line.rsplit_once("| ").map_or(line, |(columns, _)| columns))
             .collect();
         let expected = ALL.iter().map(|metric| {
             let labels = metric.labels.iter().map(|label| format!("`{label}`"));
             let labels = labels.collect::<Vec<_>>().join(", ");
             let kind = format!("{:?}", metric.kind).to_lowercase();
-            let (name, help) = (metric.name, metric.help);
-            format!("| `{name}` | {kind} | {labels} | {help} |").replace("|  |", "| |")
+            let name = metric.name;
+            format!("| `{name}` | {kind} | {labels} ").replace("|  ", "| ")
         });
         assert_eq!(rows, expected.collect::<Vec<_>>());
     }

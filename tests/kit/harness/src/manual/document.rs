@@ -61,7 +61,7 @@ impl Step {
 /// A heading and what is typed below it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Section {
-    /// The link to it, such as `upgrade.md#go-back`.
+    /// The link to it, such as `upgrade.md#roll-back`.
     pub link: String,
     /// The commands, in order.
     pub steps: Vec<Step>,
