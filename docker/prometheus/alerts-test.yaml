@@ -46,14 +46,14 @@ tests:
           - exp_labels: { severity: critical, job: ovn-ic-db, instance: c }
             exp_annotations:
               summary: "c does not answer"
-              description: "Type `ovn-ic-db doctor` on it. If it runs, check that OVN_IC_DB_HTTP has an address that Prometheus can reach. If not, see its log in /var/log/ovn, and docs/user/troubleshooting.md."
+              description: "Run `ovn-ic-db doctor` on that node. If the server is running, check that OVN_IC_DB_HTTP is set to an address that Prometheus can reach. Otherwise see its log in /var/log/ovn, and docs/user/troubleshooting.md."
       - alertname: OvnIcDbMemberMissing
         eval_time: 4m
         exp_alerts:
           - exp_labels: { severity: warning, instance: a, database: N }
             exp_annotations:
-              summary: "a misses a member of N"
-              description: "It is connected with 1 other members. While one of three is gone, the loss of another one stops all writes. `ovn-ic-db doctor` names the member."
+              summary: "a has lost contact with a member of N"
+              description: "It is connected to 1 of the other members. While one of three members is down, a second failure stops all writes. `ovn-ic-db doctor` names the member."
 
   - name: nobody leads, and no member is ready
     interval: 15s
@@ -82,7 +82,7 @@ tests:
           - exp_labels: { severity: critical, job: ovn-ic-db, zone: az1 }
             exp_annotations:
               summary: "Zone az1 is not connected"
-              description: "See why its ovn-ic does not connect: `ovn-ic-db doctor` has the commands. If the zone is gone permanently: `ovn-ic-db zone remove`."
+              description: "Check why the zone's ovn-ic is not connecting: `ovn-ic-db doctor` shows the commands. If the zone is gone for good, run `ovn-ic-db zone remove`."
 
   - name: accepted findings raise no alert, and hide no other one
     interval: 15s
@@ -119,7 +119,7 @@ tests:
           - exp_labels: { severity: critical, job: ovn-ic-db, kind: file_replaced }
             exp_annotations:
               summary: "The interconnection has a critical finding: file_replaced"
-              description: "Type `ovn-ic-db doctor` on a node: it says what is wrong and what to do. See also docs/user/troubleshooting.md."
+              description: "Run `ovn-ic-db doctor` on a node to see what is wrong and what to do. See also docs/user/troubleshooting.md."
       - { alertname: OvnIcDbCriticalFinding, eval_time: 6m, exp_alerts: [] }
 
   - name: a kind of a later version fires, and an accepted finding of that kind does not hide it

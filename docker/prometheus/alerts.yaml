@@ -14,7 +14,7 @@ groups:
           severity: critical
         annotations:
           summary: "The interconnection has a critical finding: {{ $labels.kind }}"
-          description: "Type `ovn-ic-db doctor` on a node: it says what is wrong and what to do. See also docs/user/troubleshooting.md."
+          description: "Run `ovn-ic-db doctor` on a node to see what is wrong and what to do. See also docs/user/troubleshooting.md."
 
       - alert: OvnIcDbDown
         expr: up{job="ovn-ic-db"} == 0
@@ -23,7 +23,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          description: "Type `ovn-ic-db doctor` on it. If it runs, check that OVN_IC_DB_HTTP has an address that Prometheus can reach. If not, see its log in /var/log/ovn, and docs/user/troubleshooting.md."
+          description: "Run `ovn-ic-db doctor` on that node. If the server is running, check that OVN_IC_DB_HTTP is set to an address that Prometheus can reach. Otherwise see its log in /var/log/ovn, and docs/user/troubleshooting.md."
 
       - alert: OvnIcDbNotReady
         expr: ovn_ic_db_ready == 0
@@ -32,7 +32,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.database }} is not ready on {{ $labels.instance }}"
-          description: "It is not served there, or no leader is known. `ovn-ic-db doctor` on it says why."
+          description: "The node does not serve this database, or knows of no leader. Run `ovn-ic-db doctor` on that node to see why."
 
       - alert: OvnIcDbNoLeader
         expr: max by (job, database) (ovn_ic_db_raft_leader_known) == 0
@@ -40,8 +40,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Nobody leads {{ $labels.database }}"
-          description: "Nothing can be written. A majority of the members must run and reach each other. `ovn-ic-db doctor` says which to start. If they are lost permanently, see docs/user/lost-majority.md."
+          summary: "{{ $labels.database }} has no leader"
+          description: "Nothing can be written. A majority of the members must be running and able to reach each other. `ovn-ic-db doctor` shows which members to start. If they are lost permanently, see docs/user/lost-majority.md."
 
       - alert: OvnIcDbZoneGone
         expr: max by (job, zone) (ovn_ic_db_zone_connected) == 0 unless on (job, zone) ovn_ic_db_zone_gone_accepted == 1
@@ -50,7 +50,7 @@ groups:
           severity: critical
         annotations:
           summary: "Zone {{ $labels.zone }} is not connected"
-          description: "See why its ovn-ic does not connect: `ovn-ic-db doctor` has the commands. If the zone is gone permanently: `ovn-ic-db zone remove`."
+          description: "Check why the zone's ovn-ic is not connecting: `ovn-ic-db doctor` shows the commands. If the zone is gone for good, run `ovn-ic-db zone remove`."
 
       - alert: OvnIcDbZoneCutOff
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"sessions_missing|northbound_unreached|follower_only|stale_data|writes_rejected|zone_silent", severity="critical"}) > 0
@@ -58,8 +58,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A zone cannot exchange its changes"
-          description: "Its ovn-ic lacks a session or does not answer, or its writes are rejected. `ovn-ic-db doctor` says why."
+          summary: "A zone cannot exchange changes with the other zones"
+          description: "The zone's ovn-ic is not connected to both databases, does not answer, or has its writes rejected. `ovn-ic-db doctor` says why."
 
       - alert: OvnIcDbEndlessWrites
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"write_loop|counters_run_away", severity="critical"}) > 0
@@ -67,7 +67,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A zone writes the same row without end"
+          summary: "A zone rewrites the same row in a loop"
           description: "All zones must process each change. `ovn-ic-db doctor` names the zone and the row."
 
       - alert: OvnIcDbSubnetOverlap
@@ -86,7 +86,7 @@ groups:
           severity: critical
         annotations:
           summary: "Several clusters are registered under one name"
-          description: "They overwrite each other's rows. Stop one of them before you change its name, or it takes the rows of the other one away. `ovn-ic-db doctor` has the steps."
+          description: "The clusters overwrite each other's rows. Stop one of them before you rename it, or the other cluster loses its rows. `ovn-ic-db doctor` shows the steps."
 
       - alert: OvnIcDbAddressTwice
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"address_twice|port_withheld", severity="critical"}) > 0
@@ -95,7 +95,7 @@ groups:
           severity: critical
         annotations:
           summary: "Zones use the same address on a transit switch"
-          description: "Other zones reach only one of them directly. Let one of them join again, as `ovn-ic-db doctor` says."
+          description: "Other zones can reach only one of them directly. Make one of them rejoin: `ovn-ic-db doctor` shows how."
 
       - alert: OvnIcDbNoGateway
         expr: max by (job, kind) (ovn_ic_db_findings{kind="no_gateway", severity="critical"}) > 0
@@ -104,7 +104,7 @@ groups:
           severity: critical
         annotations:
           summary: "A zone has no gateway"
-          description: "No zone reaches it. Name one of its nodes in gw-nodes, in its ConfigMap ovn-ic-config. `ovn-ic-db doctor` names the zone."
+          description: "No other zone can reach it. Add one of its nodes to gw-nodes in its ConfigMap ovn-ic-config. `ovn-ic-db doctor` names the zone."
 
       - alert: OvnIcDbNoPort
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_port|switch_deleted|no_switch|registration_loop", severity="critical"}) > 0
@@ -113,7 +113,7 @@ groups:
           severity: critical
         annotations:
           summary: "A zone has no port on any transit switch"
-          description: "No zone reaches it. See the log of its ovn-ic-controller. `ovn-ic-db doctor` names the zone."
+          description: "No other zone can reach it. Check its ovn-ic-controller log. `ovn-ic-db doctor` names the zone."
 
       - alert: OvnIcDbNoPath
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"no_path|no_subnet|tunnel_mismatch", severity="critical"}) > 0
@@ -130,8 +130,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "Routes of a zone lead to an address that no port has"
-          description: "Traffic to these subnets is lost. See whether the zone's ovn-ic runs. `ovn-ic-db doctor` names the zone."
+          summary: "A zone's routes have a next hop that belongs to no port"
+          description: "Traffic to these subnets is lost. Check that the zone's ovn-ic is running. `ovn-ic-db doctor` names the zone."
 
       - alert: OvnIcDbTunnelConflict
         expr: max by (job, kind) (ovn_ic_db_findings{kind=~"tunnel_key_twice|tunnel_address_twice", severity="critical"}) > 0
@@ -148,7 +148,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A transit switch or router is missing in the southbound database"
+          summary: "A transit switch or router is missing from the southbound database"
           description: "No zone can use it. `ovn-ic-db doctor` says what to do."
 
       - alert: OvnIcDbGuardBroken
@@ -157,8 +157,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The guard does not work as its rules say"
-          description: "A rule does not parse, or a member runs a program without the guard. `ovn-ic-db doctor` says which."
+          summary: "The guard is not working as configured"
+          description: "A rule cannot be parsed, or a member does not support the guard. `ovn-ic-db doctor` says which."
 
       - alert: OvnIcDbGuardWithholds
         expr: >-
@@ -181,7 +181,7 @@ groups:
           severity: warning
         annotations:
           summary: "The guard has refused a host"
-          description: "A host is in no rule, or has tried to change rows that are not its own. `ovn-ic-db doctor` and the log name it."
+          description: "A host matches no rule, or tried to change rows that it does not own. `ovn-ic-db doctor` and the log name the host."
 
       - alert: OvnIcDbGuardRulesDiffer
         expr: max by (job, kind) (ovn_ic_db_findings{kind="rules_differ", severity="warning"}) > 0
@@ -190,7 +190,7 @@ groups:
           severity: warning
         annotations:
           summary: "The two databases have different rules for the guard"
-          description: "Each goes by its own copy. `ovn-ic-db doctor` has the command that makes them equal."
+          description: "Each database applies its own copy of the rules. `ovn-ic-db doctor` shows the command that synchronizes them."
 
       - alert: OvnIcDbDecisionNeeded
         expr: >-
@@ -201,8 +201,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} waits for a decision about {{ $labels.database }}"
-          description: "Another cluster has the majority of its nodes, and its own file holds data. `ovn-ic-db status --all` on it says what, and `ovn-ic-db doctor` has the two commands to choose from."
+          summary: "{{ $labels.instance }} is waiting for a decision about {{ $labels.database }}"
+          description: "A majority of the nodes belong to another cluster, but this node's own database file contains data. On this node, `ovn-ic-db status --all` describes that data, and `ovn-ic-db doctor` shows the two commands to choose from."
 
       - alert: OvnIcDbMemberMissing
         expr: >-
@@ -213,8 +213,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} misses a member of {{ $labels.database }}"
-          description: "It is connected with {{ $value }} other members. While one of three is gone, the loss of another one stops all writes. `ovn-ic-db doctor` names the member."
+          summary: "{{ $labels.instance }} has lost contact with a member of {{ $labels.database }}"
+          description: "It is connected to {{ $value }} of the other members. While one of three members is down, a second failure stops all writes. `ovn-ic-db doctor` names the member."
 
       - alert: OvnIcDbMemberLags
         expr: >-
@@ -225,8 +225,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is {{ $value }} entries of {{ $labels.database }} behind"
-          description: "Its clients see old contents. Its disk, its CPU or its network is too slow. Type `ovn-ic-db doctor`."
+          summary: "{{ $labels.instance }} is {{ $value }} Raft log entries behind in {{ $labels.database }}"
+          description: "The member's clients see stale data. Its disk, CPU or network is too slow. Run `ovn-ic-db doctor`."
 
       - alert: OvnIcDbPeerLags
         expr: >-
@@ -237,16 +237,16 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.address }} lacks {{ $value }} entries of {{ $labels.database }}"
-          description: "That is what the leader on {{ $labels.instance }} knows. Check that the member runs and that its disk takes writes: `ovn-ic-db doctor`."
+          summary: "{{ $labels.address }} is {{ $value }} Raft log entries behind in {{ $labels.database }}"
+          description: "The leader on {{ $labels.instance }} reports this lag. Run `ovn-ic-db doctor` to check that the member is running and that its disk is writable."
 
       - alert: OvnIcDbFrequentElections
         expr: increase(ovn_ic_db_raft_leader_changes_total[15m]) > 3
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.database }} changes its leader again and again"
-          description: "Members lose each other, or a disk is so slow that a leader falls silent. Type `ovn-ic-db doctor`, and see the round trips, the duration of fsyncs and the election timer."
+          summary: "The leader of {{ $labels.database }} keeps changing"
+          description: "Members keep losing contact with each other, or a slow disk stalls the leader. Run `ovn-ic-db doctor`, and check the round-trip times, the fsync latency and the election timer."
 
       - alert: OvnIcDbDiskFailure
         expr: >-
@@ -266,7 +266,7 @@ groups:
           severity: warning
         annotations:
           summary: "Fsyncs of {{ $labels.database }} take {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "Every write waits for them. Move the database to another disk, or what else writes to this one. `ovn-ic-db doctor` shows whether members lag as a result."
+          description: "Every write waits for an fsync. Move either the database or the disk's other writers to another disk. `ovn-ic-db doctor` shows whether members lag as a result."
 
       - alert: OvnIcDbFileGrows
         expr: ovn_ic_db_file_size_bytes > 64 * 1024 * 1024 and ovn_ic_db_file_size_bytes > 8 * ovn_ic_db_file_compact_size_bytes
@@ -275,7 +275,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.database }} on {{ $labels.instance }} is not compacted"
-          description: "Its file has {{ $value | humanize1024 }}B, far more than after its last compaction. `ovn-ic-db compact` does it now, or says what is in the way."
+          description: "The database file has grown to {{ $value | humanize1024 }}B, far more than after its last compaction. `ovn-ic-db compact` compacts it now, or reports why it cannot."
 
       - alert: OvnIcDbCompactionFails
         expr: increase(ovn_ic_db_compaction_failures_total[1h]) > 0
@@ -283,7 +283,7 @@ groups:
           severity: warning
         annotations:
           summary: "A compaction of {{ $labels.database }} on {{ $labels.instance }} has failed"
-          description: "It needs room for a second file beside the first. The log says why it failed. `ovn-ic-db compact` on it tries again."
+          description: "Compaction needs disk space for a second database file. The log says why it failed. To retry, run `ovn-ic-db compact` on that node."
 
       - alert: OvnIcDbBacklog
         expr: ovn_ic_db_backlog_bytes > 64 * 1024 * 1024
@@ -291,8 +291,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Clients of {{ $labels.database }} on {{ $labels.instance }} do not read"
-          description: "{{ $value | humanize1024 }}B wait for them. `ovn-ic-db status --all` shows for whom."
+          summary: "Clients of {{ $labels.database }} on {{ $labels.instance }} are not reading their data"
+          description: "{{ $value | humanize1024 }}B are queued for them. `ovn-ic-db status --all` shows which clients are affected."
 
       - alert: OvnIcDbCertificateEnds
         expr: >-
@@ -304,7 +304,7 @@ groups:
           severity: warning
         annotations:
           summary: "The certificate of {{ $labels.instance }}, or of a CA there, expires in {{ $value | humanizeDuration }}"
-          description: "After that neither clients nor members take it. `ovn-ic-db doctor` and the log say which. New files are taken into use without a restart."
+          description: "Clients and members reject an expired certificate. `ovn-ic-db doctor` and the log show which certificate is expiring. The server loads new certificate files without a restart."
 
       - alert: OvnIcDbCertificateRefused
         expr: >-
@@ -314,8 +314,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} and others do not take each other's certificates"
-          description: "It is about {{ $labels.database }}. `ovn-ic-db doctor` and the log say which host was refused, and why."
+          summary: "Certificates are being rejected between {{ $labels.instance }} and other hosts"
+          description: "This affects {{ $labels.database }}. `ovn-ic-db doctor` and the log say which host was refused, and why."
 
       - alert: OvnIcDbMemory
         expr: process_resident_memory_bytes{job="ovn-ic-db"} > 768 * 1024 * 1024
@@ -324,7 +324,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of memory in use"
-          description: "See the number of rows, of sessions, and the backlog: `ovn-ic-db status --all` on it."
+          description: "Run `ovn-ic-db status --all` on that node, and check the row count, the session count and the backlog."
 
       - alert: OvnIcDbFileDescriptors
         expr: process_open_fds{job="ovn-ic-db"} > 0.8 * process_max_fds{job="ovn-ic-db"}
@@ -332,5 +332,5 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} has {{ $value }} descriptors open"
-          description: "Every client is one. Without free ones new clients have to wait; raise `ulimit -n`. `ovn-ic-db status --all` on it shows the clients."
+          summary: "{{ $labels.instance }} has {{ $value }} file descriptors open"
+          description: "Each client uses one file descriptor. When none are left, new clients have to wait, so raise `ulimit -n`. To list the clients, run `ovn-ic-db status --all` on that node."

@@ -51,7 +51,7 @@ pub(crate) fn path(
 ) -> Result<Path, Obstacle> {
     let gateway = |port: &TransitPort| {
         all.gateway(port).ok_or_else(|| {
-            Obstacle::Broken(text!("port {:name} is bound to no gateway", port.name))
+            Obstacle::Broken(text!("port {:name} is not bound to a gateway", port.name))
         })
     };
     let (near, far) = (gateway(own)?, gateway(other)?);
@@ -67,7 +67,7 @@ pub(crate) fn path(
     let (Some(macs), Some(inner)) = (own.mac.zip(other.mac), inner_addresses(own, other, address))
     else {
         return Err(Obstacle::Untried(
-            "the rows of the two ports have no addresses of one family".into(),
+            "the two ports have no address family in common".into(),
         ));
     };
     let port_of = |address| {
@@ -142,7 +142,7 @@ fn ends(
     found.ok_or_else(
         || match near.tunnels.iter().find(|it| addresses(&it.0).is_some()) {
             Some((kind, _)) => {
-                Obstacle::Untried(text!("this command cannot send by {:name}", kind))
+                Obstacle::Untried(text!("this command cannot send over {:name}", kind))
             }
             None => Obstacle::Broken(
                 "the gateways have no tunnel type and address family in common".into(),

@@ -95,7 +95,7 @@ pub fn plan<'a>(
             address,
         }),
         (true, Some(address)) => Err(text!(
-            "No other zone advertises {:address} to {:name}. Name the zone, to ping its router.",
+            "No other zone advertises {:address} to {:name}. To ping a zone's router, specify the zone name.",
             address,
             gateway.zone
         )),
@@ -123,7 +123,7 @@ fn not_a_gateway(all: &Interconnection, host: &Host) -> Text {
         )
     });
     text!(
-        "This host does not have the tunnel address of a gateway. Run the command on one: {}. A container needs `--network=host`; with Kube-OVN, use the gateway's pod `kube-ovn-cni`.{}",
+        "This host does not have the tunnel address of a gateway. Run the command on a gateway: {}. A container needs `--network=host`; with Kube-OVN, use the gateway's pod `kube-ovn-cni`.{}",
         listed(names),
         nat.unwrap_or_default()
     )

@@ -177,7 +177,7 @@ fn summary(results: &[Line], worst: Option<Verdict>) -> Text {
         Verdict::Elsewhere => "the zones could not be tried: this gateway is a standby".into(),
         Verdict::Answers => "each zone that was pinged answers".into(),
         Verdict::SmallMtu => text!(
-            "each zone answers, but {} of {} only small packets",
+            "each zone answers, but only small packets reach {} of {}",
             number,
             zones
         ),

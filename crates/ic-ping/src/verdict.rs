@@ -139,7 +139,7 @@ impl<'a> Judge<'a> {
             Some(size) if largest < size => (
                 Verdict::NoAnswer,
                 text!(
-                    "no answer at {} bytes, but to small packets: see the MTU",
+                    "no answer at {} bytes, but small packets pass: check the MTU",
                     size
                 ),
             ),

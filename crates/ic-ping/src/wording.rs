@@ -35,7 +35,7 @@ impl Advice {
                 "If the active gateway is down, the zone has not failed over, or its `ovn-ic` has not published that. Run `ovn-ic-db doctor`."
             ),
             Advice::NoTunnel => text!(
-                "For a missing tunnel, check that this zone's `ovn-ic` and this gateway's `ovn-controller` run, the settings `ovn-is-interconn` and `ovn-transport-zones`, and errors in `ovs-vsctl show`."
+                "For a missing tunnel, check that this zone's `ovn-ic` and this gateway's `ovn-controller` are running. Also check the settings `ovn-is-interconn` and `ovn-transport-zones`, and look for errors in `ovs-vsctl show`."
             ),
             Advice::VswitchUnread(why) => text!(
                 "Open vSwitch was not read: {}. Mount its directory in the container, or set `OVS_RUNDIR`.",

@@ -228,7 +228,7 @@ fn critical() -> [Finding; 5] {
             [
                 "{az6} has no gateway",
                 "Add one of its nodes to `gw-nodes` in its ConfigMap `ovn-ic-config`.",
-                "No zone can reach {az6}, although they all learn its subnet.",
+                "No zone can reach {az6}, although all zones learn its subnet.",
                 "Its port on {ts} is not bound to a gateway, so there is no tunnel to it.",
             ],
             &["az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes"],

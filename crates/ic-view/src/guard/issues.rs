@@ -148,7 +148,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
     issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
         (false, _) => "Nothing is refused until the guard is enforcing.",
         (true, RefusalKind::Write) => {
-            "If the client is an ovn-ic, none of its changes reach the other zones. They are not otherwise affected."
+            "If the client is an ovn-ic, none of its changes reach the other zones, which are not otherwise affected."
         }
         (true, RefusalKind::Connection) => {
             "If the client is an ovn-ic, its zone neither learns nor advertises changes."

@@ -74,7 +74,7 @@ impl Observer {
             _ => " are",
         };
         let text = text!(
-            "{}{} assumed to be connected from the number of sessions, so a standby ovn-ic could \
+            "{}{} assumed to be connected based on the session count, so a standby ovn-ic could \
              mask one that has exited. To identify the sessions, run ",
             listed(&names, |name| text!("{:name}", name), "and"),
             verb

@@ -152,7 +152,7 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
         "Each increment is a transaction that the databases and all zones must process.",
     );
     issue.evidence = text!(
-        "The northbound database requests {}, but the zones are already past that value. This \
+        "The northbound database requests {}, but at least one zone is past that value. This \
          happens if only the northbound database was lost or restored from an older backup.",
         requested
     );

@@ -174,7 +174,7 @@ impl Withdrawals {
         let remedy = match &blocking[..] {
             [] => cure,
             others if is_curable => text!(
-                "First remove {}, but only if it has left for good. {}",
+                "First remove {}, but only if gone for good. {}",
                 zones(others),
                 cure
             ),
@@ -196,7 +196,7 @@ impl Withdrawals {
             zone.name
         );
         issue.evidence = text!(
-            "The route was deleted within {} s after the overlap began.",
+            "The route was deleted within {} s of the start of the overlap.",
             REACTION_TIME.as_secs()
         );
         let show = |nbctl: &str| format!("{nbctl} get NB_Global . options");

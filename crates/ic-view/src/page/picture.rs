@@ -54,12 +54,12 @@ fn caption(page: &Page, has_cards: bool) -> Markup {
         .iter()
         .filter(|database| !database.served);
     if let Some(since) = lost.filter_map(|database| database.leaderless_since).min() {
-        return html! { "As it was at " (utc(since, "%H:%M")) ". Zones keep the routes that they have." };
+        return html! { "Last known state, as of " (utc(since, "%H:%M")) ". Zones keep their existing routes." };
     }
     html! {
-        @if page.view.zones.len() == 1 { "Another zone that joins is offered the subnets of this one." }
+        @if page.view.zones.len() == 1 { "Any zone that joins will be offered this zone's subnets." }
         @else if page.groups.all_share_a_switch() { "Each zone is offered the subnets of all others." }
-        @else { "Each zone is offered the subnets of those that it shares a transit switch with." }
+        @else { "Each zone is offered the subnets of the zones that share a transit switch with it." }
         @if !has_cards { " Zones that are on the same switches share a box." }
     }
 }

@@ -177,7 +177,7 @@ fn numbers_stand_at_what_findings_are_about() {
         4
         az3 neither advertises nor learns changes. The others keep its routes, so traffic may still flow.
         5
-        No zone can reach az6, although they all learn its subnet.
+        No zone can reach az6, although all zones learn its subnet.
         ",
     );
     let members = between(&html, "<table class=\"members\">", "</table>").concat();

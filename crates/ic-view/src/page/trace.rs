@@ -135,7 +135,7 @@ fn way(trace: &Trace, way: &Way) -> Markup {
 fn link(kind: &str, is_missing: bool, content: Markup) -> Markup {
     html! {
         div.missing[is_missing] {
-            dt { @if is_missing { span.vh { "not in the rows: " } } (kind) }
+            dt { @if is_missing { span.vh { "not in the databases: " } } (kind) }
             dd { (content) }
         }
     }

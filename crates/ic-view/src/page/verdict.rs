@@ -17,7 +17,7 @@ pub fn verdict(view: &View) -> Markup {
             }
             h1 #verdict aria-live="polite" { (text(&view.verdict.text)) }
             p.if-stale {
-                "What follows is out of date. The page keeps trying. On a node, type " (code("ovn-ic-db doctor"))
+                "The data below is out of date. The page keeps trying to reconnect. On a node, run " (code("ovn-ic-db doctor"))
             }
             dl.facts {
                 @for (label, fact) in facts(view) {

@@ -21,7 +21,7 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
     let summary = match is_complete {
         true => summary(view),
         false => format!(
-            "The state of the zones is unknown, as a look into them has failed. In what was read: {}",
+            "The state of the zones is unknown, because a check inside them failed. The other checks show {}",
             summary(view).replacen("No ", "no ", 1)
         ),
     };
@@ -39,7 +39,7 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
     }
     write_acceptances(&mut out, view, view.accepted.iter());
     if !view.accepted.is_empty() {
-        let hint = "To take an acceptance back: ovn-ic-db doctor revoke KEY";
+        let hint = "To revoke an acceptance: ovn-ic-db doctor revoke KEY";
         write_paragraph(&mut out, hint, DIM);
     }
     if !view.checks.is_empty() {

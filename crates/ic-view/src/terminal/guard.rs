@@ -43,7 +43,7 @@ pub fn guard(view: &View, guard: &GuardView) -> String {
     }
     let next = match (guard.mode, has_rules) {
         (GuardMode::Enforce, _) => return out,
-        (_, false) => "Rules for the zones of today: ovn-ic-db guard suggest",
+        (_, false) => "To get rules for the current zones: ovn-ic-db guard suggest",
         (GuardMode::Off, true) => "To try the rules: ovn-ic-db guard report",
         (GuardMode::Report, true) => "To protect the zones: ovn-ic-db guard enforce",
     };
@@ -57,7 +57,7 @@ pub fn guard_summary(guard: &GuardView) -> String {
     let mut out = String::new();
     write_paragraph(&mut out, &wording::summary(guard), BOLD);
     if holds_back(guard) {
-        write_paragraph(&mut out, "To see what: ovn-ic-db guard", PLAIN);
+        write_paragraph(&mut out, "For details: ovn-ic-db guard", PLAIN);
     }
     out
 }

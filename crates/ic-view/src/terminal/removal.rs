@@ -55,7 +55,7 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         Connection::Connected { .. } => {
             format!("Its ovn-ic is connected and registers {short} again.")
         }
-        _ => format!("If its ovn-ic connects again, {short} is back by itself."),
+        _ => format!("If its ovn-ic connects again, {short} is registered again."),
     };
     if !done {
         end += " Nothing has been changed.";
@@ -103,7 +103,7 @@ fn state(zone: &Zone, now: Timestamp) -> String {
         Connection::Unknown => format!("It is not known whether {short} is connected"),
         Connection::Gone { .. } if zone.may_be_running() => {
             let hosts = ovsdb_util::text::line(&zone.possible_hosts.join(" or ")).into_owned();
-            format!("The ovn-ic at {hosts} may be that of {short}")
+            format!("The ovn-ic at {hosts} may belong to {short}")
         }
         Connection::Gone { since } => {
             format!("{short} has not been connected for {}", age(now, since))

@@ -32,7 +32,7 @@ pub fn zone_show(view: &View, name: &str) -> String {
     );
     if zone.evidence == Some(Evidence::Count) {
         out += &paragraph(
-            "No session is known to be its, but there are enough of ovn-ic for all zones. To name them: ovn-ic-db doctor --roll-call",
+            "This zone's session is not identified, but there are enough ovn-ic sessions for all zones. To identify them: ovn-ic-db doctor --roll-call",
         );
     }
     if !findings.is_empty() {

@@ -42,11 +42,11 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
             issue.effect = match subnets {
                 0 => text!("No zone can reach {:name}.", zone.name),
                 1 => text!(
-                    "No zone can reach {:name}, although they all learn its subnet.",
+                    "No zone can reach {:name}, although all zones learn its subnet.",
                     zone.name
                 ),
                 _ => text!(
-                    "No zone can reach {:name}, although they all learn its subnets.",
+                    "No zone can reach {:name}, although all zones learn its subnets.",
                     zone.name
                 ),
             };

@@ -87,7 +87,7 @@ impl Contents {
         trace.remedy = match inner {
             Some(inner) => text!("Trace a subnet within it, such as {:address}.", inner),
             None => "Check that its zone advertises routes and does not exclude that subnet. \
-                     Static routes and load balancers inside the zones are not visible here."
+                     Load balancers and unadvertised static routes are not visible here."
                 .into(),
         };
         trace
@@ -286,7 +286,7 @@ impl Contents {
         }
         let is_unrouted = direction.outcome != Outcome::Arrived && direction.walk.fault().is_none();
         if is_unrouted {
-            notes.push("Static routes inside the zones are not visible here.".into());
+            notes.push("Unadvertised static routes are not visible here.".into());
             notes.extend(self.common_router(direction.start.zone, to));
         }
         Way {

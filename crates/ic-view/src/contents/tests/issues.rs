@@ -158,7 +158,7 @@ fn zones_lack_something() {
     let expected = "
         no-gateway-az6 (critical): az6 has no gateway
           Check that gw-nodes in its ConfigMap ovn-ic-config names a node where ovn-controller runs. If you correct it, restart ovn-ic-controller.
-          No zone can reach az6, although they all learn its subnet.
+          No zone can reach az6, although all zones learn its subnet.
           Its port on ts is not bound to a gateway, so there is no tunnel to it.
           az6$ kubectl -n kube-system edit cm ovn-ic-config  # gw-nodes
           az6$ kubectl -n kube-system rollout restart deploy/ovn-ic-controller
@@ -321,7 +321,7 @@ fn zones_without_kube_ovn_get_commands_of_ovn() {
           about az1 10.16.0.0/16, b 10.16.1.0/24
         no-gateway-b (critical): b has no gateway
           Check that the chassis of its router port has ovn-is-interconn=true, and runs ovn-controller.
-          No zone can reach b, although they all learn its subnet.
+          No zone can reach b, although all zones learn its subnet.
           Its port on ts is not bound to a gateway, so there is no tunnel to it.
           b$ ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true
           b$ systemctl start ovn-controller  # there, if it does not run

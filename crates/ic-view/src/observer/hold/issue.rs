@@ -28,7 +28,7 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue
     let remedy = text!(
         "Do not restart `ovn-ic`: its zone would lose this protection. If the server is missing its volume \
          or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before \
-         the loss, or create {}. The protection ends at most 60 s after you add the last one. If nothing is \
+         the loss, or create {}. The protection ends at most 60 s after you last add a switch. If nothing is \
          missing, or you meant to start empty, run `ovn-ic-db zone release`.",
         missing
     );

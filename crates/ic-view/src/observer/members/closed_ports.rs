@@ -66,7 +66,7 @@ pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Is
                     error
                 ),
                 None => {
-                    Text::from("Restart the member, because the database no longer requires TLS.")
+                    Text::from("Restart the member, because the database no longer asks for TLS.")
                 }
             };
             let what = text!(

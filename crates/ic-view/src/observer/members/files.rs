@@ -35,7 +35,7 @@ pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Op
     let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
     let mut issue = issue(kind, severity, "replaced", host, what, remedy);
     issue.effect =
-        Text::from("A restart discards any data on this server that is not in the new file.");
+        Text::from("After a restart, this server has only the data that is in the new file.");
     issue.evidence = text!("{}.", displacement);
     issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
     Some(issue)

@@ -265,7 +265,7 @@ fn disk(
         ),
         (Some(_), _) => (
             text!("{} cannot be written", of_member("A database file")),
-            "Check the disk for errors.",
+            "Find out why writes to its disk fail.",
         ),
         (None, Some(free)) if free < MIN_DISK_FREE => (
             text!(

@@ -38,7 +38,7 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
         let decide = |keys: &[&str]| {
             ensure!(
                 keys.len() < MAX_ACCEPTANCES || keys.contains(&key),
-                "limit of {MAX_ACCEPTANCES} acceptances reached: take one back with ovn-ic-db doctor revoke"
+                "limit of {MAX_ACCEPTANCES} acceptances reached: remove one with ovn-ic-db doctor revoke"
             );
             Ok((key.to_owned(), Some(stored.to_value())))
         };
@@ -53,7 +53,7 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     Ok(match flags.query.format {
         OutputFormat::Text => {
             let what = paragraph(&format!("Accepted: {}.", line(&finding.what.to_string())));
-            let effect = "It counts in no verdict, exit status or alert, until you type:";
+            let effect = "It will not affect the verdict, exit status or alerts until you run:";
             let command = format!("ovn-ic-db doctor revoke {}", shell_word(key));
             print_screen(&format!("{what}{}  {command}\n", paragraph(effect)))
         }
@@ -82,7 +82,7 @@ pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
     })?;
     Ok(match flags.query.format {
         OutputFormat::Text => print_screen(&paragraph(&format!(
-            "{} is not accepted any more.",
+            "{} is no longer accepted.",
             line(&key)
         ))),
         OutputFormat::Json => print_json(&json!({"revoked": key})),
@@ -109,7 +109,7 @@ async fn store(
 /// Returns the finding with a key, which may be accepted already.
 fn find_finding<'a>(view: &'a View, typed: &str) -> Result<&'a Finding, String> {
     if view.is_removed() {
-        return Err("this node was removed from its cluster: type it on a member".to_owned());
+        return Err("this node was removed from its cluster: run this on a member".to_owned());
     }
     let mut findings = view.findings.iter().chain(view.accepted_findings());
     let all: Vec<&str> = findings.clone().map(|it| it.key.as_str()).collect();
@@ -117,7 +117,7 @@ fn find_finding<'a>(view: &'a View, typed: &str) -> Result<&'a Finding, String> 
     match findings.find(|finding| Some(finding.key.as_str()) == key) {
         None => Err(keys::no_finding(view, &all, typed)),
         Some(finding) if finding.fingerprint.is_empty() => Err(format!(
-            "{} runs an earlier version, which knows no acceptances: upgrade it first",
+            "{} runs an earlier version, which does not support acceptances: upgrade it first",
             line(&view.server)
         )),
         Some(finding) => Ok(finding),

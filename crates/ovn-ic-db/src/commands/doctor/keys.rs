@@ -51,7 +51,7 @@ pub fn no_finding(view: &View, keys: &[&str], typed: &str) -> String {
     let mut findings = view.findings.iter();
     if let Some(finding) = findings.find(|finding| key.parse() == Ok(finding.number)) {
         let meant = line(&finding.key);
-        return format!("numbers of findings change, so type the key: that of {key} is {meant}");
+        return format!("finding numbers change, so type the key: finding {key} is {meant}");
     }
     let accepted = Vec::from_iter(view.accepted.iter().map(|it| it.key.as_str()));
     let why = match find(&accepted, typed) {

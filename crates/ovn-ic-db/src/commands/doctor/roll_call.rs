@@ -84,7 +84,7 @@ impl Writer {
             .any(|(_, table)| table.find(COUNTER).is_some());
         ensure!(
             has_counter,
-            "the schema of {} has no {COUNTER}: it needs that of OVN 24.03 or newer",
+            "the schema of {} has no {COUNTER}: a roll call needs the schema of OVN 24.03 or newer",
             database.database()
         );
         Ok(Writer { server, limit })
