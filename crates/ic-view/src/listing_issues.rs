@@ -1,6 +1,6 @@
 //! Adds the issues to the listing of `status --all`.
 
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::listing::{Listing, RowsResult, Source};
 
 /// Lists the rows and their issues. A database that could not be read leaves its part empty.
@@ -9,12 +9,12 @@ pub fn listing_with_issues(northbound: &RowsResult, southbound: &RowsResult) -> 
     let changes = databases.flat_map(|database| &database.rows);
     let mut listing = Listing::new(changes.clone(), northbound.is_ok());
     (listing.northbound, listing.southbound) = (source(northbound), source(southbound));
-    let mut contents = Contents::new();
-    contents.apply(changes.cloned());
+    let mut analysis = Analysis::default();
+    analysis.apply(changes.cloned());
     if northbound.is_err() {
-        contents.set_northbound_unknown();
+        analysis.set_northbound_unknown();
     }
-    let issues = contents.issues();
+    let issues = analysis.issues();
     let issues = issues.iter().map(|issue| issue.what.to_string());
     listing.troubles = listing.read_errors().chain(issues).collect();
     listing

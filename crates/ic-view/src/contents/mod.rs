@@ -1,45 +1,38 @@
 //! The rows of both databases, with indexes that follow each change.
 //!
-//! A change costs the logarithm of the number of rows. Summaries and issues are made when they are asked for, from what
-//! has changed since, and kept until the next change. So a changed route costs no look at the routes of other zones.
+//! A change costs the logarithm of the number of rows. A zone's summary is computed on demand, and cached until its
+//! rows change.
 
 mod advertised;
+pub mod analysis;
 mod claims;
-mod issues;
-mod name_order;
-mod network;
+pub mod issues;
+pub mod name_order;
+pub mod network;
 mod overlaps;
-mod paths;
+pub mod paths;
 mod platforms;
+mod refresh;
 mod rivals;
 mod routes;
 mod switches;
 #[cfg(test)]
 pub(crate) mod tests;
 mod tunnels;
-mod zone_rows;
+pub mod zone_rows;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use crate::input::{Row, RowChange, RowId};
+use crate::view::{Switch, Zone};
 use claims::Claims;
-pub use issues::{create_switch, recreate_switch};
 use name_order::OrderedName;
-pub use name_order::compare_names;
-use network::Address;
-pub use network::Network;
-use overlaps::Overlaps;
-pub use paths::Reach;
-use paths::{HopFault, Survey, Topology};
+use network::{Address, Network};
 use routes::{Entrance, Origin, Route, Routes};
 use switches::Switches;
 use tunnels::Tunnels;
-pub use zone_rows::uuid;
 use zone_rows::{Offer, ZoneRows, summarize};
-
-use crate::finding::Issue;
-use crate::input::{Row, RowChange, RowId};
-use crate::view::{Switch, Zone};
 
 /// The number of subnets that a zone's summary has.
 pub const SUMMARY_SUBNETS: usize = 20;
@@ -48,61 +41,46 @@ pub const SUMMARY_SUBNETS: usize = 20;
 #[derive(Debug, Default)]
 pub struct Contents {
     /// All rows but routes.
-    rows: HashMap<RowId, Row>,
-    routes: Routes,
+    pub rows: HashMap<RowId, Row>,
+    pub routes: Routes,
     /// The zones by the UUID of their row, and those that are not registered but have rows. Rows without a zone belong
     /// to the zone 0.
-    zones: BTreeMap<RowId, ZoneRows>,
+    pub zones: BTreeMap<RowId, ZoneRows>,
     /// The registered zones by name.
-    zone_names: BTreeSet<(OrderedName, RowId)>,
-    switches: Switches,
+    pub zone_names: BTreeSet<(OrderedName, RowId)>,
+    pub switches: Switches,
     /// The northbound rows of ports by name.
-    port_requests: BTreeSet<(String, RowId)>,
+    pub port_requests: BTreeSet<(String, RowId)>,
     /// The ports that the guard withholds.
-    withheld_ports: BTreeSet<RowId>,
-    overlaps: Overlaps,
-    tunnels: Tunnels,
+    pub withheld_ports: BTreeSet<RowId>,
+    pub tunnels: Tunnels,
     /// The datapaths by their tunnel keys.
-    tunnel_keys: Claims<i64>,
-    is_northbound_unknown: bool,
-    /// The link-local next hops of deleted routes, with their zones. `ovn-ic` deletes and inserts such a route without
-    /// end, so half of all looks would miss it.
-    fleeting: BTreeSet<(RowId, Arc<Entrance>)>,
-    topology: Topology,
-    survey: Survey,
-    /// The issues of ports and gateways. They, `topology` and `survey` hold until a row changes that is no route, or a
-    /// zone's entrances do. `None` after that.
-    link_issues: Option<Vec<Issue>>,
-    /// The issues, until a row changes.
-    issues: Option<Arc<[Issue]>>,
-    /// What held for all paths when the issues were last found.
-    reach: Reach,
+    pub tunnel_keys: Claims<i64>,
+    pub is_northbound_unknown: bool,
 }
 
+/// What [`Contents::apply`] has changed.
+pub enum Change<'a> {
+    /// A row other than a route, or the set of a zone's entrances.
+    Links,
+    /// A route was added or removed.
+    Route { route: &'a Route, is_present: bool },
+}
+
+type Notify<'a> = &'a mut dyn FnMut(Change);
+
 impl Contents {
-    /// Creates contents without rows.
-    pub fn new() -> Contents {
-        Contents::default()
-    }
-
-    /// Records that the northbound database could not be read, so that its switches are not taken to be missing.
-    pub fn set_northbound_unknown(&mut self) {
-        self.is_northbound_unknown = true;
-        (self.link_issues, self.issues) = (None, None);
-    }
-
     /// Adds, replaces and removes rows. A row may precede those that it refers to.
-    pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>) {
+    pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>, notify: Notify) {
         for (id, row) in changes {
             // Columns that do not matter here change too, such as the counters of zones.
             if row.is_some() && self.rows.get(&id) == row.as_ref() {
                 continue;
             }
-            self.issues = None;
             if let Some(route) = self.routes.remove(id) {
-                self.index_route(id, &route, false);
+                self.index_route(id, &route, false, notify);
             } else if let Some(former) = self.rows.remove(&id) {
-                self.index(id, &former, false);
+                self.index(id, &former, false, notify);
             }
             match row {
                 Some(Row::Route {
@@ -131,11 +109,11 @@ impl Contents {
                         origin: Origin::new(&origin),
                         names_router,
                     };
-                    self.index_route(id, &route, true);
+                    self.index_route(id, &route, true, notify);
                     self.routes.insert(id, route);
                 }
                 Some(row) => {
-                    self.index(id, &row, true);
+                    self.index(id, &row, true, notify);
                     self.rows.insert(id, row);
                 }
                 None => {}
@@ -152,12 +130,8 @@ impl Contents {
         }
     }
 
-    fn index_route(&mut self, id: RowId, route: &Route, is_present: bool) {
-        self.overlaps.note_change(route);
-        if !is_present && route.entrance.learnable_hop() == Err(HopFault::LinkLocal) {
-            self.fleeting
-                .insert((route.zone, Arc::clone(&route.entrance)));
-        }
+    fn index_route(&mut self, id: RowId, route: &Route, is_present: bool, notify: Notify) {
+        notify(Change::Route { route, is_present });
         let mut has_other_entrances = false;
         self.change_zone(route.zone, |zone| {
             set(&mut zone.routes, id, is_present);
@@ -174,13 +148,13 @@ impl Contents {
             }
         });
         if has_other_entrances {
-            self.link_issues = None;
+            notify(Change::Links);
         }
     }
 
     /// Adds a row to the indexes, or removes it from them.
-    fn index(&mut self, id: RowId, row: &Row, is_present: bool) {
-        self.link_issues = None;
+    fn index(&mut self, id: RowId, row: &Row, is_present: bool, notify: Notify) {
+        notify(Change::Links);
         match row {
             Row::Switch {
                 name,
@@ -348,52 +322,17 @@ impl Contents {
         Vec::from_iter(self.switches.without_datapath().map(str::to_owned))
     }
 
-    /// Returns the transit switches and routers by name.
-    pub fn switches(&self) -> Vec<Switch> {
-        self.switches.summaries()
-    }
-
-    /// Returns what the rows alone show to be wrong, in an order that only depends on the rows.
-    pub fn issues(&mut self) -> Arc<[Issue]> {
-        if let Some(issues) = &self.issues {
-            return Arc::clone(issues);
-        }
-        self.update_paths();
-        let issues: Arc<[Issue]> = issues::find_issues(self).into();
-        self.reach = self.find_reach(&issues);
-        self.issues = Some(Arc::clone(&issues));
-        issues
-    }
-
-    /// Forgets the deleted routes that [`Contents::issues`] still counts, as they are expected back at once.
-    pub fn forget_fleeting_routes(&mut self) {
-        if !std::mem::take(&mut self.fleeting).is_empty() {
-            (self.link_issues, self.issues) = (None, None);
-        }
-    }
-
-    /// Returns what held for the paths between all zones at the last call of [`Contents::issues`].
-    pub fn reach(&self) -> Reach {
-        self.reach
-    }
-
-    /// Makes again what the changes since the last call have outdated.
-    fn update_paths(&mut self) {
+    /// Computes the offer of each zone whose rows have changed.
+    pub fn update_offers(&mut self) {
         for zone in self.zones.values_mut().filter(|zone| zone.offer.is_none()) {
             let routes = zone.routes.iter().filter_map(|id| self.routes.get(id));
             zone.offer = Some(Offer::new(routes));
         }
-        let mut is_joined_anew = false;
-        if self.link_issues.is_none() {
-            let topology = Topology::new(self);
-            is_joined_anew = topology.joined != self.topology.joined
-                || topology.abandoned != self.topology.abandoned;
-            self.topology = topology;
-            self.survey = Survey::new(self);
-            self.link_issues = Some(issues::find_link_issues(self));
-        }
-        self.overlaps
-            .update(&self.routes, &self.topology, is_joined_anew);
+    }
+
+    /// Returns the transit switches and routers by name.
+    pub fn switches(&self) -> Vec<Switch> {
+        self.switches.summaries()
     }
 }
 

@@ -11,7 +11,7 @@ use ipnet::IpNet;
 
 use super::claims::count_key;
 use super::network::Network;
-use super::paths::Topology;
+use super::paths::topology::Topology;
 use super::routes::{Origin, Route, Routes};
 use crate::input::RowId;
 

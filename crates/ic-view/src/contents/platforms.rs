@@ -7,7 +7,7 @@ use crate::view::Platform;
 
 impl Contents {
     /// Returns what manages the zone with these rows.
-    pub(super) fn platform(&self, zone: &ZoneRows) -> Platform {
+    pub fn platform(&self, zone: &ZoneRows) -> Platform {
         if zone.ports.is_empty() {
             return self.platform_without_ports(zone);
         }

@@ -4,19 +4,15 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 
-use super::Contents;
+use super::advertised::claim;
+use super::analysis::Analysis;
 use super::routes::{Origin, Route};
 use crate::input::RowId;
 
 /// Maximum number of prefixes within a subnet, and of routes at each, that are compared with it.
 const MAX_COMPARED: usize = 1_000;
 
-impl Contents {
-    /// Returns the zone and the prefix of a route, with its host bits. `None` for other rows, and for default routes.
-    pub fn route(&self, id: RowId) -> Option<(RowId, IpNet)> {
-        claim(self.routes.get(&id)?)
-    }
-
+impl Analysis {
     /// Returns the same of the routes of other zones that overlap a route, where one of the two is a zone's subnet.
     pub fn rivals(&self, id: RowId) -> impl Iterator<Item = (RowId, IpNet)> {
         let own = self.routes.get(&id).zip(self.route(id));
@@ -46,32 +42,4 @@ impl Contents {
                 .is_some_and(|(a, b)| a.contains(&b) && inner.origin.takes_packets(|| a == b))
             && switches.any(|it| it == inner.entrance.switch)
     }
-
-    /// Returns whether any route but a default route overlaps a network.
-    pub fn is_overlapped(&self, network: IpNet) -> bool {
-        let mut prefixes = self
-            .routes
-            .around(network)
-            .chain(self.routes.within(network));
-        prefixes.any(|it| it.prefix_len() > 0 && self.routes.at(it).next().is_some())
-    }
-
-    /// Returns whether a route is a subnet of its zone.
-    pub fn is_subnet(&self, id: RowId) -> bool {
-        (self.routes.get(&id)).is_some_and(|it| it.origin == Origin::Connected)
-    }
-
-    /// Returns the prefixes that a registered zone advertises: its subnets, or those of all its routes.
-    pub fn prefixes(&self, zone: &str, only_subnets: bool) -> BTreeSet<IpNet> {
-        let rows = self.zone_id(zone).and_then(|id| self.zones.get(&id));
-        let ids = rows.into_iter().flat_map(|it| &it.routes);
-        let ids = ids.filter(|id| !only_subnets || self.is_subnet(**id));
-        ids.filter_map(|id| Some(self.route(*id)?.1.trunc()))
-            .collect()
-    }
-}
-
-fn claim(route: &Route) -> Option<(RowId, IpNet)> {
-    let prefix = route.offered_prefix().filter(|it| it.prefix_len() > 0)?;
-    Some((route.zone, route.written.unwrap_or(prefix)))
 }

@@ -1,8 +1,10 @@
 //! The routes of all zones, by row and by prefix.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use ic_addresses::is_link_local_hop;
 use ipnet::IpNet;
 
 use super::claims::count_key;
@@ -161,4 +163,23 @@ impl Routes {
 
 fn length(prefix: IpNet) -> (bool, u8) {
     (prefix.addr().is_ipv6(), prefix.prefix_len())
+}
+
+/// Why a next hop leads to no port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HopFault {
+    /// No port of the zone on the switch has the address.
+    Unknown,
+    /// It lies in fe80::/64, and no `ovn-ic` learns such a route. A port without an IPv6 address causes it.
+    LinkLocal,
+}
+
+impl Entrance {
+    /// Returns the next hop, if other zones learn routes that have it.
+    pub fn learnable_hop(&self) -> Result<IpAddr, HopFault> {
+        match self.next_hop.ip().ok_or(HopFault::Unknown)? {
+            hop if is_link_local_hop(hop) => Err(HopFault::LinkLocal),
+            hop => Ok(hop),
+        }
+    }
 }

@@ -8,7 +8,6 @@ use ipnet::IpNet;
 use super::claims::{count, count_key};
 use super::name_order::compare_names;
 use super::network::Network;
-use super::paths::ROUTER_PORT;
 use super::platforms::after_switch;
 use crate::input::RowId;
 use crate::view::{Platform, Switch};
@@ -235,3 +234,6 @@ impl Switches {
 fn words(subnets: &str) -> impl Iterator<Item = &str> {
     subnets.split([',', ' ']).filter(|word| !word.is_empty())
 }
+
+/// `Port_Binding.type` of a transit router's port.
+pub const ROUTER_PORT: &str = "transit-router-port";

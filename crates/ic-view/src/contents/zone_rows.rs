@@ -129,23 +129,23 @@ fn subnet(routes: &[(&Network, &str)]) -> Subnet {
 
 impl Contents {
     /// Returns the name of a zone, or the beginning of its UUID if it is not registered.
-    pub(super) fn zone_name(&self, id: RowId) -> String {
+    pub fn zone_name(&self, id: RowId) -> String {
         let name = self.zones.get(&id).and_then(|rows| rows.name.clone());
         name.unwrap_or_else(|| format!("{:08x}", id >> 96))
     }
 
     /// Returns the entrances that the routes of a zone name.
-    pub(super) fn entrances(&self, zone: RowId) -> impl Iterator<Item = &Entrance> {
+    pub fn entrances(&self, zone: RowId) -> impl Iterator<Item = &Entrance> {
         let entrances = self.zones.get(&zone).map(|rows| rows.entrances.keys());
         entrances.into_iter().flatten().map(AsRef::as_ref)
     }
 
-    pub(super) fn advertises_on(&self, zone: RowId, switch: &str) -> bool {
+    pub fn advertises_on(&self, zone: RowId, switch: &str) -> bool {
         self.entrances(zone).any(|it| it.switch == switch)
     }
 
     /// Returns the networks that the northbound database gives a port. `None` if it does not have the port.
-    pub(super) fn port_request(&self, port: &str) -> Option<&str> {
+    pub fn port_request(&self, port: &str) -> Option<&str> {
         let (_, id) = self.port_requests.range((port.to_owned(), 0)..).next()?;
         match self.rows.get(id)? {
             Row::PortRequest { name, networks, .. } if name == port => Some(networks),

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ipnet::IpNet;
 
-use crate::contents::{Contents, Network};
+use crate::contents::analysis::Analysis;
+use crate::contents::network::Network;
 use crate::format::{counted, short_name};
 use crate::input::{Row, RowId};
 
@@ -162,16 +163,16 @@ fn lost_paths(
     targets: &BTreeSet<(&str, IpNet)>,
 ) -> Vec<String> {
     let [mut before, mut after] = [before, after].map(|rows| {
-        let mut contents = Contents::new();
-        contents.set_northbound_unknown();
-        contents.apply(rows.iter().map(|(id, row)| (*id, Some(row.clone()))));
-        contents
+        let mut analysis = Analysis::default();
+        analysis.set_northbound_unknown();
+        analysis.apply(rows.iter().map(|(id, row)| (*id, Some(row.clone()))));
+        analysis
     });
     let traced = (MAX_TRACES / sources.len().max(1)).max(1);
     let mut lost: BTreeMap<(&str, Vec<&str>), Vec<IpNet>> = BTreeMap::new();
     for (zone, prefix) in targets.iter().take(traced) {
-        let has_path = |contents: &mut Contents, from| {
-            contents
+        let has_path = |analysis: &mut Analysis, from| {
+            analysis
                 .trace(0, from, &prefix.to_string())
                 .is_ok_and(|it| it.has_path)
         };

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use ic_guard::rules::{Mode, Rules};
 use ipnet::IpNet;
 
-use crate::contents::{Contents, Network, compare_names};
+use crate::contents::Contents;
+use crate::contents::name_order::compare_names;
+use crate::contents::network::Network;
 use crate::input::{Row, RowChange, RowId};
 use crate::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRoute};
 

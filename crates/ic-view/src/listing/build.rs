@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use super::{
     ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedTunnel, ListedZone, Listing,
 };
-use crate::contents::Network;
+use crate::contents::network::Network;
 use crate::input::{Row, RowChange, RowId};
 
 type Rows<'a> = HashMap<RowId, &'a Row>;

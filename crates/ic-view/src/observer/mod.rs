@@ -63,7 +63,7 @@ use std::time::Duration;
 
 use crate::clients::{ClientChange, HostFailure, Session};
 use crate::clock_step::ClockStep;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::finding::Issue;
 use crate::guard::GuardObserver;
 use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
@@ -96,7 +96,7 @@ const START_TIME: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub struct Observer {
     host: String,
-    contents: Contents,
+    contents: Analysis,
     writers: Writers,
     peers: Peers,
     members: Members,
@@ -153,7 +153,7 @@ impl Observer {
         self.events.set_clock_step(step);
     }
 
-    /// See [`Contents::set_northbound_unknown`].
+    /// See [`Analysis::set_northbound_unknown`].
     pub fn set_northbound_unknown(&mut self) {
         self.contents.set_northbound_unknown();
     }

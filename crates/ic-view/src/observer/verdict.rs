@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::tracker::Tracker;
 use super::{ranking, wording};
-use crate::contents::Reach;
+use crate::contents::paths::reach::Reach;
 use crate::text::{Span, Text, text};
 use crate::view::{
     Connection, Database, Finding, FindingKind, Member, Severity, Subject, Timestamp, Verdict,

@@ -11,7 +11,7 @@ use ipnet::IpNet;
 use super::zone_issues::{self, listed};
 use super::zone_list::ZoneList;
 use crate::clients::{Rival, Withdrawal};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::finding::{Issue, shell_argument};
 use crate::input::{RowChange, RowId};
 use crate::kube_ovn;
@@ -56,7 +56,7 @@ impl Withdrawals {
     pub fn before(
         &mut self,
         time: Timestamp,
-        contents: &Contents,
+        contents: &Analysis,
         rows: &[RowChange],
     ) -> Vec<RowId> {
         self.recent
@@ -88,7 +88,7 @@ impl Withdrawals {
     }
 
     /// Takes the result of [`Withdrawals::before`], when `contents` has the rows.
-    pub fn after(&mut self, time: Timestamp, contents: &Contents, added: &[RowId]) {
+    pub fn after(&mut self, time: Timestamp, contents: &Analysis, added: &[RowId]) {
         for (id, new) in added
             .iter()
             .filter_map(|id| Some((*id, contents.route(*id)?)))
@@ -121,7 +121,7 @@ impl Withdrawals {
     }
 
     /// Forgets the withdrawals that have ended, and returns an issue for each zone that has others.
-    pub fn issues(&mut self, contents: &Contents, zones: &ZoneList) -> Vec<Issue> {
+    pub fn issues(&mut self, contents: &Analysis, zones: &ZoneList) -> Vec<Issue> {
         // A member that has not read the database yet has no zones.
         if zones.iter().len() > 0 {
             self.all.retain(|it| !has_ended(it, contents));
@@ -133,7 +133,7 @@ impl Withdrawals {
             .collect()
     }
 
-    fn issue(&self, contents: &Contents, list: &ZoneList, zone: &Zone) -> Issue {
+    fn issue(&self, contents: &Analysis, list: &ZoneList, zone: &Zone) -> Issue {
         let own = Vec::from_iter(self.all.iter().filter(|it| it.zone == zone.name));
         let rivals = own.iter().flat_map(|it| &it.rivals);
         let names = |rivals: &mut dyn Iterator<Item = &Rival>| {
@@ -228,7 +228,7 @@ impl Withdrawals {
 }
 
 /// Returns whether the zone is removed, or advertises the subnet or a new one.
-fn has_ended(withdrawal: &Withdrawal, contents: &Contents) -> bool {
+fn has_ended(withdrawal: &Withdrawal, contents: &Analysis) -> bool {
     let Withdrawal {
         zone, subnet, kept, ..
     } = withdrawal;

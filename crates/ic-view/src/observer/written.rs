@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use crate::contents::{Contents, Network};
+use crate::contents::Contents;
+use crate::contents::network::Network;
 use crate::input::{Origin, Row, RowChange, RowId};
 use crate::time::Time;
 use crate::view::{Gateway, Port, Timestamp, Writer};

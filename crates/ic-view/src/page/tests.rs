@@ -73,11 +73,11 @@ fn check(view: &View) -> String {
 #[test]
 fn trace_takes_the_place_of_the_form_and_stays_text() {
     let typed = "\"><script>x";
-    let mut contents = crate::contents::Contents::new();
+    let mut analysis = crate::contents::analysis::Analysis::default();
     let query = super::TraceQuery {
         from: typed.to_owned(),
         to: "az2".to_owned(),
-        result: contents.trace(0, typed, "az2"),
+        result: analysis.trace(0, typed, "az2"),
     };
     for view in [crate::examples::healthy(), View::default()] {
         let page = super::with_trace(&super::render(&view), &query);

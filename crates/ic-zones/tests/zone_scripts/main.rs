@@ -17,7 +17,7 @@ mod rows;
 use std::collections::HashMap;
 use std::{fs, io};
 
-use ic_view::contents::Contents;
+use ic_view::contents::analysis::Analysis;
 use ic_view::view::{Command, View};
 use ic_zones::{Evidence, Packet, TraceOutput};
 use ovsdb_testkit::{Line, check_directory};
@@ -73,10 +73,10 @@ impl Script {
         Vec::new()
     }
 
-    fn inputs(&self, line: Line) -> (Contents, Evidence) {
-        let (mut contents, mut evidence) = (Contents::new(), self.rows.evidence());
-        contents.apply(self.rows.interconnection());
-        contents.set_northbound_unknown();
+    fn inputs(&self, line: Line) -> (Analysis, Evidence) {
+        let (mut analysis, mut evidence) = (Analysis::default(), self.rows.evidence());
+        analysis.apply(self.rows.interconnection());
+        analysis.set_northbound_unknown();
         evidence.keep_lasting(&self.earlier);
         if line.has("only-az1") {
             evidence.zones.truncate(1);
@@ -86,7 +86,7 @@ impl Script {
                 .failures
                 .push("A zone is left out: connection refused.".into());
         }
-        (contents, evidence)
+        (analysis, evidence)
     }
 
     fn ovn_trace(&self, line: Line, zone: &str, packet: &Packet) -> io::Result<TraceOutput> {
@@ -105,14 +105,14 @@ impl Script {
     }
 
     fn doctor(&self, line: Line) -> Vec<String> {
-        let (mut contents, evidence) = self.inputs(line);
+        let (mut analysis, evidence) = self.inputs(line);
         let mut view = View::default();
         let findings = if line.has("pending") {
             &mut view.pending
         } else {
             &mut view.findings
         };
-        for issue in contents.issues().iter() {
+        for issue in analysis.issues().iter() {
             let mut finding = issue.clone().into_finding(0);
             // The server's remedies have their own tests.
             (finding.remedy, finding.commands) = ("(the server's remedy)".into(), Vec::new());
@@ -137,8 +137,8 @@ impl Script {
     }
 
     fn trace(&self, line: Line) -> Vec<String> {
-        let (mut contents, evidence) = self.inputs(line);
-        let mut trace = contents.trace(0, line.word(1), line.word(2)).expect(line.0);
+        let (mut analysis, evidence) = self.inputs(line);
+        let mut trace = analysis.trace(0, line.word(1), line.word(2)).expect(line.0);
         ic_zones::refine_trace(&mut trace, &evidence, &mut |zone, it| {
             self.ovn_trace(line, zone, it)
         });

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::{NamedZone, names, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::name_order::OrderedName;
-use crate::contents::paths::{Clash, TransitPort};
+use crate::contents::paths::links::Clash;
+use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::text::{Span, Text, text};
@@ -18,15 +19,15 @@ use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 type Shared<'a> = (&'a str, Clash, &'a [Arc<TransitPort>]);
 
 /// Returns an issue for each group of zones that use the same IP or MAC addresses.
-pub fn addresses_twice(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let clashes = contents.topology.clashes();
+pub fn addresses_twice(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let clashes = analysis.topology.clashes();
     let clashes = clashes.filter(|(_, clash, _)| !matches!(clash, Clash::TunnelKey(_)));
     let groups = by_owners(clashes.map(|shared| {
         let zones: BTreeSet<RowId> = shared.2.iter().map(|port| port.zone).collect();
         (shared, zones.into_iter().collect())
     }));
     let issues = groups.into_iter().filter_map(|(zones, addresses)| {
-        let zones = NamedZone::sorted(contents, zones);
+        let zones = NamedZone::sorted(analysis, zones);
         issue(&zones, &addresses, free)
     });
     let mut issues: Vec<Issue> = issues.collect();

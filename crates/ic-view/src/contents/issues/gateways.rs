@@ -8,8 +8,9 @@ use ovsdb_util::text::shell_word;
 use super::MISSING_GRACE;
 use super::mend::{self, MAX_MENDED};
 use super::named_zones::NamedZone;
-use crate::contents::Contents;
-use crate::contents::paths::{GatewayFault, TransitPort};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::links::GatewayFault;
+use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::kube_ovn;
@@ -24,16 +25,16 @@ const UNKNOWN_GATEWAY_GRACE: Duration = Duration::from_secs(20);
 const TOP_PRIORITY: u16 = 32767;
 
 /// Returns an issue for each zone with such a port. A zone without any gateway has an issue of its own.
-pub fn ports_without_gateway(contents: &Contents) -> Vec<Issue> {
-    let issues = contents.zone_names.iter().filter_map(|(_, id)| {
-        let gateway = contents.zones.get(id)?.gateways.iter();
-        let ports = lacking_ports(contents, *id);
+pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
+    let issues = analysis.zone_names.iter().filter_map(|(_, id)| {
+        let gateway = analysis.zones.get(id)?.gateways.iter();
+        let ports = lacking_ports(analysis, *id);
         let first = ports
             .iter()
             .find(|port| port.chassis.is_some())
             .or(ports.first())?;
-        let gateway = gateway.filter_map(|id| contents.gateway(*id)).min()?;
-        let zone = NamedZone::new(contents, *id);
+        let gateway = gateway.filter_map(|id| analysis.gateway(*id)).min()?;
+        let zone = NamedZone::new(analysis, *id);
         let mut issue = issue(&zone, first, &gateway.host);
         let routed = ports.iter().filter(|port| port.is_routed).take(MAX_MENDED);
         let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
@@ -61,9 +62,9 @@ fn bind(zone: &NamedZone, port: &TransitPort, chassis: &str) -> Vec<Command> {
 }
 
 /// Returns the ports of a zone that need a gateway and have none.
-fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
-    let topology = &contents.topology;
-    let hops = contents.entrances(zone);
+fn lacking_ports(analysis: &Analysis, zone: RowId) -> Vec<&TransitPort> {
+    let topology = &analysis.topology;
+    let hops = analysis.entrances(zone);
     let hops = hops.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
     let hops: HashSet<RowId> = hops.map(|(port, _)| port.id).collect();
     // Without routes, the rows do not show which port is the next hop of those that were set by hand.
@@ -74,7 +75,7 @@ fn lacking_ports(contents: &Contents, zone: RowId) -> Vec<&TransitPort> {
     let has_neighbor = topology.has_neighbor(zone);
     let ports = topology.ports(zone).iter().filter(|port| {
         // It has no router port that could be bound, and its own issue says so.
-        let mut strays = contents.survey.strays.iter();
+        let mut strays = analysis.survey.strays.iter();
         if port.addresses.ips().next().is_none() && strays.any(|it| it.port.id == port.id) {
             return false;
         }

@@ -5,21 +5,22 @@ use ic_addresses::parse_subnet;
 use super::mend::MAX_MENDED;
 use super::named_zones::{NamedZone, text_key};
 use super::{CONFLICT_GRACE, list};
-use crate::contents::{Contents, uuid};
+use crate::contents::analysis::Analysis;
+use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, column_argument, key};
 use crate::text::{Span, text};
 use crate::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each zone with routes whose prefix cannot be read.
-pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
-    let zones = contents
+pub fn invalid_routes(analysis: &Analysis) -> Vec<Issue> {
+    let zones = analysis
         .zones
         .iter()
         .filter(|(_, it)| !it.invalid_routes.is_empty());
-    let zones = NamedZone::sorted(contents, zones.map(|(id, _)| *id));
+    let zones = NamedZone::sorted(analysis, zones.map(|(id, _)| *id));
     let issues = zones.iter().filter_map(|zone| {
-        let ids = &contents.zones.get(&zone.id)?.invalid_routes;
-        let prefix = contents.routes.get(ids.first()?)?.network.to_string();
+        let ids = &analysis.zones.get(&zone.id)?.invalid_routes;
+        let prefix = analysis.routes.get(ids.first()?)?.network.to_string();
         let what = text!(
             "{:name} advertises \"{:name}\", which is not a prefix",
             zone.name,
@@ -46,9 +47,9 @@ pub fn invalid_routes(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns an issue for each zone with a port or a tunnel whose address cannot be read, and for each such switch.
-pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
-    let topology = &contents.topology;
-    let ports = contents.zones.keys().flat_map(|zone| topology.ports(*zone));
+pub fn invalid_addresses(analysis: &Analysis) -> Vec<Issue> {
+    let topology = &analysis.topology;
+    let ports = analysis.zones.keys().flat_map(|zone| topology.ports(*zone));
     let ports = ports.filter_map(|port| {
         let show = format!("{IC_SBCTL} list Port_Binding {}", uuid(port.id));
         let value = port.addresses.invalid.clone()?;
@@ -78,7 +79,7 @@ pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
     found.sort_by_key(|(zone, ..)| *zone);
     found.dedup_by_key(|(zone, ..)| *zone);
     let of_zones = found.into_iter().map(|(zone, noun, name, value, command)| {
-        let zone = NamedZone::new(contents, zone);
+        let zone = NamedZone::new(analysis, zone);
         let what = text!(
             "{}{:name} of {:name} has \"{:name}\", which is not an address",
             noun,
@@ -98,15 +99,15 @@ pub fn invalid_addresses(contents: &Contents) -> Vec<Issue> {
         issue.grace = CONFLICT_GRACE;
         issue
     });
-    let of_switches = contents
+    let of_switches = analysis
         .switches
         .wanted()
-        .filter_map(|name| invalid_subnets(contents, name));
+        .filter_map(|name| invalid_subnets(analysis, name));
     of_zones.chain(of_switches).collect()
 }
 
-fn invalid_subnets(contents: &Contents, switch: &str) -> Option<Issue> {
-    let invalid = contents
+fn invalid_subnets(analysis: &Analysis, switch: &str) -> Option<Issue> {
+    let invalid = analysis
         .switches
         .subnets(switch)
         .filter(|it| parse_subnet(it).is_err());

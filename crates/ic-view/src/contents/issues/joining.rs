@@ -10,16 +10,17 @@ use super::mend::{self, FreeAddresses};
 use super::named_zones::{NamedZone, names, zones_key};
 use super::zones::{find, together_if_many};
 use super::{MISSING_GRACE, list};
-use crate::contents::Contents;
-use crate::contents::paths::{OneWay, TransitPort};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::reach::OneWay;
+use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
 use crate::kube_ovn;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, Platform, Severity};
 
 /// Returns an issue for each zone that has a gateway, but no port.
-pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let zones = find(contents, |_, zone| {
+pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let zones = find(analysis, |_, zone| {
         !zone.gateways.is_empty() && zone.ports.is_empty()
     });
     together_if_many(&zones, |zones| {
@@ -48,20 +49,20 @@ pub fn no_port(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
         );
         issue.effect = text!("No zone can reach {}.", it);
         issue.evidence = text!("No Port_Binding row belongs to {}.", it);
-        issue.commands = commands(contents, &zones[0], free);
+        issue.commands = commands(analysis, &zones[0], free);
         issue
     })
 }
 
 /// Returns an issue for each zone that is alone on all its switches, while there are others to reach. Zones that
 /// share switches in groups are meant to be apart.
-pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let topology = &contents.topology;
-    let Some(switch) = main_switch(contents) else {
+pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let topology = &analysis.topology;
+    let Some(switch) = main_switch(analysis) else {
         return Vec::new();
     };
-    let hosts = NamedZone::sorted(contents, topology.zones_on(switch).take(2));
-    let zones = find(contents, |id, _| {
+    let hosts = NamedZone::sorted(analysis, topology.zones_on(switch).take(2));
+    let zones = find(analysis, |id, _| {
         topology.routed(id).next().is_some()
             && !topology.has_neighbor(id)
             && hosts.iter().any(|host| host.id != id)
@@ -82,7 +83,7 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             [host] => text!("{}{:name}", what, host.name),
             _ => text!("{}other zones", what),
         };
-        let connect = match switch_for(contents, zone) {
+        let connect = match switch_for(analysis, zone) {
             Some(switch) => text!("Connect its router to {:name}.", switch),
             None => {
                 text!("Connect its router to the transit switch of the zones that it should reach.")
@@ -121,7 +122,7 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
             Platform::Incus => vec![zone.command("incus network integration list")],
             platform => platform.commands(
                 kube_ovn::rejoin(&zone.name),
-                connect_commands(contents, zone, free),
+                connect_commands(analysis, zone, free),
             ),
         };
         issue
@@ -136,48 +137,48 @@ pub fn alone(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
 }
 
 /// Returns the transit switch with the most zones.
-fn main_switch(contents: &Contents) -> Option<&str> {
-    let switches = contents.switches.wanted();
-    switches.min_by_key(|switch| Reverse(contents.topology.zones_on(switch).count()))
+fn main_switch(analysis: &Analysis) -> Option<&str> {
+    let switches = analysis.switches.wanted();
+    switches.min_by_key(|switch| Reverse(analysis.topology.zones_on(switch).count()))
 }
 
-fn commands(contents: &Contents, zone: &NamedZone, free: &mut FreeAddresses) -> Vec<Command> {
+fn commands(analysis: &Analysis, zone: &NamedZone, free: &mut FreeAddresses) -> Vec<Command> {
     let other = match zone.platform {
         Platform::Incus => {
             vec![zone.command("incus network peer create NETWORK PEER INTEGRATION --type=remote")]
         }
-        _ if contents.has_no_switch() => vec![mend::create_switch("ts", "", false)],
-        _ => connect_commands(contents, zone, free),
+        _ if analysis.has_no_switch() => vec![mend::create_switch("ts", "", false)],
+        _ => connect_commands(analysis, zone, free),
     };
     zone.platform.commands([kube_ovn::log(&zone.name)], other)
 }
 
 /// Returns the networks that the ports of a switch use, or else those that it declares.
-fn networks_of(contents: &Contents, switch: &str) -> Vec<IpNet> {
-    let used = contents
+fn networks_of(analysis: &Analysis, switch: &str) -> Vec<IpNet> {
+    let used = analysis
         .survey
         .networks
         .get(switch)
         .filter(|it| !it.is_empty());
     used.cloned()
-        .unwrap_or_else(|| contents.switches.networks(switch))
+        .unwrap_or_else(|| analysis.switches.networks(switch))
 }
 
 /// Returns the switch that a zone belongs on: the only one that it has left routes on, whose network it has, that other
 /// zones use, or that exists. `None` if the rows do not tell, as a guess could connect it to another tenant.
-fn switch_for<'a>(contents: &'a Contents, zone: &NamedZone) -> Option<&'a str> {
-    let topology = &contents.topology;
-    let has_routes = |switch: &str| contents.entrances(zone.id).any(|it| it.switch == switch);
+fn switch_for<'a>(analysis: &'a Analysis, zone: &NamedZone) -> Option<&'a str> {
+    let topology = &analysis.topology;
+    let has_routes = |switch: &str| analysis.entrances(zone.id).any(|it| it.switch == switch);
     let has_network = |switch: &str| {
         let mut own = topology
             .routed(zone.id)
             .flat_map(|it| &it.addresses.networks);
-        own.any(|it| networks_of(contents, switch).contains(&it.trunc()))
+        own.any(|it| networks_of(analysis, switch).contains(&it.trunc()))
     };
     let is_used = |switch: &str| topology.zone_count(switch) > 0;
     let signs: [&dyn Fn(&str) -> bool; 4] = [&has_routes, &has_network, &is_used, &|_| true];
     signs.into_iter().find_map(|sign| {
-        let others = contents.switches.wanted();
+        let others = analysis.switches.wanted();
         let mut found = others.filter(|it| topology.routed_on(zone.id, it).is_empty() && sign(it));
         found.next().filter(|_| found.next().is_none())
     })
@@ -185,14 +186,14 @@ fn switch_for<'a>(contents: &'a Contents, zone: &NamedZone) -> Option<&'a str> {
 
 /// Returns the commands that connect the router of a zone to its switch. Empty if the rows lack a value.
 fn connect_commands(
-    contents: &Contents,
+    analysis: &Analysis,
     zone: &NamedZone,
     free: &mut FreeAddresses,
 ) -> Vec<Command> {
-    let Some(switch) = switch_for(contents, zone) else {
+    let Some(switch) = switch_for(analysis, zone) else {
         return vec![Command::new("", "ovn-ic-db status --all")];
     };
-    let networks = networks_of(contents, switch);
+    let networks = networks_of(analysis, switch);
     // With one network at two ports, the router would send to the other zones through either of them.
     let is_in_the_way = |port: &&Arc<TransitPort>| {
         let mut own = port.addresses.networks.iter();
@@ -202,7 +203,7 @@ fn connect_commands(
                 .any(|new| own.trunc().contains(new) || new.contains(own))
         })
     };
-    let former = contents.topology.routed(zone.id).filter(is_in_the_way);
+    let former = analysis.topology.routed(zone.id).filter(is_in_the_way);
     let removals = former.take(mend::MAX_MENDED).map(|port| {
         let (lrp, lsp) = (mend::router_port("ovn-nbctl", port), shell_word(&port.name));
         format!("ovn-nbctl lrp-del {lrp} -- lsp-del {lsp}")
@@ -210,19 +211,19 @@ fn connect_commands(
     let removals: Vec<String> = removals.collect();
     let addresses = networks.iter().filter_map(|it| free.draw(switch, *it));
     let addresses: Vec<String> = addresses.map(|it| it.to_string()).collect();
-    let gateways = contents
+    let gateways = analysis
         .zones
         .get(&zone.id)
         .into_iter()
         .flat_map(|it| &it.gateways);
-    let gateway = gateways.filter_map(|id| contents.gateway(*id)).min();
+    let gateway = gateways.filter_map(|id| analysis.gateway(*id)).min();
     let Some((gateway, network)) = gateway
         .filter(|_| !addresses.is_empty())
         .zip(networks.first())
     else {
         return Vec::new();
     };
-    let port = contents.topology.routed(zone.id).next();
+    let port = analysis.topology.routed(zone.id).next();
     let router = mend::router("ovn-nbctl", port.map(AsRef::as_ref));
     let name = format!("{switch}-{}", zone.name);
     let [lrp, lsp] = ["lrp", "lsp"].map(|kind| shell_word(format!("{kind}-{name}")));
@@ -268,15 +269,15 @@ fn networks_pattern(network: IpNet) -> String {
 }
 
 /// Returns an issue for each spoke that its hub leads other spokes to, but not back.
-pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
-    let issues = contents.one_ways().into_iter().map(|way| {
+pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
+    let issues = analysis.one_ways().into_iter().map(|way| {
         let OneWay {
             hub,
             spoke,
             other,
             subnet,
         } = way;
-        let [hub, spoke, other] = [hub, spoke, other].map(|id| NamedZone::new(contents, id));
+        let [hub, spoke, other] = [hub, spoke, other].map(|id| NamedZone::new(analysis, id));
         let what = text!("{:name} has no return route to {:address}", spoke.name, subnet);
         let remedy = text!(
             "On the router of {:name}, add a static route to that subnet. The router then advertises the route.",
@@ -297,8 +298,8 @@ pub fn no_way_back(contents: &Contents) -> Vec<Issue> {
             other.name
         );
         issue.effect = "Packets arrive, but the replies are lost.".into();
-        let topology = &contents.topology;
-        let routes = contents
+        let topology = &analysis.topology;
+        let routes = analysis
             .routes
             .connected_at(subnet)
             .filter(|it| it.zone == other.id);

@@ -6,7 +6,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 
-use crate::contents::paths::{Clash, Topology, TransitPort};
+use crate::contents::paths::links::Clash;
+use crate::contents::paths::topology::{Topology, TransitPort};
 use crate::finding::column_argument;
 use crate::text::{Text, text};
 use crate::view::{Command, IC_NBCTL};

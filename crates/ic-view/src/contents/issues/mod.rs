@@ -4,24 +4,21 @@ mod addresses;
 mod gateways;
 mod invalid;
 mod joining;
-mod mend;
+pub mod mend;
 mod named_zones;
 mod networks;
 mod next_hops;
 mod overlaps;
 mod shared_networks;
-mod switches;
+pub mod switches;
 mod tunnels;
 mod withheld_ports;
 mod zones;
 
-pub use mend::create_switch;
-pub use switches::recreate_switch;
-
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::time::Duration;
 
-use super::Contents;
+use super::analysis::Analysis;
 use crate::finding::{Issue, key};
 use crate::input::RowId;
 use crate::text::{Span, Text, text};
@@ -38,41 +35,41 @@ const CONFLICT_GRACE: Duration = Duration::from_secs(10);
 const MISSING_GRACE: Duration = Duration::from_secs(30);
 
 /// Returns the issues that only depend on ports, gateways, switches and the entrances of zones.
-pub fn find_link_issues(contents: &Contents) -> Vec<Issue> {
-    let free = &mut mend::FreeAddresses::new(&contents.topology);
+pub fn find_link_issues(analysis: &Analysis) -> Vec<Issue> {
+    let free = &mut mend::FreeAddresses::new(&analysis.topology);
     let kinds = [
-        addresses::addresses_twice(contents, free),
-        withheld_ports::issues(contents, free),
-        gateways::ports_without_gateway(contents),
-        joining::no_port(contents, free),
-        joining::alone(contents, free),
-        networks::other_networks(contents, free),
-        shared_networks::networks_twice(contents, free),
-        zones::no_subnet(contents),
-        zones::silent_routers(contents),
-        next_hops::unknown_next_hops(contents, free),
-        tunnels::tunnel_mismatches(contents),
-        tunnels::tunnel_keys_twice(contents),
-        tunnels::port_keys_twice(contents),
-        tunnels::tunnel_addresses_twice(contents),
-        switches::switch_mismatches(contents),
-        invalid::invalid_addresses(contents),
+        addresses::addresses_twice(analysis, free),
+        withheld_ports::issues(analysis, free),
+        gateways::ports_without_gateway(analysis),
+        joining::no_port(analysis, free),
+        joining::alone(analysis, free),
+        networks::other_networks(analysis, free),
+        shared_networks::networks_twice(analysis, free),
+        zones::no_subnet(analysis),
+        zones::silent_routers(analysis),
+        next_hops::unknown_next_hops(analysis, free),
+        tunnels::tunnel_mismatches(analysis),
+        tunnels::tunnel_keys_twice(analysis),
+        tunnels::port_keys_twice(analysis),
+        tunnels::tunnel_addresses_twice(analysis),
+        switches::switch_mismatches(analysis),
+        invalid::invalid_addresses(analysis),
     ];
     kinds.into_iter().flat_map(limit).collect()
 }
 
 /// Returns all issues: those that any route can change, and those that [`find_link_issues`] has found.
-pub fn find_issues(contents: &Contents) -> Vec<Issue> {
+pub fn find_issues(analysis: &Analysis) -> Vec<Issue> {
     let kinds = [
-        overlaps::subnet_overlaps(contents),
-        zones::no_gateway(contents),
-        joining::no_way_back(contents),
-        zones::old_routes(contents),
-        zones::unregistered_zones(contents),
-        invalid::invalid_routes(contents),
+        overlaps::subnet_overlaps(analysis),
+        zones::no_gateway(analysis),
+        joining::no_way_back(analysis),
+        zones::old_routes(analysis),
+        zones::unregistered_zones(analysis),
+        invalid::invalid_routes(analysis),
     ];
     let issues = kinds.into_iter().flat_map(limit);
-    let of_links = contents.link_issues.iter().flatten().cloned();
+    let of_links = analysis.link_issues.iter().flatten().cloned();
     let mut issues: Vec<Issue> = issues.chain(of_links).collect();
     let mut keys = HashSet::new();
     for issue in &mut issues {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use super::list;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::name_order::compare_names;
 use crate::finding::{Issue, key, key_name};
 use crate::hashes::fnv;
@@ -23,18 +23,18 @@ pub struct NamedZone {
 
 impl NamedZone {
     /// Finds a zone.
-    pub fn new(contents: &Contents, id: RowId) -> NamedZone {
-        let rows = contents.zones.get(&id);
+    pub fn new(analysis: &Analysis, id: RowId) -> NamedZone {
+        let rows = analysis.zones.get(&id);
         NamedZone {
             id,
-            name: contents.zone_name(id),
-            platform: rows.map(|rows| contents.platform(rows)).unwrap_or_default(),
+            name: analysis.zone_name(id),
+            platform: rows.map(|rows| analysis.platform(rows)).unwrap_or_default(),
         }
     }
 
     /// Finds several zones, and sorts them by name.
-    pub fn sorted(contents: &Contents, ids: impl IntoIterator<Item = RowId>) -> Vec<NamedZone> {
-        let zones = ids.into_iter().map(|id| NamedZone::new(contents, id));
+    pub fn sorted(analysis: &Analysis, ids: impl IntoIterator<Item = RowId>) -> Vec<NamedZone> {
+        let zones = ids.into_iter().map(|id| NamedZone::new(analysis, id));
         let mut zones: Vec<NamedZone> = zones.collect();
         zones.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.id.cmp(&b.id)));
         zones

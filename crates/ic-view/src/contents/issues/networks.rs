@@ -8,26 +8,27 @@ use ovsdb_util::text::shell_word;
 use super::MISSING_GRACE;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::NamedZone;
-use crate::contents::Contents;
-use crate::contents::paths::{Stray, TransitPort};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::survey::Stray;
+use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::text::text;
 use crate::view::{Command, FindingKind, Severity, Subject};
 
 /// Returns an issue for each zone with such ports.
-pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
+pub fn other_networks(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
     let mut zones: BTreeMap<RowId, Vec<&Stray>> = BTreeMap::new();
     let mut astray: HashSet<(RowId, &str)> = HashSet::new();
-    for stray in &contents.survey.strays {
+    for stray in &analysis.survey.strays {
         zones.entry(stray.port.zone).or_default().push(stray);
         astray.insert((stray.port.zone, &stray.port.switch));
     }
-    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let named = NamedZone::sorted(analysis, zones.keys().copied());
     let issues = named.iter().filter_map(|zone| {
         let strays = zones.get(&zone.id)?;
-        let lost = strays.iter().find(|it| !has_spare(contents, it, &astray));
-        let mut issue = issue(contents, zone, lost.or(strays.first())?);
+        let lost = strays.iter().find(|it| !has_spare(analysis, it, &astray));
+        let mut issue = issue(analysis, zone, lost.or(strays.first())?);
         if lost.is_none() {
             issue.severity = Severity::Warning;
             issue.effect =
@@ -49,8 +50,8 @@ pub fn other_networks(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issu
 
 /// Returns whether the stray's router has another switch that links it with all zones of this one. Routers do not use
 /// a next hop outside their networks, so no packet is lost then.
-fn has_spare(contents: &Contents, stray: &Stray, astray: &HashSet<(RowId, &str)>) -> bool {
-    let (topology, port) = (&contents.topology, &stray.port);
+fn has_spare(analysis: &Analysis, stray: &Stray, astray: &HashSet<(RowId, &str)>) -> bool {
+    let (topology, port) = (&analysis.topology, &stray.port);
     // Unless the wrong network is that of the other switch: then routers send to its addresses there.
     if topology.rival(port).is_some() {
         return false;
@@ -60,7 +61,7 @@ fn has_spare(contents: &Contents, stray: &Stray, astray: &HashSet<(RowId, &str)>
         .filter(|it| it.router == port.router);
     spares.any(|spare| {
         let is_linked = |zone: RowId| {
-            let mut entrances = contents
+            let mut entrances = analysis
                 .entrances(zone)
                 .filter(|it| it.switch == spare.switch);
             let is_ipv6 = stray.network.addr().is_ipv6();
@@ -71,13 +72,13 @@ fn has_spare(contents: &Contents, stray: &Stray, astray: &HashSet<(RowId, &str)>
     })
 }
 
-fn issue(contents: &Contents, zone: &NamedZone, stray: &Stray) -> Issue {
+fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
     let Stray {
         port,
         network,
         other,
     } = stray;
-    let (is_ipv6, other_zone) = (network.addr().is_ipv6(), contents.zone_name(other.zone));
+    let (is_ipv6, other_zone) = (network.addr().is_ipv6(), analysis.zone_name(other.zone));
     let address = |port: &TransitPort| {
         let mut all = port.addresses.networks.iter();
         all.find(|it| it.addr().is_ipv6() == is_ipv6)

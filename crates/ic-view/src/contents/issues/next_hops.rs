@@ -9,9 +9,10 @@ use ovsdb_util::text::shell_word;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::NamedZone;
 use super::{CONFLICT_GRACE, MISSING_GRACE, list};
-use crate::contents::paths::{HopFault, TransitPort};
-use crate::contents::routes::Entrance;
-use crate::contents::{Contents, uuid};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::topology::TransitPort;
+use crate::contents::routes::{Entrance, HopFault};
+use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, column_argument};
 use crate::hashes::fnv;
 use crate::input::RowId;
@@ -19,18 +20,18 @@ use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity};
 
 /// Returns an issue for each zone with such routes.
-pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let present = contents
+pub fn unknown_next_hops(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let present = analysis
         .zones
         .keys()
-        .flat_map(|id| contents.entrances(*id).map(|it| (*id, it)));
-    let deleted = contents
+        .flat_map(|id| analysis.entrances(*id).map(|it| (*id, it)));
+    let deleted = analysis
         .fleeting
         .iter()
         .map(|(zone, it)| (*zone, it.as_ref()));
     let mut zones: BTreeMap<RowId, BTreeSet<(HopFault, &Entrance)>> = BTreeMap::new();
     for (zone, entrance) in present.chain(deleted) {
-        let topology = &contents.topology;
+        let topology = &analysis.topology;
         if !topology.is_abandoned(zone, &entrance.switch)
             && let Err(fault) = topology.next_hop(zone, entrance)
         {
@@ -41,7 +42,7 @@ pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<I
         free,
         commands: BTreeMap::new(),
     };
-    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let named = NamedZone::sorted(analysis, zones.keys().copied());
     let issues = named.iter().filter_map(|zone| {
         let faults = zones.get(&zone.id)?;
         let link_local = faults
@@ -49,21 +50,21 @@ pub fn unknown_next_hops(contents: &Contents, free: &mut FreeAddresses) -> Vec<I
             .filter(|(fault, _)| *fault == HopFault::LinkLocal);
         let switches: BTreeSet<&str> = link_local.map(|(_, it)| it.switch.as_str()).collect();
         Some(match switches.is_empty() {
-            true => unknown(contents, zone, faults.iter().map(|(_, entrance)| *entrance)),
-            false => without_ipv6(contents, zone, &switches, &mut added),
+            true => unknown(analysis, zone, faults.iter().map(|(_, entrance)| *entrance)),
+            false => without_ipv6(analysis, zone, &switches, &mut added),
         })
     });
     issues.collect()
 }
 
 fn unknown<'a>(
-    contents: &Contents,
+    analysis: &Analysis,
     zone: &NamedZone,
     entrances: impl Iterator<Item = &'a Entrance> + Clone,
 ) -> Issue {
     // OVN 23.03 leaves the routes on a switch when the zone's port there is deleted, and other zones keep using them.
     let switches = entrances.clone().map(|entrance| entrance.switch.as_str());
-    let left = switches.filter(|switch| contents.topology.routed_on(zone.id, switch).is_empty());
+    let left = switches.filter(|switch| analysis.topology.routed_on(zone.id, switch).is_empty());
     let left: BTreeSet<&str> = left.collect();
     let addresses: BTreeSet<_> = entrances.map(|entrance| &entrance.next_hop).collect();
     let addresses = addresses
@@ -106,7 +107,7 @@ fn unknown<'a>(
 }
 
 fn without_ipv6(
-    contents: &Contents,
+    analysis: &Analysis,
     zone: &NamedZone,
     switches: &BTreeSet<&str>,
     added: &mut AddedAddresses,
@@ -131,8 +132,8 @@ fn without_ipv6(
             .into();
     issue.effect = "No zone has a route to these subnets.".into();
     for switch in switches.iter().take(MAX_MENDED) {
-        let declared = contents.switches.networks(switch);
-        let used = contents.survey.networks.get(*switch).into_iter().flatten();
+        let declared = analysis.switches.networks(switch);
+        let used = analysis.survey.networks.get(*switch).into_iter().flatten();
         let known = used.clone().chain(&declared).find(|it| it.addr().is_ipv6());
         let network = known.copied().unwrap_or_else(|| private_network(switch));
         if !declared.contains(&network) && zone.platform.may_be_kube_ovn() {
@@ -141,15 +142,15 @@ fn without_ipv6(
             issue.commands.push(mend::set_subnets(switch, &all));
         }
         // If the switch has no IPv6 network yet, the others need an address too.
-        let others = contents
+        let others = analysis
             .topology
             .zones_on(switch)
             .filter(|it| *it != zone.id);
         let zones = std::iter::once(zone.id).chain(others);
-        let ports = zones.flat_map(|id| contents.topology.routed_on(id, switch));
+        let ports = zones.flat_map(|id| analysis.topology.routed_on(id, switch));
         let ports = ports.filter(|port| port.networks(true).next().is_none());
         let ports = ports.take(MAX_MENDED);
-        (issue.commands).extend(ports.flat_map(|port| added.commands(contents, port, network)));
+        (issue.commands).extend(ports.flat_map(|port| added.commands(analysis, port, network)));
     }
     issue.grace = CONFLICT_GRACE;
     issue
@@ -164,13 +165,13 @@ struct AddedAddresses<'a, 'b> {
 impl AddedAddresses<'_, '_> {
     fn commands(
         &mut self,
-        contents: &Contents,
+        analysis: &Analysis,
         port: &TransitPort,
         network: IpNet,
     ) -> Vec<Command> {
         let commands = self.commands.entry(port.id).or_insert_with(|| {
             let address = shell_word(mend::quoted(&self.free.draw(&port.switch, network)?));
-            Some(NamedZone::new(contents, port.zone).nbctl(|nbctl| {
+            Some(NamedZone::new(analysis, port.zone).nbctl(|nbctl| {
                 let name = mend::router_port(nbctl, port);
                 format!("{nbctl} add Logical_Router_Port {name} networks {address}")
             }))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::mend::{self, MAX_MENDED};
 use super::named_zones::{NamedZone, names, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
 use crate::contents::routes::{Origin, Route};
@@ -18,34 +18,34 @@ use crate::view::{Command, FindingKind, Severity, Subject};
 const MAX_SUBNETS: usize = 1000;
 
 /// Returns an issue for each group of zones whose subnets overlap.
-pub fn subnet_overlaps(contents: &Contents) -> Vec<Issue> {
-    let groups = by_owners(contents.overlaps.overlaps().map(|overlap| {
+pub fn subnet_overlaps(analysis: &Analysis) -> Vec<Issue> {
+    let groups = by_owners(analysis.overlaps.overlaps().map(|overlap| {
         let zones = overlap.zones.keys().copied().collect();
         (overlap, zones)
     }));
     let mut issues: Vec<(&Network, Issue)> = groups
         .iter()
         .filter_map(|(zones, overlaps)| {
-            let zones = NamedZone::sorted(contents, zones.iter().copied());
+            let zones = NamedZone::sorted(analysis, zones.iter().copied());
             let first = &overlaps.first()?.network;
-            Some((first, issue(contents, &zones, overlaps, first)))
+            Some((first, issue(analysis, &zones, overlaps, first)))
         })
         .collect();
     issues.sort_by(|a, b| a.0.cmp(b.0).then_with(|| a.1.key.cmp(&b.1.key)));
     issues.into_iter().map(|(_, issue)| issue).collect()
 }
 
-fn issue(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap], first: &Network) -> Issue {
+fn issue(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap], first: &Network) -> Issue {
     let inner = overlaps
         .iter()
         .filter(|overlap| overlap.has_inner)
         .find_map(|overlap| Inner::find(overlap, zones));
     let mut issue = match &inner {
-        Some(inner) => inner.issue(contents, zones, overlaps),
-        None => same_subnets(contents, zones, overlaps),
+        Some(inner) => inner.issue(analysis, zones, overlaps),
+        None => same_subnets(analysis, zones, overlaps),
     };
     // A name in the first sentence would void stored acceptances, and `doctor` does not print the evidence.
-    let switches = switches(contents, overlaps).into_iter();
+    let switches = switches(analysis, overlaps).into_iter();
     let noun = if switches.len() == 1 {
         "switch"
     } else {
@@ -111,7 +111,7 @@ impl<'a> Inner<'a> {
         })
     }
 
-    fn issue(&self, contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
+    fn issue(&self, analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
         let Inner {
             network,
             zone,
@@ -119,7 +119,7 @@ impl<'a> Inner<'a> {
             outer_zone,
         } = self;
         // One subnet that contains those of several zones is easier to change than these.
-        let static_route = static_route(contents, zone, network);
+        let static_route = static_route(analysis, zone, network);
         let changes_outer = zones.len() > 2 && static_route.is_none();
         let changed = if changes_outer { outer_zone } else { zone };
         let remedy = match static_route {
@@ -171,7 +171,7 @@ impl<'a> Inner<'a> {
         );
         issue.commands = match static_route {
             Some(route) => {
-                let port = contents
+                let port = analysis
                     .topology
                     .routed_on(changed.id, &route.entrance.switch)
                     .first();
@@ -188,8 +188,8 @@ impl<'a> Inner<'a> {
 }
 
 /// Returns an issue about zones that advertise the same subnets.
-fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
-    let has_others = contents.zone_names.len() > zones.len();
+fn same_subnets(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap]) -> Issue {
+    let has_others = analysis.zone_names.len() > zones.len();
     let shown = overlaps
         .iter()
         .map(|it| Span::Address(it.network.to_string()));
@@ -211,7 +211,7 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
     });
     // The zone with the fewest routes keeps the subnet, as it may have no other.
     let mut changed: Vec<&NamedZone> = zones.iter().collect();
-    changed.sort_by_key(|zone| contents.zones.get(&zone.id).map(|rows| rows.routes.len()));
+    changed.sort_by_key(|zone| analysis.zones.get(&zone.id).map(|rows| rows.routes.len()));
     let changed = changed.get(1..).unwrap_or_default();
     let mut issue = Issue::new(
         FindingKind::SubnetOverlap,
@@ -241,14 +241,14 @@ fn same_subnets(contents: &Contents, zones: &[NamedZone], overlaps: &[Overlap]) 
 
 /// Returns the route of a zone to a network, if it is static.
 fn static_route<'a>(
-    contents: &'a Contents,
+    analysis: &'a Analysis,
     zone: &NamedZone,
     network: &Network,
 ) -> Option<&'a Route> {
     let Network::Prefix(prefix) = network else {
         return None;
     };
-    let route = contents
+    let route = analysis
         .routes
         .at(*prefix)
         .find(|route| route.zone == zone.id);
@@ -257,7 +257,7 @@ fn static_route<'a>(
 
 /// Returns the transit switches on which routes of different zones meet. A zone can have the same subnet on another
 /// switch, for another tenant, where it meets none.
-fn switches<'a>(contents: &'a Contents, overlaps: &[Overlap]) -> BTreeSet<&'a str> {
+fn switches<'a>(analysis: &'a Analysis, overlaps: &[Overlap]) -> BTreeSet<&'a str> {
     let mut switches = BTreeSet::new();
     for overlap in overlaps {
         let networks: BTreeSet<&Network> = overlap.zones.values().flatten().collect();
@@ -266,14 +266,14 @@ fn switches<'a>(contents: &'a Contents, overlaps: &[Overlap]) -> BTreeSet<&'a st
             let Network::Prefix(prefix) = network else {
                 continue;
             };
-            let routes = contents.routes.at(*prefix);
+            let routes = analysis.routes.at(*prefix);
             for route in routes.filter(|it| overlap.zones.contains_key(&it.zone)) {
                 let place = (&*route.entrance.table, &*route.entrance.switch);
                 zones.entry(place).or_default().insert(route.zone);
             }
         }
         for (&(table, switch), own) in &zones {
-            let joined = contents.topology.joined.with(switch);
+            let joined = analysis.topology.joined.with(switch);
             let mut others = joined.filter_map(|it| zones.get(&(table, it))).flatten();
             if others.any(|zone| Some(zone) != own.first()) {
                 switches.insert(switch);

@@ -8,8 +8,8 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use super::CONFLICT_GRACE;
 use super::mend::{self, FreeAddresses, MAX_MENDED};
 use super::named_zones::{NamedZone, names, text_key};
-use crate::contents::Contents;
-use crate::contents::paths::{Topology, TransitPort};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::topology::{Topology, TransitPort};
 use crate::finding::{Issue, key};
 use crate::input::RowId;
 use crate::text::{Text, text};
@@ -28,12 +28,12 @@ struct Renumbering<'a> {
 }
 
 /// Returns an issue for each switch that needs another network: of two, the one with fewer zones.
-pub fn networks_twice(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let topology = &contents.topology;
+pub fn networks_twice(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let topology = &analysis.topology;
     // A port in the wrong network has an issue of its own.
-    let strays: HashSet<RowId> = contents.survey.strays.iter().map(|it| it.port.id).collect();
+    let strays: HashSet<RowId> = analysis.survey.strays.iter().map(|it| it.port.id).collect();
     let mut switches: BTreeMap<&str, Renumbering> = BTreeMap::new();
-    for port in contents
+    for port in analysis
         .zones
         .keys()
         .flat_map(|zone| topology.routed(*zone))
@@ -58,11 +58,11 @@ pub fn networks_twice(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issu
     if switches.is_empty() {
         return Vec::new();
     }
-    let mut unused = UnusedNetworks::new(contents);
+    let mut unused = UnusedNetworks::new(analysis);
     let issues = switches.into_iter().map(|(switch, renumbering)| {
-        let mut issue = issue(contents, switch, &renumbering);
+        let mut issue = issue(analysis, switch, &renumbering);
         if let Some(network) = unused.draw(renumbering.network.addr().is_ipv6()) {
-            issue.commands = commands(contents, switch, network, free);
+            issue.commands = commands(analysis, switch, network, free);
         }
         issue
     });
@@ -89,8 +89,8 @@ fn wrong_exit<'a>(topology: &'a Topology, port: &TransitPort) -> Option<(&'a Tra
     })
 }
 
-fn issue(contents: &Contents, switch: &str, renumbering: &Renumbering) -> Issue {
-    let zones = NamedZone::sorted(contents, renumbering.zones.iter().copied());
+fn issue(analysis: &Analysis, switch: &str, renumbering: &Renumbering) -> Issue {
+    let zones = NamedZone::sorted(analysis, renumbering.zones.iter().copied());
     let what = text!(
         "{}{}{:address} on both {:name} and {:name}",
         names(Text::new(), &zones),
@@ -115,19 +115,19 @@ fn issue(contents: &Contents, switch: &str, renumbering: &Renumbering) -> Issue 
 
 /// Returns the commands that move all ports of a switch to a network. None if they are many, as a part would not help.
 fn commands(
-    contents: &Contents,
+    analysis: &Analysis,
     switch: &str,
     network: IpNet,
     free: &mut FreeAddresses,
 ) -> Vec<Command> {
-    let topology = &contents.topology;
+    let topology = &analysis.topology;
     if topology.zone_count(switch) > MAX_MENDED {
         return Vec::new();
     }
-    let zones = NamedZone::sorted(contents, topology.zones_on(switch));
+    let zones = NamedZone::sorted(analysis, topology.zones_on(switch));
     let mut commands = Vec::new();
     if Platform::common(zones.iter().map(|zone| zone.platform)).may_be_kube_ovn() {
-        let mut subnets = contents.switches.networks(switch);
+        let mut subnets = analysis.switches.networks(switch);
         subnets.retain(|it| it.addr().is_ipv6() != network.addr().is_ipv6());
         subnets.push(network);
         subnets.sort();
@@ -151,16 +151,16 @@ struct UnusedNetworks {
 }
 
 impl UnusedNetworks {
-    fn new(contents: &Contents) -> UnusedNetworks {
-        let ports = contents
+    fn new(analysis: &Analysis) -> UnusedNetworks {
+        let ports = analysis
             .zones
             .keys()
-            .flat_map(|zone| contents.topology.ports(*zone));
+            .flat_map(|zone| analysis.topology.ports(*zone));
         let used = ports.flat_map(|port| port.addresses.networks.iter().map(IpNet::trunc));
-        let declared = contents
+        let declared = analysis
             .switches
             .wanted()
-            .flat_map(|it| contents.switches.networks(it));
+            .flat_map(|it| analysis.switches.networks(it));
         UnusedNetworks {
             used: used.chain(declared).collect(),
             numbers: 101..=253,

@@ -3,17 +3,18 @@
 use super::MISSING_GRACE;
 use super::mend::{MAX_MENDED, create_switch};
 use super::named_zones::{NamedZone, text_key};
-use crate::contents::{Contents, uuid};
+use crate::contents::analysis::Analysis;
+use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, column_argument, key};
 use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
-pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
-    let switches = &contents.switches;
+pub fn switch_mismatches(analysis: &Analysis) -> Vec<Issue> {
+    let switches = &analysis.switches;
     let mut issues: Vec<Issue> = Vec::new();
     // The zones create the datapaths, so there are none before the first zone.
-    if !contents.zone_names.is_empty() {
+    if !analysis.zone_names.is_empty() {
         issues.extend(switches.without_datapath().map(without_datapath));
         issues.extend(
             switches
@@ -21,19 +22,19 @@ pub fn switch_mismatches(contents: &Contents) -> Vec<Issue> {
                 .map(router_without_datapath),
         );
     }
-    if !contents.is_northbound_unknown {
+    if !analysis.is_northbound_unknown {
         let missing = switches.without_switch();
-        issues.extend(missing.map(|(name, ports)| without_switch(contents, name, ports)));
+        issues.extend(missing.map(|(name, ports)| without_switch(analysis, name, ports)));
     }
     issues.extend(
         switches
             .with_several_datapaths()
-            .map(|name| several_datapaths(contents, name)),
+            .map(|name| several_datapaths(analysis, name)),
     );
     issues
 }
 
-fn several_datapaths(contents: &Contents, name: &str) -> Issue {
+fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
     let mut issue = Issue::new(
         FindingKind::SwitchMismatch,
         Severity::Critical,
@@ -43,7 +44,7 @@ fn several_datapaths(contents: &Contents, name: &str) -> Issue {
     );
     issue.evidence = "The switch has several Datapath_Binding rows.".into();
     issue.effect = "Zones that use different keys cannot reach each other over this switch.".into();
-    let others = contents.switches.datapaths(name).skip(1).take(MAX_MENDED);
+    let others = analysis.switches.datapaths(name).skip(1).take(MAX_MENDED);
     let remove = |id| command(format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(id)));
     issue.commands = others.map(remove).collect();
     issue.subjects = vec![Subject::Switch(name.to_owned())];
@@ -73,7 +74,7 @@ fn router_without_datapath(name: &str) -> Issue {
     issue
 }
 
-fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
+fn without_switch(analysis: &Analysis, name: &str, ports: usize) -> Issue {
     if ports == 0 {
         let remedy = text!(
             "Check that at least one zone's `ovn-ic` is connected. Any of them can remove the \
@@ -99,7 +100,7 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
     issue.effect = "Zones no longer use the switch.".into();
     let condition = column_argument("transit_switch", name);
     issue.commands = vec![
-        recreate_switch(contents, name),
+        recreate_switch(analysis, name),
         command(format!(
             "{IC_SBCTL} --columns=_uuid find Port_Binding {condition}"
         )),
@@ -108,17 +109,17 @@ fn without_switch(contents: &Contents, name: &str, ports: usize) -> Issue {
 }
 
 /// Returns the command that makes a switch again, as its remaining ports show it.
-pub fn recreate_switch(contents: &Contents, name: &str) -> Command {
-    if contents.switches.has_router_ports(name) {
+pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
+    if analysis.switches.has_router_ports(name) {
         return super::mend::create_router(name);
     }
-    let ports = contents.topology.switches.get(name).into_iter();
+    let ports = analysis.topology.switches.get(name).into_iter();
     let ports = ports.flat_map(|it| it.routed.values()).flatten();
     let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
     let networks = [false, true].into_iter().filter_map(network);
     let subnets = Vec::from_iter(networks.map(|it| it.trunc().to_string()));
     // Incus names its ports as Kube-OVN does.
-    let mut zones = ports.clone().map(|it| NamedZone::new(contents, it.zone));
+    let mut zones = ports.clone().map(|it| NamedZone::new(analysis, it.zone));
     let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());
     create_switch(name, &subnets.join(","), is_marked)
 }

@@ -7,8 +7,10 @@ use ovsdb_util::text::shell_word;
 use super::mend::MAX_MENDED;
 use super::named_zones::{NamedZone, names, text_key, zones_key};
 use super::{CONFLICT_GRACE, by_owners, list};
-use crate::contents::paths::{Clash, MAX_VXLAN_KEY, TunnelMismatch, VXLAN};
-use crate::contents::{Contents, uuid};
+use crate::contents::analysis::Analysis;
+use crate::contents::paths::links::{Clash, MAX_VXLAN_KEY, VXLAN};
+use crate::contents::paths::tunnel_classes::TunnelMismatch;
+use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, key};
 use crate::input::{Row, RowId};
 use crate::ovn_bugs;
@@ -16,12 +18,12 @@ use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 
 /// Returns an issue for each tunnel key that several transit switches have.
-pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
-    let issues = contents
+pub fn tunnel_keys_twice(analysis: &Analysis) -> Vec<Issue> {
+    let issues = analysis
         .tunnel_keys
         .shared()
         .filter_map(|(tunnel_key, ids)| {
-            let datapaths: Vec<Span> = ids.iter().map(|id| datapath(contents, *id)).collect();
+            let datapaths: Vec<Span> = ids.iter().map(|id| datapath(analysis, *id)).collect();
             let last = ids.last()?;
             let what = text!(
                 "{} have the same tunnel key",
@@ -59,18 +61,18 @@ pub fn tunnel_keys_twice(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns what a datapath belongs to. Those of transit routers have no names.
-fn datapath(contents: &Contents, id: RowId) -> Span {
-    match contents.rows.get(&id) {
+fn datapath(analysis: &Analysis, id: RowId) -> Span {
+    match analysis.rows.get(&id) {
         Some(Row::Datapath { switch, .. }) if !switch.is_empty() => Span::Name(switch.clone()),
         _ => Span::Plain("a transit router".to_owned()),
     }
 }
 
 /// Returns an issue for each group of zones whose gateways have the same tunnel addresses.
-pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
-    let groups = by_owners(contents.tunnels.shared_addresses());
+pub fn tunnel_addresses_twice(analysis: &Analysis) -> Vec<Issue> {
+    let groups = by_owners(analysis.tunnels.shared_addresses());
     let issues = groups.into_iter().filter_map(|(zones, addresses)| {
-        let zones = NamedZone::sorted(contents, zones);
+        let zones = NamedZone::sorted(analysis, zones);
         let first = addresses.first()?;
         let mut issue = Issue::new(
             FindingKind::TunnelAddressTwice,
@@ -90,7 +92,7 @@ pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
             list(Text::from("They share "), addresses, "addresses")
         );
         issue.effect = "Traffic to one of them can arrive at the other.".into();
-        let gateways = contents.topology.gateways.values();
+        let gateways = analysis.topology.gateways.values();
         let gateways =
             gateways.filter(|it| it.tunnels.iter().any(|(_, address)| address == *first));
         let show = "ovs-vsctl get Open_vSwitch . external_ids:ovn-encap-ip";
@@ -106,8 +108,8 @@ pub fn tunnel_addresses_twice(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns an issue for each tunnel key that several ports of a switch have. The schemas of OVN forbid that.
-pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
-    let issues = contents
+pub fn port_keys_twice(analysis: &Analysis) -> Vec<Issue> {
+    let issues = analysis
         .topology
         .clashes()
         .filter_map(|(switch, clash, ports)| {
@@ -132,7 +134,7 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
             issue.effect = "Traffic to one of them can arrive at the other.".into();
             let line = format!("{IC_SBCTL} destroy Port_Binding {}", uuid(ports.last()?.id));
             issue.commands = vec![Command::new("", line)];
-            let zones = NamedZone::sorted(contents, ports.iter().map(|port| port.zone));
+            let zones = NamedZone::sorted(analysis, ports.iter().map(|port| port.zone));
             issue.subjects = zones.iter().map(NamedZone::subject).collect();
             issue.grace = CONFLICT_GRACE;
             Some(issue)
@@ -141,16 +143,16 @@ pub fn port_keys_twice(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns an issue for each zone with a gateway in use that has no tunnel to that of another zone.
-pub fn tunnel_mismatches(contents: &Contents) -> Vec<Issue> {
+pub fn tunnel_mismatches(analysis: &Analysis) -> Vec<Issue> {
     let mut zones: BTreeMap<RowId, BTreeMap<&str, &TunnelMismatch>> = BTreeMap::new();
-    for mismatch in &contents.survey.mismatches {
+    for mismatch in &analysis.survey.mismatches {
         let gateways = zones.entry(mismatch.gateway.zone).or_default();
         gateways.entry(&mismatch.gateway.host).or_insert(mismatch);
     }
-    let named = NamedZone::sorted(contents, zones.keys().copied());
+    let named = NamedZone::sorted(analysis, zones.keys().copied());
     let issues = named.iter().filter_map(|zone| {
         let mismatches = zones.get(&zone.id)?;
-        let mut issue = mismatch_issue(contents, zone, mismatches.values().next()?);
+        let mut issue = mismatch_issue(analysis, zone, mismatches.values().next()?);
         let plain = mismatches.values().take(MAX_MENDED).map(|mismatch| {
             let setting = match wanted_type(mismatch) {
                 Some(kind) => format!("ovn-encap-type={}", shell_word(kind)),
@@ -186,13 +188,13 @@ fn wanted_type(mismatch: &TunnelMismatch) -> Option<&str> {
         .map(|(kind, _)| kind)
 }
 
-fn mismatch_issue(contents: &Contents, zone: &NamedZone, mismatch: &TunnelMismatch) -> Issue {
+fn mismatch_issue(analysis: &Analysis, zone: &NamedZone, mismatch: &TunnelMismatch) -> Issue {
     let TunnelMismatch {
         gateway,
         other,
         long_key,
     } = mismatch;
-    let other_zone = contents.zone_name(other.zone);
+    let other_zone = analysis.zone_name(other.zone);
     let what = text!(
         "{}, so {:name} has no tunnel to ",
         gateway.tunnels_text(),

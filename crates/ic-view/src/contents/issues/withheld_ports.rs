@@ -2,27 +2,28 @@
 
 use super::mend::{self, FreeAddresses};
 use super::named_zones::{NamedZone, text_key};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::network::PortAddresses;
-use crate::contents::paths::{Clash, TransitPort};
+use crate::contents::paths::links::Clash;
+use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
 use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity};
 
 /// Returns an issue for each withheld port.
-pub fn issues(contents: &Contents, free: &mut FreeAddresses) -> Vec<Issue> {
-    let ports = contents
+pub fn issues(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
+    let ports = analysis
         .withheld_ports
         .iter()
-        .filter_map(|id| port(contents, *id));
+        .filter_map(|id| port(analysis, *id));
     ports
-        .filter_map(|port| issue(contents, &port, free))
+        .filter_map(|port| issue(analysis, &port, free))
         .collect()
 }
 
-fn port(contents: &Contents, id: RowId) -> Option<TransitPort> {
-    let Row::Withheld(row) = contents.rows.get(&id)? else {
+fn port(analysis: &Analysis, id: RowId) -> Option<TransitPort> {
+    let Row::Withheld(row) = analysis.rows.get(&id)? else {
         return None;
     };
     let Row::Port {
@@ -51,9 +52,9 @@ fn port(contents: &Contents, id: RowId) -> Option<TransitPort> {
     })
 }
 
-fn issue(contents: &Contents, port: &TransitPort, free: &mut FreeAddresses) -> Option<Issue> {
+fn issue(analysis: &Analysis, port: &TransitPort, free: &mut FreeAddresses) -> Option<Issue> {
     let holder = |claim| {
-        contents
+        analysis
             .topology
             .claimants(&port.switch, claim)
             .iter()
@@ -62,7 +63,7 @@ fn issue(contents: &Contents, port: &TransitPort, free: &mut FreeAddresses) -> O
     let mac = port.addresses.mac.map(Clash::Mac);
     let mut claims = port.addresses.ips().map(Clash::Address).chain(mac);
     let (claim, other) = claims.find_map(|claim| Some((claim, holder(claim)?)))?;
-    let zone = NamedZone::new(contents, port.zone);
+    let zone = NamedZone::new(analysis, port.zone);
     let what = text!(
         "The guard withholds the port of {:name} on {:name}: ",
         zone.name,
@@ -71,7 +72,7 @@ fn issue(contents: &Contents, port: &TransitPort, free: &mut FreeAddresses) -> O
     let what = text!(
         "{}{:name} has {:address}",
         what,
-        contents.zone_name(other.zone),
+        analysis.zone_name(other.zone),
         claim.to_string()
     );
     let who = text!("{:name}", zone.name);

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use ovsdb_util::text::shell_word;
 
+use super::mend::create_switch;
 use super::named_zones::{NamedZone, names, zones_key};
-use super::{MISSING_GRACE, create_switch, list};
-use crate::contents::zone_rows::ZoneRows;
-use crate::contents::{Contents, uuid};
+use super::{MISSING_GRACE, list};
+use crate::contents::analysis::Analysis;
+use crate::contents::zone_rows::{ZoneRows, uuid};
 use crate::finding::Issue;
 use crate::input::{Row, RowId};
 use crate::text::{Span, Text, text};
@@ -21,8 +22,8 @@ const MAX_ALIKE: usize = 10;
 const DEFAULT_SUBNET: &str = "169.254.100.0/24";
 
 /// Returns an issue for each zone without a gateway.
-pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
-    let zones = find(contents, |_, zone| zone.gateways.is_empty());
+pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
+    let zones = find(analysis, |_, zone| zone.gateways.is_empty());
     together_if_many(&zones, |zones| {
         let remedy = platform(zones).remedy(
             text!("Check that `gw-nodes` in its ConfigMap `ovn-ic-config` names a node where `ovn-controller` runs. \
@@ -38,7 +39,7 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
             remedy,
         );
         if let [zone] = zones {
-            let (switches, subnets) = ports_and_subnets(contents, zone);
+            let (switches, subnets) = ports_and_subnets(analysis, zone);
             issue.effect = match subnets {
                 0 => text!("No zone can reach {:name}.", zone.name),
                 1 => text!(
@@ -71,7 +72,7 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
         let zone = &zones[0];
         let line = "ovs-vsctl set Open_vSwitch . external_ids:ovn-is-interconn=true";
         // Without a row in Gateway, the host's name is not known.
-        let mut chassis = contents
+        let mut chassis = analysis
             .topology
             .routed(zone.id)
             .filter_map(|port| port.chassis.as_ref());
@@ -84,7 +85,7 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
             kube_ovn::correct_gateways(&zone.name),
             [zone.command(line), start],
         );
-        if contents.has_no_switch() && zone.platform.may_be_kube_ovn() {
+        if analysis.has_no_switch() && zone.platform.may_be_kube_ovn() {
             issue.remedy = text!(
                 "First create a transit switch: without one, Kube-OVN does not mark any node as a gateway."
             );
@@ -97,20 +98,20 @@ pub fn no_gateway(contents: &Contents) -> Vec<Issue> {
 /// Returns an issue for each zone that has gateways and ports, but no route on a switch that it shares, while
 /// others have some there.
 /// Where none has any, routes are not exchanged, but set by hand.
-pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
-    let entrances = contents
+pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
+    let entrances = analysis
         .zones
         .keys()
-        .flat_map(|zone| contents.entrances(*zone));
+        .flat_map(|zone| analysis.entrances(*zone));
     let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
-    let zones = find(contents, |id, zone| {
-        let mut ports = contents.topology.routed(id);
+    let zones = find(analysis, |id, zone| {
+        let mut ports = analysis.topology.routed(id);
         !zone.gateways.is_empty()
-            && !contents
+            && !analysis
                 .entrances(id)
-                .any(|it| contents.topology.is_shared(&it.switch))
+                .any(|it| analysis.topology.is_shared(&it.switch))
             && ports.any(|port| {
-                contents.topology.is_shared(&port.switch) && with_routes.contains(&port.switch)
+                analysis.topology.is_shared(&port.switch) && with_routes.contains(&port.switch)
             })
     });
     together_if_many(&zones, |zones| {
@@ -130,7 +131,7 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
                 "Check whether `ic-route-adv` is off, a deny list or filter excludes the subnets, or the zone's router has no subnets."
             ),
         );
-        if (contents.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
+        if (analysis.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
             remedy = text!("{} {}", remedy, ovn_bugs::IPV6_DENY_LIST);
         }
         let mut issue = Issue::new(
@@ -159,12 +160,12 @@ pub fn no_subnet(contents: &Contents) -> Vec<Issue> {
 
 /// Returns an issue for each zone that advertises subnets, but none of one router whose neighbors advertise theirs.
 /// That router may have none, so it is a warning.
-pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
-    let topology = &contents.topology;
-    let entrances = contents.zones.keys().flat_map(|it| contents.entrances(*it));
+pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
+    let topology = &analysis.topology;
+    let entrances = analysis.zones.keys().flat_map(|it| analysis.entrances(*it));
     let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
     let silent_port = |zone: RowId| {
-        let own: BTreeSet<&String> = contents.entrances(zone).map(|it| &it.switch).collect();
+        let own: BTreeSet<&String> = analysis.entrances(zone).map(|it| &it.switch).collect();
         let shared = topology
             .routed(zone)
             .filter(|it| topology.is_shared(&it.switch));
@@ -174,7 +175,7 @@ pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
             shared.filter(|port| !advertising.is_empty() && !advertising.contains(&port.router));
         others.find(|port| !port.router.is_empty() && with_routes.contains(&port.switch))
     };
-    let zones = find(contents, |id, _| silent_port(id).is_some());
+    let zones = find(analysis, |id, _| silent_port(id).is_some());
     let issues = zones.iter().filter_map(|zone| {
         let port = silent_port(zone.id)?;
         let what = text!(
@@ -208,12 +209,12 @@ pub fn silent_routers(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns an issue for each zone whose routes do not name their router, while those of another zone do.
-pub fn old_routes(contents: &Contents) -> Vec<Issue> {
+pub fn old_routes(analysis: &Analysis) -> Vec<Issue> {
     let is_newer = |zone: &ZoneRows| zone.routes_with_router > 0 && zone.routes_without_router == 0;
-    if !contents.zones.values().any(is_newer) {
+    if !analysis.zones.values().any(is_newer) {
         return Vec::new();
     }
-    let zones = find(contents, |_, zone| zone.routes_without_router > 0);
+    let zones = find(analysis, |_, zone| zone.routes_without_router > 0);
     together_if_many(&zones, |zones| {
         let mut issue = Issue::new(
             FindingKind::OvnIcTooOld,
@@ -229,14 +230,14 @@ pub fn old_routes(contents: &Contents) -> Vec<Issue> {
         issue.evidence =
             "Unlike the routes of other zones, its routes do not name their router.".into();
         issue.commands = (zones[0].platform).beside_ovn_ic(&zones[0].name, "ovn-ic --version");
-        issue.commands.extend(add_router(contents, &zones[0]));
+        issue.commands.extend(add_router(analysis, &zones[0]));
         issue
     })
 }
 
 /// Returns the command that names the router in all routes of a zone. `None` unless it has exactly one.
-fn add_router(contents: &Contents, zone: &NamedZone) -> Option<Command> {
-    let routers: BTreeSet<&String> = contents
+fn add_router(analysis: &Analysis, zone: &NamedZone) -> Option<Command> {
+    let routers: BTreeSet<&String> = analysis
         .topology
         .routed(zone.id)
         .map(|port| &port.router)
@@ -259,8 +260,8 @@ fn add_router(contents: &Contents, zone: &NamedZone) -> Option<Command> {
 }
 
 /// Returns an issue for each zone that is not registered and has rows.
-pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
-    let zones = contents
+pub fn unregistered_zones(analysis: &Analysis) -> Vec<Issue> {
+    let zones = analysis
         .zones
         .iter()
         .filter(|(_, rows)| rows.name.is_none());
@@ -271,7 +272,7 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
             ("Route", rows.routes.len()),
         ];
         let count: usize = tables.iter().map(|(_, count)| count).sum();
-        let zone = NamedZone::new(contents, *id);
+        let zone = NamedZone::new(analysis, *id);
         let mut issue = Issue::new(
             FindingKind::UnregisteredZone,
             Severity::Warning,
@@ -303,10 +304,10 @@ pub fn unregistered_zones(contents: &Contents) -> Vec<Issue> {
 }
 
 /// Returns the registered zones that lack something, by name.
-pub fn find(contents: &Contents, lacks: impl Fn(RowId, &ZoneRows) -> bool) -> Vec<NamedZone> {
-    let names = contents.zone_names.iter().map(|(_, id)| *id);
-    let zones = names.filter(|id| contents.zones.get(id).is_some_and(|rows| lacks(*id, rows)));
-    zones.map(|id| NamedZone::new(contents, id)).collect()
+pub fn find(analysis: &Analysis, lacks: impl Fn(RowId, &ZoneRows) -> bool) -> Vec<NamedZone> {
+    let names = analysis.zone_names.iter().map(|(_, id)| *id);
+    let zones = names.filter(|id| analysis.zones.get(id).is_some_and(|rows| lacks(*id, rows)));
+    zones.map(|id| NamedZone::new(analysis, id)).collect()
 }
 
 /// Returns an issue for each zone, or one for all if there are many. `issue` gets at least one zone.
@@ -333,21 +334,21 @@ fn platform(zones: &[NamedZone]) -> Platform {
 }
 
 /// Returns the transit switches that a zone has ports on, and the number of its subnets.
-fn ports_and_subnets(contents: &Contents, zone: &NamedZone) -> (Vec<Span>, usize) {
-    let Some(rows) = contents.zones.get(&zone.id) else {
+fn ports_and_subnets(analysis: &Analysis, zone: &NamedZone) -> (Vec<Span>, usize) {
+    let Some(rows) = analysis.zones.get(&zone.id) else {
         return (Vec::new(), 0);
     };
-    let ports = rows.ports.iter().filter_map(|id| contents.rows.get(id));
+    let ports = rows.ports.iter().filter_map(|id| analysis.rows.get(id));
     let mut switches: Vec<&str> = ports
         .filter_map(|port| match port {
             Row::Port { switch, .. } => Some(switch.as_str()),
             _ => None,
         })
         .collect();
-    switches.sort_by(|a, b| crate::contents::compare_names(a, b));
+    switches.sort_by(|a, b| crate::contents::name_order::compare_names(a, b));
     switches.dedup();
     let switches = switches.into_iter().map(|name| Span::Name(name.to_owned()));
-    let routes = rows.routes.iter().filter_map(|id| contents.routes.get(id));
+    let routes = rows.routes.iter().filter_map(|id| analysis.routes.get(id));
     let subnets: BTreeSet<_> = routes.map(|route| &route.network).collect();
     (switches.collect(), subnets.len())
 }

@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use super::endpoint::Endpoint;
 use super::trace::{Direction, End};
 use super::walk::Step;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::input::RowId;
@@ -18,7 +18,7 @@ use crate::view::{Answer, Severity, Trace};
 /// Maximum number of pairs of zones that are traced for one address. With more, the answer is unknown.
 const MAX_PAIRS: usize = 16;
 
-impl Contents {
+impl Analysis {
     fn is_silent(&self, zone: RowId) -> bool {
         let mut switches = self.topology.ports(zone).iter().map(|port| &port.switch);
         self.entrances(zone).next().is_none()

@@ -2,14 +2,14 @@
 
 use super::trace::{Direction, End};
 use super::walk::Fault;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::finding::Issue;
 use crate::input::RowId;
 use crate::view::{FindingKind, Subject};
 
 /// Returns the issue that is about the missing link of a direction.
 pub fn cause<'a>(
-    contents: &Contents,
+    analysis: &Analysis,
     direction: &Direction,
     to: &End,
     issues: &'a [Issue],
@@ -47,7 +47,7 @@ pub fn cause<'a>(
     };
     let zones: Vec<String> = zones
         .into_iter()
-        .map(|zone| contents.zone_name(zone))
+        .map(|zone| analysis.zone_name(zone))
         .collect();
     let is_about = |subject: &Subject| match subject {
         Subject::Switch(name) => switch == Some(name),

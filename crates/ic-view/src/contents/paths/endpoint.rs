@@ -3,7 +3,7 @@
 use ic_addresses::parse_endpoint;
 use ipnet::IpNet;
 
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::input::RowId;
 use crate::text::{Text, text};
 
@@ -20,7 +20,7 @@ fn clean(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || "\u{feff}\u{200b}\"'`“”‘’,;".contains(c))
 }
 
-impl Contents {
+impl Analysis {
     /// Reads an end of a trace. The name of a zone goes before an address that is spelled the same.
     ///
     /// # Errors

@@ -1,16 +1,16 @@
 //! Puts a step into words: its route, its switch and its tunnel.
 
-use super::links::{GatewayFault, HopFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
+use super::links::{GatewayFault, MAX_VXLAN_KEY, SwitchFault, common_tunnel};
 use super::topology::{TransitGateway, TransitPort};
 use super::walk::{Fault, Step};
 use super::wording::network_text;
-use crate::contents::Contents;
-use crate::contents::routes::Origin;
+use crate::contents::analysis::Analysis;
+use crate::contents::routes::{HopFault, Origin};
 use crate::text::{Text, text};
 use crate::unseen;
 use crate::view::{Check, Leg, Link, LinkKind};
 
-impl Contents {
+impl Analysis {
     /// Returns the links of a step, up to the first one that is missing.
     pub(super) fn leg(&self, step: &Step) -> Leg {
         let entrance = &step.entrance;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use ic_addresses::{is_link_local_hop, mac_text};
 
 use super::topology::{Topology, TransitGateway, TransitPort};
-use crate::contents::Contents;
-use crate::contents::routes::Entrance;
+use crate::contents::analysis::Analysis;
+use crate::contents::routes::{Entrance, HopFault};
 use crate::input::{Row, RowId};
 
 /// The tunnel type with only 12 bits for the key of a switch, and the largest key that fits.
@@ -34,15 +34,6 @@ impl fmt::Display for Clash {
     }
 }
 
-/// Why a next hop leads to no port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum HopFault {
-    /// No port of the zone on the switch has the address.
-    Unknown,
-    /// It lies in fe80::/64, and no `ovn-ic` learns such a route. A port without an IPv6 address causes it.
-    LinkLocal,
-}
-
 /// Why there is no tunnel to a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GatewayFault {
@@ -64,16 +55,6 @@ pub enum SwitchFault {
 
 /// What two gateways must have in common: the type of a tunnel, and the family of its address.
 pub type TunnelKind<'a> = (&'a str, &'static str);
-
-impl Entrance {
-    /// Returns the next hop, if other zones learn routes that have it.
-    pub fn learnable_hop(&self) -> Result<IpAddr, HopFault> {
-        match self.next_hop.ip().ok_or(HopFault::Unknown)? {
-            hop if is_link_local_hop(hop) => Err(HopFault::LinkLocal),
-            hop => Ok(hop),
-        }
-    }
-}
 
 impl TransitPort {
     /// Returns what no other port of its switch should have.
@@ -192,7 +173,7 @@ impl Topology {
     }
 }
 
-impl Contents {
+impl Analysis {
     /// Returns the tunnel key of a switch if VXLAN cannot carry it. Keys are only small with `vxlan_mode` (OVN 25.03).
     pub(in crate::contents) fn key_beyond_vxlan(&self, switch: &str) -> Option<i64> {
         match self.rows.get(&self.switches.datapaths(switch).next()?)? {

@@ -10,8 +10,8 @@
 //! | no other port of A's router has that network | [`Topology::wrong_exit`] |
 //! | both ports are bound to a gateway of their zone | [`Topology::gateway`] |
 //! | the gateways have a tunnel type and an address family in common | [`links::common_tunnel`] |
-//! | that type carries the key of S | [`super::Contents::key_beyond_vxlan`] |
-//! | S has one datapath, and its key and those of the ports are unique | [`super::Contents::switch_fault`], [`Topology::clash`] |
+//! | that type carries the key of S | [`super::analysis::Analysis::key_beyond_vxlan`] |
+//! | S has one datapath, and its key and those of the ports are unique | [`super::analysis::Analysis::switch_fault`], [`Topology::clash`] |
 //! | the longest prefix leads to B alone, or to all who announce it on purpose | `overlaps.rs` of the parent module |
 //! | the way back exists | the same links, from B to A |
 //!
@@ -22,18 +22,12 @@ mod by_hand;
 mod causes;
 mod endpoint;
 mod legs;
-mod links;
-mod reach;
+pub mod links;
+pub mod reach;
 mod rival_routes;
-mod survey;
-mod topology;
+pub mod survey;
+pub mod topology;
 mod trace;
-mod tunnel_classes;
+pub mod tunnel_classes;
 mod walk;
 mod wording;
-
-pub use links::{Clash, GatewayFault, HopFault, MAX_VXLAN_KEY, VXLAN};
-pub use reach::{OneWay, Reach};
-pub use survey::{Stray, Survey};
-pub use topology::{ROUTER_PORT, Topology, TransitPort};
-pub use tunnel_classes::TunnelMismatch;

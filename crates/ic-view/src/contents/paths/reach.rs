@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 
 use super::walk::Site;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::overlaps::Repetition;
 use crate::finding::Issue;
 use crate::input::RowId;
@@ -44,7 +44,7 @@ pub struct OneWay {
     pub subnet: IpNet,
 }
 
-impl Contents {
+impl Analysis {
     /// Returns what holds for all paths, given all issues of the rows.
     pub(in crate::contents) fn find_reach(&self, issues: &[Issue]) -> Reach {
         if issues.iter().any(|it| it.severity == Severity::Critical) {

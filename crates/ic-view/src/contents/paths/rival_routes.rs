@@ -3,10 +3,10 @@
 use ipnet::IpNet;
 
 use super::walk::{Fault, Site};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::routes::Route;
 
-impl Contents {
+impl Analysis {
     /// Returns the overlap that a router sees between a route that it uses and another one to the destination.
     pub(super) fn overlap(
         &self,

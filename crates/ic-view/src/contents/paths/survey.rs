@@ -12,7 +12,7 @@ use ipnet::IpNet;
 
 use super::topology::TransitPort;
 use super::tunnel_classes::{self, TunnelMismatch};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::name_order::OrderedName;
 use crate::input::RowId;
 
@@ -50,10 +50,10 @@ struct Attachment<'a> {
 }
 
 impl<'a> Attachment<'a> {
-    fn new(contents: &'a Contents, switch: &str, zone: RowId) -> Attachment<'a> {
-        let topology = &contents.topology;
+    fn new(analysis: &'a Analysis, switch: &str, zone: RowId) -> Attachment<'a> {
+        let topology = &analysis.topology;
         let ports = topology.routed_on(zone, switch);
-        let entrances = contents.entrances(zone).filter(|it| it.switch == switch);
+        let entrances = analysis.entrances(zone).filter(|it| it.switch == switch);
         let hops = entrances.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
         let mut hops: Vec<_> = hops.map(|(port, address)| (address, port)).collect();
         let has_routes = !hops.is_empty();
@@ -108,16 +108,16 @@ impl<'a> Attachment<'a> {
 type Hop<'a> = (IpAddr, &'a Arc<TransitPort>);
 
 impl Survey {
-    pub fn new(contents: &Contents) -> Survey {
+    pub fn new(analysis: &Analysis) -> Survey {
         let mut survey = Survey::default();
-        for (switch, ports) in &contents.topology.switches {
+        for (switch, ports) in &analysis.topology.switches {
             let mut zones: Vec<RowId> = ports.routed.keys().copied().collect();
-            zones.sort_by_cached_key(|zone| OrderedName(contents.zone_name(*zone)));
+            zones.sort_by_cached_key(|zone| OrderedName(analysis.zone_name(*zone)));
             let zones = zones.into_iter();
             let zones: Vec<_> = zones
-                .map(|it| Attachment::new(contents, switch, it))
+                .map(|it| Attachment::new(analysis, switch, it))
                 .collect();
-            let declared = contents.switches.networks(switch);
+            let declared = analysis.switches.networks(switch);
             let mut is_open = true;
             let mut networks = Vec::new();
             for is_ipv6 in [false, true] {
@@ -133,7 +133,7 @@ impl Survey {
             }
             survey.compare_families(&zones, &networks);
             let ports = zones.iter().flat_map(|zone| zone.ports);
-            let mismatches = tunnel_classes::compare(contents, switch, ports);
+            let mismatches = tunnel_classes::compare(analysis, switch, ports);
             survey.mismatches.extend(mismatches);
             if is_open {
                 survey.open.insert(switch.clone());

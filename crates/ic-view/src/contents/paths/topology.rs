@@ -9,10 +9,8 @@ use ipnet::IpNet;
 use super::links::Clash;
 use crate::contents::Contents;
 use crate::contents::network::{Address, PortAddresses};
+use crate::contents::switches::ROUTER_PORT;
 use crate::input::{Row, RowId};
-
-/// `Port_Binding.type` of a transit router's port.
-pub const ROUTER_PORT: &str = "transit-router-port";
 
 /// A zone's port on a transit switch or router.
 #[derive(Debug)]

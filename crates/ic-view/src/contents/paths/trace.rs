@@ -9,7 +9,7 @@ use super::endpoint::Endpoint;
 use super::links::Clash;
 use super::topology::TransitPort;
 use super::walk::{Outcome, Site, Walk};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::network::Address;
 use crate::contents::routes::{Entrance, Origin, Route};
 use crate::finding::Issue;
@@ -76,7 +76,7 @@ impl Journey<'_> {
     }
 }
 
-impl Contents {
+impl Analysis {
     /// Returns the paths between two addresses, subnets or zones, there and back.
     ///
     /// # Errors

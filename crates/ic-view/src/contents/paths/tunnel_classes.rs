@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::links::{TunnelKind, VXLAN, common_tunnel};
 use super::topology::{TransitGateway, TransitPort};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 
 /// A gateway without a tunnel to that of another zone.
 #[derive(Debug)]
@@ -19,13 +19,13 @@ pub struct TunnelMismatch {
 
 /// Returns the gateways of these ports that have no usable tunnel in common with those of a larger class.
 pub fn compare<'a>(
-    contents: &Contents,
+    analysis: &Analysis,
     switch: &str,
     ports: impl Iterator<Item = &'a Arc<TransitPort>>,
 ) -> Vec<TunnelMismatch> {
-    let long_key = contents.key_beyond_vxlan(switch);
+    let long_key = analysis.key_beyond_vxlan(switch);
     let carries = |kind: &str| kind != VXLAN || long_key.is_none();
-    let gateways = ports.filter_map(|port| contents.topology.gateway(port).ok());
+    let gateways = ports.filter_map(|port| analysis.topology.gateway(port).ok());
     let gateways: Vec<_> = gateways.collect();
     let mut classes: BTreeMap<BTreeSet<TunnelKind>, Vec<(usize, &Arc<TransitGateway>)>> =
         BTreeMap::new();

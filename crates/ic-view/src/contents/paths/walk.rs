@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use ipnet::IpNet;
 
-use super::links::{Clash, GatewayFault, HopFault, SwitchFault, VXLAN, common_tunnel};
+use super::links::{Clash, GatewayFault, SwitchFault, VXLAN, common_tunnel};
 use super::topology::TransitPort;
-use crate::contents::Contents;
-use crate::contents::routes::{Entrance, Origin, Route};
+use crate::contents::analysis::Analysis;
+use crate::contents::routes::{Entrance, HopFault, Origin, Route};
 use crate::input::RowId;
 
 /// Maximum number of zones that a walk passes through. Beyond it, the rows are taken to end.
@@ -115,7 +115,7 @@ impl<'a> Walk<'a> {
     }
 }
 
-impl Contents {
+impl Analysis {
     /// Follows the routes from a router until they reach one of the zones that have the destination.
     pub(super) fn walk<'a>(
         &'a self,

@@ -6,7 +6,7 @@ use super::causes::cause;
 use super::endpoint::Endpoint;
 use super::trace::{Direction, End, Journey};
 use super::walk::{Fault, Outcome, Step};
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::format::broken_paths;
@@ -17,7 +17,7 @@ use crate::view::{Answer, Command, Severity, Trace, Way};
 /// Maximum number of legs that a way shows. Those with a missing link go first.
 const MAX_LEGS: usize = 64;
 
-impl Contents {
+impl Analysis {
     /// Returns a trace without ways.
     fn headline(&self, from: &End, to: &End, answer: Answer, text: Text) -> Trace {
         let (from, to) = (

@@ -1,4 +1,4 @@
-use super::{contents, describe, unindent};
+use super::{analysis, describe, unindent};
 use crate::view::FindingKind;
 
 /// Both databases have the switch `ts`.
@@ -7,7 +7,7 @@ const SWITCH: &str = "switch ts\ndatapath ts 1\n";
 /// Compares all that the issues of rows say with a text.
 #[track_caller]
 fn check(rows: &str, expected: &str) {
-    let issues = contents(&format!("{SWITCH}{rows}")).issues();
+    let issues = analysis(&format!("{SWITCH}{rows}")).issues();
     let found: String = issues.iter().map(describe).collect();
     let expected = unindent(expected);
     assert!(found == expected, "found:\n{found}\nexpected:\n{expected}");
@@ -16,7 +16,7 @@ fn check(rows: &str, expected: &str) {
 /// Compares the keys of the issues and what is wrong.
 #[track_caller]
 fn check_short(rows: &str, expected: &[&str]) {
-    let issues = contents(&format!("{SWITCH}{rows}")).issues();
+    let issues = analysis(&format!("{SWITCH}{rows}")).issues();
     let found = issues
         .iter()
         .map(|issue| format!("{}: {}", issue.key, issue.what));
@@ -95,8 +95,8 @@ fn many_overlaps_of_the_same_zones_are_one_issue() {
 #[test]
 fn a_subnet_of_1000_zones_is_one_issue() {
     let rows = (1..=1000).map(|i| format!("join az{i} {i} 10.16.0.1/16\n"));
-    let mut contents = contents(&rows.collect::<String>());
-    let issues = contents.issues();
+    let mut analysis = analysis(&rows.collect::<String>());
+    let issues = analysis.issues();
     let overlaps = issues
         .iter()
         .filter(|issue| issue.kind == FindingKind::SubnetOverlap);
@@ -342,7 +342,7 @@ fn names_of_users_are_neither_commands_nor_addresses() {
         zone z$(reboot)
         gateway z$(reboot) w 192.168.71.42
         plain-port z$(reboot) ts 169.254.100.41 w";
-    let issues = contents(&format!("{SWITCH}{rows}")).issues();
+    let issues = analysis(&format!("{SWITCH}{rows}")).issues();
     let is_plain = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
     assert!(issues[0].key.chars().all(is_plain), "{}", issues[0].key);
     let mut commands = issues[0].commands.iter().map(|command| &command.line);
@@ -356,7 +356,7 @@ fn many_issues_of_a_kind_are_counted() {
         format!("join az{a} {a} 10.{i}.0.1/16\njoin az{b} {b} 10.{i}.0.1/24\n")
     };
     let rows: String = (0..120).map(pair).collect();
-    let issues = contents(&format!("{SWITCH}{rows}")).issues();
+    let issues = analysis(&format!("{SWITCH}{rows}")).issues();
     assert_eq!(issues.len(), 101);
     let last = &issues[100];
     let expected =
@@ -366,7 +366,7 @@ fn many_issues_of_a_kind_are_counted() {
 
 #[test]
 fn routes_without_router_are_an_issue_beside_newer_ones() {
-    let mut contents = contents("");
+    let mut analysis = analysis("");
     let mut old_zones = |rows: &str, is_newer| {
         let mut rows = super::changes(rows);
         for (_, row) in &mut rows {
@@ -374,8 +374,8 @@ fn routes_without_router_are_an_issue_beside_newer_ones() {
                 *names_router = Some(is_newer);
             }
         }
-        contents.apply(rows);
-        let issues = contents.issues();
+        analysis.apply(rows);
+        let issues = analysis.issues();
         let zones = issues
             .iter()
             .filter_map(|issue| issue.key.strip_prefix("old-routes-"));

@@ -9,16 +9,16 @@ mod summaries;
 
 use std::fmt::Write;
 
-use super::Contents;
+use super::analysis::Analysis;
 use crate::finding::Issue;
 use crate::view::{Severity, Subject};
 use rows::changes;
 
 /// Returns contents with the given rows.
-fn contents(rows: &str) -> Contents {
-    let mut contents = Contents::new();
-    contents.apply(changes(rows));
-    contents
+fn analysis(rows: &str) -> Analysis {
+    let mut analysis = Analysis::default();
+    analysis.apply(changes(rows));
+    analysis
 }
 
 /// Returns the lines of a text without their common indentation.

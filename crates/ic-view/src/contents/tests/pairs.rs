@@ -4,8 +4,8 @@ use ipnet::IpNet;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use super::contents;
-use crate::contents::Reach;
+use super::analysis;
+use crate::contents::paths::reach::Reach;
 use crate::view::Severity;
 
 /// A zone with one subnet, and one port on the switch `ts`.
@@ -83,8 +83,8 @@ fn reaches(zones: &[Zone], from: usize, to: usize) -> bool {
 proptest! {
     #[test]
     fn classes_agree_with_pairs(zones in vec(Just(()), 2..6).prop_flat_map(|all| (0..all.len()).map(zone).collect::<Vec<_>>())) {
-        let mut contents = contents(&rows(&zones));
-        let issues = contents.issues();
+        let mut analysis = analysis(&rows(&zones));
+        let issues = analysis.issues();
         let critical = issues.iter().filter(|issue| issue.severity == Severity::Critical);
         let named: Vec<&str> = critical.flat_map(|issue| &issue.subjects).filter_map(|it| it.zone()).collect();
         let mut is_whole = true;
@@ -92,7 +92,7 @@ proptest! {
             for b in (0..zones.len()).filter(|b| *b != a) {
                 let has_path = reaches(&zones, a, b) && reaches(&zones, b, a);
                 let (a, b) = (format!("az{a}"), format!("az{b}"));
-                let trace = contents.trace(0, &a, &b).expect("a trace");
+                let trace = analysis.trace(0, &a, &b).expect("a trace");
                 prop_assert_eq!(trace.has_path, has_path, "{}", trace.text);
                 prop_assert!(has_path || named.contains(&&*a) || named.contains(&&*b), "{}", trace.text);
                 prop_assert!(has_path || trace.finding.is_some(), "{}", trace.text);
@@ -100,6 +100,6 @@ proptest! {
             }
         }
         prop_assert_eq!(issues.is_empty(), is_whole, "{:?}", issues);
-        prop_assert_eq!(contents.reach() == Reach::All, is_whole);
+        prop_assert_eq!(analysis.reach() == Reach::All, is_whole);
     }
 }

@@ -6,18 +6,18 @@
 use std::path::Path;
 
 use super::rows::id;
-use super::{changes, contents, describe};
-use crate::contents::Contents;
+use super::{analysis, changes, describe};
+use crate::contents::analysis::Analysis;
 use crate::input::Row;
 use crate::terminal;
 
-fn output(contents: &mut Contents, line: &str) -> String {
+fn output(analysis: &mut Analysis, line: &str) -> String {
     match line.split(' ').collect::<Vec<_>>()[..] {
         ["findings"] => {
-            let issues: String = contents.issues().iter().map(describe).collect();
-            format!("{issues}paths: {:?}", contents.reach())
+            let issues: String = analysis.issues().iter().map(describe).collect();
+            format!("{issues}paths: {:?}", analysis.reach())
         }
-        ["trace", from, to] => match contents.trace(0, from, to) {
+        ["trace", from, to] => match analysis.trace(0, from, to) {
             Ok(trace) => {
                 let screen = anstream::adapter::strip_str(&terminal::trace(&trace)).to_string();
                 let screen = format!("{:?}: {screen}", trace.answer);
@@ -34,12 +34,12 @@ fn output(contents: &mut Contents, line: &str) -> String {
             Err(why) => format!("invalid: {why}"),
         },
         ["new"] => {
-            *contents = self::contents("switch ts 169.254.100.0/24\ndatapath ts 1");
+            *analysis = self::analysis("switch ts 169.254.100.0/24\ndatapath ts 1");
             String::new()
         }
         ["#", ..] => String::new(),
         _ => {
-            contents.apply(changes(line));
+            analysis.apply(changes(line));
             String::new()
         }
     }
@@ -47,7 +47,7 @@ fn output(contents: &mut Contents, line: &str) -> String {
 
 #[test]
 fn transit_router_and_requested_ports_need_no_gateway() {
-    let mut contents = contents(
+    let mut analysis = analysis(
         "switch ts\ndatapath ts 1\nrouter tr\njoin az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16",
     );
     let request = |name: &str, networks: &str| Row::PortRequest {
@@ -61,7 +61,7 @@ fn transit_router_and_requested_ports_need_no_gateway() {
         is_router: true,
         owner: Some(id("router tr")),
     };
-    contents.apply(changes(
+    analysis.apply(changes(
         "port az1 tr 100.65.0.5\nplain-port az2 ts 192.0.2.9 none other",
     ));
     let rows = [
@@ -69,9 +69,9 @@ fn transit_router_and_requested_ports_need_no_gateway() {
         request("tr-az1", "100.65.0.1/30"),
         request("lsp-ts-az2other", ""),
     ];
-    contents.apply((1..).zip(rows.map(Some)));
-    assert_eq!(output(&mut contents, "findings"), "paths: All");
-    let ports = contents.zone("az1").expect("a zone").ports;
+    analysis.apply((1..).zip(rows.map(Some)));
+    assert_eq!(output(&mut analysis, "findings"), "paths: All");
+    let ports = analysis.zone("az1").expect("a zone").ports;
     assert_eq!(ports[0].addresses, ["100.65.0.5", "100.65.0.1"]);
 }
 
@@ -80,11 +80,11 @@ fn set_ups_are_as_expected() {
     for name in ["healthy", "mistakes"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("testdata/paths/{name}.txt"));
         let expected = std::fs::read_to_string(&path).expect("a script");
-        let mut contents = Contents::new();
+        let mut analysis = Analysis::default();
         let mut found = String::new();
         for line in expected.lines().filter(|line| !line.starts_with(' ')) {
             found += &format!("{line}\n");
-            for line in output(&mut contents, line)
+            for line in output(&mut analysis, line)
                 .lines()
                 .filter(|line| !line.is_empty())
             {

@@ -5,7 +5,8 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::changes;
-use crate::contents::{Contents, compare_names};
+use crate::contents::analysis::Analysis;
+use crate::contents::name_order::compare_names;
 use crate::input::{Row, RowChange, RowId};
 
 /// Rows that have much in common.
@@ -49,12 +50,12 @@ fn rows() -> Vec<(RowId, Row)> {
 }
 
 /// Returns all that contents show.
-fn describe(contents: &mut Contents) -> String {
-    let whole = ["a", "b", "c"].map(|name| contents.zone(name));
-    let (zones, switches, issues) = (contents.zones(), contents.switches(), contents.issues());
+fn describe(analysis: &mut Analysis) -> String {
+    let whole = ["a", "b", "c"].map(|name| analysis.zone(name));
+    let (zones, switches, issues) = (analysis.zones(), analysis.switches(), analysis.issues());
     let traces =
-        [("a", "b"), ("10.64.1.200", "11.0.0.0/8")].map(|(from, to)| contents.trace(0, from, to));
-    let reach = contents.reach();
+        [("a", "b"), ("10.64.1.200", "11.0.0.0/8")].map(|(from, to)| analysis.trace(0, from, to));
+    let reach = analysis.reach();
     format!("{zones:?}\n{whole:?}\n{switches:?}\n{issues:?}\n{traces:?}\n{reach:?}")
 }
 
@@ -115,7 +116,7 @@ proptest! {
         steps in vec((any::<prop::sample::Index>(), any::<prop::sample::Index>(), 0..8_u8), 0..150),
     ) {
         let pool = rows();
-        let mut contents = Contents::new();
+        let mut analysis = Analysis::default();
         let mut current: BTreeMap<RowId, Row> = BTreeMap::new();
         for (place, other, kind) in steps {
             let (id, row) = place.get(&pool).clone();
@@ -129,25 +130,25 @@ proptest! {
                 Some(row) => drop(current.insert(id, row)),
                 None => drop(current.remove(&id)),
             }
-            contents.apply([change]);
+            analysis.apply([change]);
             if kind == 3 {
-                describe(&mut contents);
+                describe(&mut analysis);
             }
         }
-        let mut at_once = Contents::new();
+        let mut at_once = Analysis::default();
         at_once.apply(current.iter().map(|(id, row)| (*id, Some(row.clone()))));
-        prop_assert_eq!(describe(&mut contents), describe(&mut at_once));
+        prop_assert_eq!(describe(&mut analysis), describe(&mut at_once));
 
-        let conflicts = contents.routes.prefixes().flat_map(|prefix| {
-            let conflicts = contents.overlaps.conflicts_at(prefix).iter();
+        let conflicts = analysis.routes.prefixes().flat_map(|prefix| {
+            let conflicts = analysis.overlaps.conflicts_at(prefix).iter();
             conflicts.map(move |conflict| (conflict.zone, prefix))
         });
         prop_assert_eq!(conflicts.collect::<BTreeSet<_>>(), overlapping(&current));
 
-        contents.apply(current.keys().map(|id| (*id, None)));
-        contents.issues();
-        prop_assert_eq!(format!("{contents:?}"), {
-            let mut empty = Contents::new();
+        analysis.apply(current.keys().map(|id| (*id, None)));
+        analysis.issues();
+        prop_assert_eq!(format!("{analysis:?}"), {
+            let mut empty = Analysis::default();
             empty.issues();
             format!("{empty:?}")
         });

@@ -1,5 +1,6 @@
-use super::{changes, contents, unindent};
-use crate::contents::{Contents, SUMMARY_SUBNETS};
+use super::{analysis, changes, unindent};
+use crate::contents::SUMMARY_SUBNETS;
+use crate::contents::analysis::Analysis;
 use crate::view::Zone;
 
 fn describe(zone: &Zone) -> String {
@@ -22,13 +23,13 @@ fn describe(zone: &Zone) -> String {
     )
 }
 
-fn summaries(contents: &mut Contents) -> String {
-    contents.zones().iter().map(|zone| describe(zone)).collect()
+fn summaries(analysis: &mut Analysis) -> String {
+    analysis.zones().iter().map(|zone| describe(zone)).collect()
 }
 
 #[test]
 fn zones_have_their_rows_in_order() {
-    let mut contents = contents(
+    let mut analysis = analysis(
         "route az10 ts1 10.16.0.254/16 169.254.101.41
         route az10 ts 10.16.0.1/16 169.254.100.41
         route az10 ts 10.2.0.0/24 169.254.100.41
@@ -52,44 +53,44 @@ fn zones_have_their_rows_in_order() {
           subnet 10.2.0.0/24 over ts
           subnet 10.16.0.0/16 over ts ts1
           subnet fd00:10::/64 over ts";
-    assert_eq!(summaries(&mut contents), unindent(expected));
+    assert_eq!(summaries(&mut analysis), unindent(expected));
 }
 
 #[test]
 fn summaries_follow_changes() {
-    let mut contents = contents("join az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16");
-    let before = contents.zones();
-    contents.apply(changes("-route az1 ts 10.16.0.1/16 169.254.100.41"));
-    contents.apply(changes("route az1 ts 10.18.0.1/16 169.254.100.41"));
-    let after = contents.zones();
+    let mut analysis = analysis("join az1 41 10.16.0.1/16\njoin az2 42 10.17.0.1/16");
+    let before = analysis.zones();
+    analysis.apply(changes("-route az1 ts 10.16.0.1/16 169.254.100.41"));
+    analysis.apply(changes("route az1 ts 10.18.0.1/16 169.254.100.41"));
+    let after = analysis.zones();
     assert_eq!(after[0].subnets[0].network, "10.18.0.0/16");
     assert!(std::sync::Arc::ptr_eq(&before[1], &after[1]));
 
-    contents.apply(changes("-zone az1"));
-    assert_eq!(contents.zones().len(), 1);
-    assert_eq!(contents.zone("az1"), None);
+    analysis.apply(changes("-zone az1"));
+    assert_eq!(analysis.zones().len(), 1);
+    assert_eq!(analysis.zone("az1"), None);
 }
 
 #[test]
 fn only_a_whole_zone_has_all_its_subnets() {
     let subnets = (0..100).map(|i| format!(" 10.{i}.0.1/16"));
-    let mut contents = contents(&format!("join az1 41{}", subnets.collect::<String>()));
-    let zones = contents.zones();
+    let mut analysis = analysis(&format!("join az1 41{}", subnets.collect::<String>()));
+    let zones = analysis.zones();
     assert_eq!(
         (zones[0].subnets.len(), zones[0].subnet_count),
         (SUMMARY_SUBNETS, 100)
     );
-    let whole = contents.zone("az1").expect("a zone");
+    let whole = analysis.zone("az1").expect("a zone");
     assert_eq!((whole.subnets.len(), whole.subnet_count), (100, 100));
     assert_eq!(whole.subnets[99].network, "10.99.0.0/16");
 }
 
 #[test]
 fn rows_belong_to_registered_zones() {
-    let contents = contents("join az1 41 10.16.0.1/16\nport az2 ts 169.254.100.42");
+    let analysis = analysis("join az1 41 10.16.0.1/16\nport az2 ts 169.254.100.42");
     let zone_of = |line: &str| {
         let (row, _) = changes(line)[0];
-        contents.zone_of(row).map(|(_, name)| name.to_owned())
+        analysis.zone_of(row).map(|(_, name)| name.to_owned())
     };
     let az1 = Some("az1".to_owned());
     assert_eq!(zone_of("zone az1"), az1);
@@ -100,7 +101,7 @@ fn rows_belong_to_registered_zones() {
 #[test]
 fn switches_have_their_subnets_as_networks() {
     let rows = "switch ts10 169.254.110.0/24\nswitch ts2 169.254.102.1/24,FE80::1/112\nrouter tr";
-    let switches = contents(rows).switches();
+    let switches = analysis(rows).switches();
     let switches = switches
         .iter()
         .map(|s| format!("{} {} {}", s.kind, s.name, s.subnets.join(" ")));

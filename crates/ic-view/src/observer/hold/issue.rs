@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use crate::contents::{Contents, recreate_switch};
+use crate::contents::analysis::Analysis;
+use crate::contents::issues::switches::recreate_switch;
 use crate::finding::Issue;
 use crate::observer::zone_issues::listed;
 use crate::text::{Text, text};
@@ -14,7 +15,7 @@ const GRACE: Duration = Duration::from_secs(10);
 const MAX_COMMANDS: usize = 20;
 
 /// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
-pub fn held(hosts: &[String], switches: &[String], contents: &Contents) -> Issue {
+pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue {
     let what = text!(
         "The northbound database was created empty, so ovn-ic at {} is held back",
         listed(hosts, |it| text!("{:address}", it), "and")

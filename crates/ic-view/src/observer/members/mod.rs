@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use super::wording;
 use crate::clock_step::ClockStep;
-use crate::contents::compare_names;
+use crate::contents::name_order::compare_names;
 use crate::format::sentence_list;
 use crate::input::{DatabaseReport, JoinWait, MemberReport, RaftMember, RaftReport};
 use crate::time::Time;

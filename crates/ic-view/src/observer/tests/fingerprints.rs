@@ -11,7 +11,7 @@ use std::sync::Arc;
 use ic_guard::rules::Rules;
 
 use crate::acceptance::StoredAcceptance;
-use crate::contents::Contents;
+use crate::contents::analysis::Analysis;
 use crate::contents::tests::rows::changes;
 use crate::guard::{GuardClient, GuardReport};
 use crate::input::*;
@@ -38,12 +38,12 @@ fn read(file: &Path) -> String {
 
 /// Returns the findings at each `findings` of a script of rows, and at its end.
 fn of_rows(script: &str) -> Vec<Finding> {
-    let (mut contents, mut findings) = (Contents::new(), Vec::new());
+    let (mut contents, mut findings) = (Analysis::default(), Vec::new());
     for line in script.lines().chain(["findings"]) {
         match line.split(' ').next() {
             Some("" | "#" | "trace") => {}
             Some("new") => {
-                contents = Contents::new();
+                contents = Analysis::default();
                 contents.apply(changes("switch ts 169.254.100.0/24\ndatapath ts 1"));
             }
             Some("findings") => {

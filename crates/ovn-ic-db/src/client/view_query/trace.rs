@@ -2,7 +2,7 @@
 
 use ic_node::view::{TRACE, TraceReply};
 use ic_schemas::IcDatabase;
-use ic_view::contents::Contents;
+use ic_view::contents::analysis::Analysis;
 use ic_view::view::{Answer, Finding};
 use serde_json::{Value, json};
 
@@ -39,20 +39,20 @@ impl ViewQuery {
             rows::publish_withheld(&mut rows);
         }
         let [northbound, southbound] = rows;
-        let mut contents = Contents::new();
+        let mut analysis = Analysis::default();
         match southbound {
-            Ok(southbound) => contents.apply(southbound.rows),
+            Ok(southbound) => analysis.apply(southbound.rows),
             Err(why) => return earlier.ok_or(NoReply::Rows(why)),
         }
         match northbound {
-            Ok(northbound) => contents.apply(northbound.rows),
-            Err(_) => contents.set_northbound_unknown(),
+            Ok(northbound) => analysis.apply(northbound.rows),
+            Err(_) => analysis.set_northbound_unknown(),
         }
         let findings: Vec<Finding> = findings.unwrap_or_else(|| {
-            let issues = contents.issues();
+            let issues = analysis.issues();
             issues.iter().map(|it| it.clone().into_finding(0)).collect()
         });
-        let mut trace = contents.trace(rows::now(), from, to);
+        let mut trace = analysis.trace(rows::now(), from, to);
         trace.iter_mut().for_each(|it| it.check_against(&findings));
         Ok(trace.into())
     }
