@@ -4,9 +4,10 @@ use std::hint::black_box;
 use std::time::Instant;
 
 use ic_view::clients::Session;
-use ic_view::input::{Commit, Origin, Row, RowChange, RowId};
+use ic_view::input::{Commit, Origin};
 use ic_view::observer::Observer;
 use ic_view::page;
+use ic_view::row::{Row, RowChange, RowId};
 use ic_view::view::Platform;
 
 const ZONES: u64 = 1000;

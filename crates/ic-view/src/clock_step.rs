@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use crate::clients::ClientReport;
 use crate::input::MemberReport;
-use crate::observer::Remembered;
 use crate::view::{Connection, Refusal, Timestamp, Trace, View};
 
 /// The time of day less the time of the observer's clock, in milliseconds: the sum of all steps since startup.
@@ -133,22 +132,6 @@ impl HasTimes for ClientReport {
         for visits in &mut self.visits {
             let times = [&mut visits.first, &mut visits.last].into_iter();
             times.chain(&mut visits.stayed).for_each(&mut *change);
-        }
-    }
-}
-
-impl HasTimes for Remembered {
-    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
-        for zone in &mut self.zones {
-            change(&mut zone.last_write);
-            let times = [&mut zone.connected_since, &mut zone.gone_since];
-            times.into_iter().flatten().for_each(&mut *change);
-        }
-        for switch in &mut self.deleted_switches {
-            change(&mut switch.time);
-        }
-        for finding in &mut self.findings {
-            change(&mut finding.since);
         }
     }
 }

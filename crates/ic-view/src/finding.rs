@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::hashes::{digest, fnv};
-use crate::input::RowId;
 use crate::text::{Span, Text};
 use crate::view::{Command, Finding, FindingKind, Severity, Subject, Timestamp};
 
@@ -133,7 +132,7 @@ fn hash<const N: usize>(texts: [&str; N]) -> u32 {
 
 /// Returns a name as a part of a key, which is also the address of a place in a page: the name itself if it has only
 /// letters, digits, dashes and dots, otherwise the beginning of its row's UUID.
-pub fn key_name(name: &str, id: RowId) -> String {
+pub fn key_name(name: &str, id: u128) -> String {
     let is_plain = (1..=MAX_KEY_NAME).contains(&name.len())
         && name
             .bytes()
@@ -196,7 +195,7 @@ mod tests {
         assert_eq!(column_argument("a", "$(x)\""), r#"'a="$(x)\""'"#);
     }
 
-    const ID: RowId = 0x5e3c_91d7_0000_4000_8000_0000_0000_0001;
+    const ID: u128 = 0x5e3c_91d7_0000_4000_8000_0000_0000_0001;
 
     #[test]
     fn keys_have_only_characters_that_need_no_escapes() {

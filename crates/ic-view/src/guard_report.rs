@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ic_guard::rules::{Grant, Rules};
 use serde::{Deserialize, Serialize};
 
-use crate::view::Refusal;
+use crate::view::{Evidence, Refusal, Writer, Zone};
 
 /// A client as the rules tell it from others.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -65,4 +65,12 @@ pub struct GuardClients {
     pub revision: String,
     /// The clients of all members that monitor the zones' rows.
     pub clients: Vec<GuardClient>,
+}
+
+/// Returns the hosts that are known to write a zone. One that was only found by counting may be another zone's.
+pub fn known_writers(zone: &Zone) -> &[Writer] {
+    match zone.evidence {
+        Some(Evidence::Count) => &[],
+        _ => &zone.writers,
+    }
 }

@@ -15,7 +15,8 @@ use std::time::Duration;
 
 use ic_schemas::IcDatabase;
 use ic_view::clients::HeldHost;
-use ic_view::observer::{HoldEnd, KnownTransactions, UnfilledDatabase};
+use ic_view::observer::hold::{HoldEnd, UnfilledDatabase};
+use ic_view::observer::remembered::KnownTransactions;
 use ic_view::view::Timestamp;
 use ovsdb_engine::Version;
 use ovsdb_server::database::Database;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ic_view::clients::HeldHost;
-use ic_view::observer::{KnownTransactions, MAX_HELD_HOSTS, UnfilledDatabase};
+use ic_view::observer::hold::{MAX_HELD_HOSTS, UnfilledDatabase};
+use ic_view::observer::remembered::KnownTransactions;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_engine::{History, Row, Version};

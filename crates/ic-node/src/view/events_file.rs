@@ -8,7 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use ic_view::observer::{History, HistoryChange};
+use ic_view::observer::history::{History, HistoryChange};
 use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 

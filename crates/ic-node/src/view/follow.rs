@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
 use ic_view::clients::ClientChange;
-use ic_view::input::{Commit, Origin, Row, RowChange, RowId};
+use ic_view::input::{Commit, Origin};
+use ic_view::row::{Row, RowChange, RowId};
 use ic_view::view::Timestamp;
 use ovsdb_engine::{Changes, PastCommit, Version};
 use ovsdb_server::database::Database;

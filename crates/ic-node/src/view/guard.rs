@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use ic_guard::rules::Rules;
 use ic_schemas::IcDatabase;
-use ic_view::guard::{GuardClient, GuardClients, GuardReport, revision};
+use ic_view::guard::revision;
+use ic_view::guard_report::{GuardClient, GuardClients, GuardReport};
 use ic_view::input::MemberReport;
 use ic_view::view::{Refusal, RefusalKind};
 use ovsdb_server::program_methods::MethodHandler;

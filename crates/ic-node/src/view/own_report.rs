@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
-use ic_view::guard::GuardReport;
+use ic_view::guard_report::GuardReport;
 use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftReport};
 use ic_view::view::Timestamp;
 use ovsdb::Tag;

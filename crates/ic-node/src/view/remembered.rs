@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
 use ic_schemas::IcDatabase;
-use ic_view::observer::Remembered;
+use ic_view::observer::remembered::Remembered;
 use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 use serde_json::Value;

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use super::Contents;
 use super::network::Network;
 use super::routes::{Origin, Route};
-use crate::input::RowId;
+use crate::row::RowId;
 
 impl Contents {
     /// Returns the names of the registered zones.

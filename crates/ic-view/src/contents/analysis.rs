@@ -14,7 +14,7 @@ use super::paths::topology::Topology;
 use super::routes::{Entrance, HopFault};
 use super::{Change, Contents};
 use crate::finding::Issue;
-use crate::input::{RowChange, RowId};
+use crate::row::{RowChange, RowId};
 use crate::view::Zone;
 
 /// Gives only read access to its [`Contents`], so that no change can bypass the caches.

@@ -3,7 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Keys with their owners, and those that have several owners. A change costs the logarithm of their number.
 #[derive(Debug)]

@@ -24,7 +24,7 @@ pub mod zone_rows;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 use crate::view::{Switch, Zone};
 use claims::Claims;
 use name_order::OrderedName;

@@ -13,7 +13,7 @@ use super::claims::count_key;
 use super::network::Network;
 use super::paths::topology::Topology;
 use super::routes::{Origin, Route, Routes};
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Maximum number of changed prefixes that are remembered. Beyond it, all prefixes are compared again.
 const MAX_CHANGED: usize = 10_000;

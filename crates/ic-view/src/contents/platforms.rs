@@ -2,7 +2,7 @@
 
 use super::Contents;
 use super::zone_rows::ZoneRows;
-use crate::input::Row;
+use crate::row::Row;
 use crate::view::Platform;
 
 impl Contents {

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use super::advertised::claim;
 use super::analysis::Analysis;
 use super::routes::{Origin, Route};
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Maximum number of prefixes within a subnet, and of routes at each, that are compared with it.
 const MAX_COMPARED: usize = 1_000;

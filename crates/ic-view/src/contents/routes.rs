@@ -9,7 +9,7 @@ use ipnet::IpNet;
 
 use super::claims::count_key;
 use super::network::{Address, Network};
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Where a zone has a route from. Of routes with the same prefix, a router prefers connected ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

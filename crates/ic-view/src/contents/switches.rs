@@ -9,7 +9,7 @@ use super::claims::{count, count_key};
 use super::name_order::compare_names;
 use super::network::Network;
 use super::platforms::after_switch;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::view::{Platform, Switch};
 
 /// Transit switches and routers, and what belongs to them in the southbound database.

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::claims::Claims;
 use super::network::Address;
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Tunnels with the gateways that have them. Both can be added first.
 #[derive(Debug, Default)]

@@ -9,7 +9,7 @@ use super::Contents;
 use super::name_order::{OrderedName, compare_names};
 use super::network::{Network, port_addresses};
 use super::routes::{Entrance, Origin, Route};
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 use crate::view::{Gateway, Port, Subnet, Zone};
 
 #[derive(Debug, Default)]

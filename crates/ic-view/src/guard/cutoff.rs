@@ -4,10 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 
 use ic_guard::rules::Rules;
 
-use super::known_writers;
 use super::privileged_hosts::role_of;
 use crate::format::short_name;
-use crate::guard_report::GuardClient;
+use crate::guard_report::{GuardClient, known_writers};
 use crate::view::{Connection, View, Zone};
 
 /// What enforcing the rules does to today's clients. Each entry is a sentence without a full stop.

@@ -7,7 +7,7 @@ use ipnet::IpNet;
 use crate::contents::analysis::Analysis;
 use crate::contents::network::Network;
 use crate::format::{counted, short_name};
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 
 /// Maximum number of prefixes or zones that a sentence names.
 const MAX_NAMED: usize = 10;

@@ -7,10 +7,9 @@ use ic_guard::rules::{Rules, renewable_name};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 
-use super::known_writers;
 use super::refusals::inserted_switch;
 use crate::finding::shell_argument;
-use crate::guard_report::address_of;
+use crate::guard_report::{address_of, known_writers};
 use crate::renaming::rename_commands;
 use crate::view::{Command, Connection, GuardedZone, Refusal, RefusalKind, WithheldReason, Zone};
 

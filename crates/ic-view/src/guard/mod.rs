@@ -22,16 +22,17 @@ use ic_guard::rules::{Mode, Role, Rules};
 
 use crate::contents::Contents;
 use crate::finding::Issue;
+use crate::guard_report::GuardClient;
 use crate::hashes::digest;
-use crate::input::{MemberReport, RowChange, RowId, Sighting};
+use crate::input::{MemberReport, Sighting};
+use crate::row::{RowChange, RowId};
 use crate::text::Text;
-use crate::view::{Evidence, GuardView, RuleHosts, Timestamp, Writer, Zone};
+use crate::view::{GuardView, RuleHosts, Timestamp, Zone};
 use privileged_hosts::PrivilegedHosts;
 use refusals::GuardReports;
 use routes::GuardedRoutes;
 use unconfined::Unconfined;
 
-pub use crate::guard_report::{GuardClient, GuardClients, GuardReport};
 pub use cutoff::{Cutoff, cutoff};
 pub use effects::{Effects, Rows, effects, published_from_backup};
 pub use rule_changes::{RuleChange, rule_changes};
@@ -169,14 +170,6 @@ impl GuardObserver {
     /// Returns the clients that the other members have reported.
     pub fn clients_of_others(&self, now: Timestamp, own: &str) -> BTreeSet<GuardClient> {
         self.reports.clients(now, own)
-    }
-}
-
-/// Returns the hosts that are known to write a zone. One that was only found by counting may be another zone's.
-fn known_writers(zone: &Zone) -> &[Writer] {
-    match zone.evidence {
-        Some(Evidence::Count) => &[],
-        _ => &zone.writers,
     }
 }
 

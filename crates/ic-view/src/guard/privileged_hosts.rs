@@ -4,15 +4,15 @@
 //! so the finding names the host.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use ic_addresses::network_text;
 use ic_guard::rules::{Role, Rules, renewable_name};
 use ovsdb_util::text::shell_word;
 
-use super::GuardClient;
 use super::mend::command;
-use super::unconfined::GRACE;
 use crate::finding::{Issue, key_of};
+use crate::guard_report::GuardClient;
 use crate::input::Sighting;
 use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity};
@@ -128,6 +128,9 @@ pub fn removal(rules: &Rules, role: Role, client: &GuardClient) -> String {
         None => "guard".to_owned(),
     }
 }
+
+/// The members report their clients a moment after a change. A zone may seem unconfined for this long.
+pub const GRACE: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 use crate::contents::Contents;
 use crate::contents::name_order::compare_names;
 use crate::contents::network::Network;
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 use crate::view::{GuardedZone, ShownRule, Timestamp, WithheldReason, WithheldRoute};
 
 /// Maximum number of a zone's withheld prefixes that a view names.

@@ -6,9 +6,8 @@ use std::net::{IpAddr, Ipv4Addr};
 use ic_guard::rules::{Hosts, Rules, ZoneRule, renewable_name, zone_key};
 use ipnet::IpNet;
 
-use super::known_writers;
 use crate::format::sentence_list;
-use crate::guard_report::{GuardClient, address_of};
+use crate::guard_report::{GuardClient, address_of, known_writers};
 use crate::view::{View, Zone};
 
 /// A suggested limit of prefixes is twice today's number, rounded up to a multiple of this.

@@ -1,9 +1,11 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::input::{Commit, Row};
+use crate::guard_report::GuardReport;
+use crate::input::Commit;
 use crate::observer::Observer;
-use crate::view::{Connection, FindingKind, Refusal, RefusalKind, Severity, View};
+use crate::row::Row;
+use crate::view::{Connection, FindingKind, Refusal, RefusalKind, Severity, View, Writer};
 
 const AZ1: (&str, &str) = (
     "guard.zone.az1",

@@ -2,21 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ic_addresses::network_text;
 use ic_guard::rules::{Role, Rules};
 
 use super::mend::command;
-use super::privileged_hosts::removal;
-use super::{GuardClient, known_writers, wording};
+use super::privileged_hosts::{GRACE, removal};
+use super::wording;
 use crate::finding::{Issue, key_of};
 use crate::format::{sentence_list, short_name};
+use crate::guard_report::{GuardClient, known_writers};
 use crate::text::{Text, text};
 use crate::view::{FindingKind, GuardedZone, Severity, Subject, Zone};
 
-/// The members report their clients a moment after a change. A zone may seem unconfined for this long.
-pub const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of zones that a text names.
 const MAX_NAMED: usize = 5;
 

@@ -6,7 +6,7 @@ use super::{
     ListedGateway, ListedPort, ListedRoute, ListedSwitch, ListedTunnel, ListedZone, Listing,
 };
 use crate::contents::network::Network;
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 
 type Rows<'a> = HashMap<RowId, &'a Row>;
 

@@ -9,7 +9,7 @@ mod tests;
 
 use serde::Serialize;
 
-use crate::input::RowChange;
+use crate::row::RowChange;
 
 /// The rows of one database, and the address of the server that they were read from.
 #[derive(Debug, Clone)]

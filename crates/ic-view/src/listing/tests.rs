@@ -2,8 +2,8 @@ use serde_json::json;
 
 use super::*;
 use crate::contents::tests::rows::{changes, id};
-use crate::input::Row;
 use crate::listing_issues::listing_with_issues;
+use crate::row::Row;
 use crate::terminal;
 
 fn read(remote: &str, rows: &str) -> RowsResult {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::wording;
 use crate::acceptance::{MAX_ACCEPTANCES, MAX_REASON, StoredAcceptance};
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 use crate::text::{Text, text};
 use crate::view::{Acceptance, Finding};
 

@@ -4,13 +4,12 @@
 use std::time::Duration;
 
 use super::Observer;
+use super::peers::MAX_CHANGES;
+use super::wording::means;
 use crate::clients::ClientChange;
-use crate::text::{Text, text};
+use crate::text::text;
 use crate::time::Time;
 use crate::view::Timestamp;
-
-/// Maximum number of changes in a report. The oldest one is dropped.
-pub const MAX_CHANGES: usize = 100;
 
 /// How long a change is reported. A member that does not ask in this time lacks its event.
 const REPORT_TIME: Duration = Duration::from_secs(60);
@@ -37,16 +36,5 @@ impl Observer {
         let what = text!("{}{}", change.rows, means(change));
         self.events
             .add_limited(now, change.time, &change.host, what)
-    }
-}
-
-/// Returns what follows a change in a sentence: the client's certificate and command line, as far as it has them.
-pub fn means(change: &ClientChange) -> Text {
-    let (certificate, command) = (&change.certificate, &change.command);
-    match (certificate.is_empty(), command.is_empty()) {
-        (true, true) => Text::new(),
-        (true, false) => text!(": {:code}", command),
-        (false, true) => text!(" (certificate {:name})", certificate),
-        (false, false) => text!(" (certificate {:name}): {:code}", certificate, command),
     }
 }

@@ -6,10 +6,54 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use super::location::{Census, KnownZone, Location};
 use crate::input::Sighting;
 use crate::time::Time;
-use crate::view::Timestamp;
+use crate::view::{Evidence, Timestamp, Zone};
+
+/// What is known of a zone before its sessions are looked at.
+#[derive(Debug)]
+pub struct KnownZone<'a> {
+    pub rows: &'a Zone,
+    /// The hosts that its `ovn-ic` is known to have run on.
+    pub hosts: &'a [String],
+    /// The hosts of the sessions that it was last counted with.
+    pub counted_hosts: &'a [String],
+    /// When a session was last known to be its. 0 if none was since startup.
+    pub identified: Timestamp,
+    /// Whether it has been reported as not connected.
+    pub is_reported: bool,
+    /// Since when, if it has.
+    pub gone_since: Option<Timestamp>,
+}
+
+/// Where a zone's `ovn-ic` is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Location<'a> {
+    /// A session is known to be its.
+    Open {
+        host: &'a str,
+        /// See [`Sighting::via`].
+        via: Option<&'a str>,
+        since: Timestamp,
+        evidence: Evidence,
+    },
+    /// It is among [`Census::counted`] at this index.
+    Counted(usize),
+    /// It is among [`Census::shortages`].
+    Ambiguous,
+    /// It has no session. Sessions from these hosts cannot be named, and may be its.
+    Ended { possible_hosts: Vec<&'a str> },
+}
+
+/// The zones and their sessions at one time. Zones are indexes into the list that it was made from.
+#[derive(Debug, Default)]
+pub struct Census<'a> {
+    pub locations: Vec<Location<'a>>,
+    /// Zones that have enough sessions together.
+    pub counted: Vec<Group<'a>>,
+    /// Zones that have sessions together, but too few.
+    pub shortages: Vec<Group<'a>>,
+}
 
 /// A session that has begun this long before another one was seen to end can still have replaced it:
 /// ends are noticed late, and clocks differ.

@@ -10,7 +10,7 @@ use ic_addresses::parse_subnet;
 use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
-use super::client_changes::means;
+use super::wording::means;
 use super::zone_issues::listed;
 use super::zone_list::ZoneList;
 use crate::clients::ClientChange;
@@ -18,7 +18,7 @@ use crate::contents::Contents;
 use crate::contents::issues::mend::create_switch;
 use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, column_argument, key_of};
-use crate::input::{Row, RowChange};
+use crate::row::{Row, RowChange};
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{Command, FindingKind, Platform, Severity, Subject, Timestamp, Zone};

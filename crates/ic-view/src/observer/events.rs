@@ -3,16 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::history::History;
-use super::wording;
+use super::history::{History, MAX_EVENTS, shorten_event};
 use crate::clock_step::ClockStep;
 use crate::format;
-use crate::text::{Span, Text};
+use crate::text::Text;
 use crate::time::Time;
 use crate::view::{Event, Timestamp};
-
-/// Number of events that are kept. Older ones are dropped, and are in the log.
-pub const MAX_EVENTS: usize = 500;
 
 /// Maximum number of events about one subject in [`LIMIT_TIME`]. The others are counted, and one event has their number.
 const MAX_PER_SUBJECT: u32 = 30;
@@ -22,12 +18,6 @@ const LIMIT_TIME: Duration = Duration::from_secs(600);
 
 /// Maximum number of subjects that are limited one by one. Beyond it, all others share a limit.
 const MAX_SUBJECTS: usize = 2_000;
-
-/// Maximum length of a subject or a part of a text, in characters.
-const MAX_TEXT: usize = 300;
-
-/// Maximum length of a whole text, in characters. The parts beyond it are left out.
-const MAX_WHOLE_TEXT: usize = 600;
 
 /// Maximum difference between the times of an event and its repetition.
 const REPETITION_TOLERANCE: Duration = Duration::from_secs(1);
@@ -200,27 +190,10 @@ impl EventLog {
     }
 }
 
-/// Cuts the texts of an event, which users choose, to their maximum length.
-pub fn shorten_event(subject: &mut String, what: &mut Text) {
-    wording::shorten(subject, MAX_TEXT);
-    // A text that was read from a file has one part.
-    let max_part = match what.0.len() {
-        1 => MAX_WHOLE_TEXT,
-        _ => MAX_TEXT,
-    };
-    let mut left = MAX_WHOLE_TEXT;
-    what.0.retain_mut(|span| {
-        let (Span::Plain(text) | Span::Code(text) | Span::Name(text) | Span::Address(text)) = span;
-        let has_room = left > 0;
-        wording::shorten(text, left.min(max_part));
-        left = left.saturating_sub(text.chars().count());
-        has_room
-    });
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::observer::history::MAX_WHOLE_TEXT;
 
     #[test]
     fn many_events_about_a_subject_are_counted() {

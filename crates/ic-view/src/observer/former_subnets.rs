@@ -9,8 +9,8 @@ use ipnet::IpNet;
 
 use crate::contents::Contents;
 use crate::finding::Issue;
-use crate::input::{RowChange, RowId};
 use crate::kube_ovn;
+use crate::row::{RowChange, RowId};
 use crate::view::{FindingKind, Subject};
 
 /// Maximum number of subnets of a zone. The one that was deleted first makes room.

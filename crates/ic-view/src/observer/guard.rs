@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ic_guard::rules::Rules;
 
 use super::Observer;
-use crate::guard::GuardClient;
+use crate::guard_report::GuardClient;
 use crate::view::Timestamp;
 
 impl Observer {

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use super::Observer;
-use super::events::{EventLog, MAX_EVENTS, shorten_event};
-use super::finding_events::FindingEvents;
-use crate::text::Text;
+use super::wording;
+use crate::text::{Span, Text};
 use crate::view::Event;
 
 /// Maximum number of open findings. The beginning of a further one is not told until others have ended.
@@ -91,40 +89,29 @@ impl History {
     }
 }
 
-impl Observer {
-    /// Takes the history of before a restart, before the first event.
-    pub fn restore_history(&mut self, history: &History) {
-        self.events = EventLog::with_history(history);
-        self.finding_events = FindingEvents::with_open(&history.findings);
-    }
+/// Number of events that are kept. Older ones are dropped, and are in the log.
+pub const MAX_EVENTS: usize = 500;
 
-    /// Takes the history from an observer that this one replaces.
-    pub fn take_history_of(&mut self, former: &mut Observer) {
-        self.events = std::mem::take(&mut former.events);
-        self.events.start_again();
-        self.set_clock_step(self.events.step);
-        self.finding_events = std::mem::take(&mut former.finding_events);
-        self.finding_events.start_again();
-    }
+/// Maximum length of a subject or a part of a text, in characters.
+const MAX_TEXT: usize = 300;
 
-    /// Returns what was added to the history since the last call.
-    pub fn take_history_change(&mut self) -> HistoryChange {
-        let (unsaved, changes) = (
-            self.events.take_unsaved(),
-            self.finding_events.take_changes(),
-        );
-        let has_moved = self.events.take_has_moved();
-        match changes.filter(|_| !has_moved) {
-            Some(findings) => HistoryChange {
-                events: unsaved,
-                findings,
-                is_whole: false,
-            },
-            None => HistoryChange {
-                events: self.events.after(0),
-                findings: self.finding_events.all_open(),
-                is_whole: true,
-            },
-        }
-    }
+/// Maximum length of a whole text, in characters. The parts beyond it are left out.
+pub const MAX_WHOLE_TEXT: usize = 600;
+
+/// Cuts the texts of an event, which users choose, to their maximum length.
+pub fn shorten_event(subject: &mut String, what: &mut Text) {
+    wording::shorten(subject, MAX_TEXT);
+    // A text that was read from a file has one part.
+    let max_part = match what.0.len() {
+        1 => MAX_WHOLE_TEXT,
+        _ => MAX_TEXT,
+    };
+    let mut left = MAX_WHOLE_TEXT;
+    what.0.retain_mut(|span| {
+        let (Span::Plain(text) | Span::Code(text) | Span::Name(text) | Span::Address(text)) = span;
+        let has_room = left > 0;
+        wording::shorten(text, left.min(max_part));
+        left = left.saturating_sub(text.chars().count());
+        has_room
+    });
 }

@@ -24,8 +24,9 @@ mod former_subnets;
 mod gateway_changes;
 mod gateway_moves;
 mod guard;
-mod history;
-mod hold;
+mod held_zones;
+pub mod history;
+pub mod hold;
 mod load;
 mod location;
 mod lock_owner;
@@ -38,8 +39,10 @@ mod ranking;
 mod registrations;
 mod rejected_zones;
 mod rejections;
-mod remembered;
+pub mod remembered;
 mod reservations;
+mod restart;
+pub mod shortages;
 mod stale_data;
 #[cfg(test)]
 mod tests;
@@ -66,7 +69,8 @@ use crate::clock_step::ClockStep;
 use crate::contents::analysis::Analysis;
 use crate::finding::Issue;
 use crate::guard::GuardObserver;
-use crate::input::{Commit, FindingStart, MemberReport, Row, RowChange, RowId, Sighting};
+use crate::input::{Commit, FindingStart, MemberReport, Sighting};
+use crate::row::{Row, RowChange, RowId};
 use crate::text::Text;
 use crate::time::Time;
 use crate::view::{Connection, Event, Role, Timestamp, Verdict, View};
@@ -85,10 +89,6 @@ use writers::Writers;
 use zone_changes::ZoneChanges;
 use zone_list::ZoneList;
 
-pub use history::{History, HistoryChange, OpenFinding};
-pub use hold::{HoldEnd, MAX_HELD_HOSTS, UnfilledDatabase};
-pub use remembered::{KnownTransactions, MAX_ZONES, Remembered, RememberedZone, VERSION};
-
 /// How long after the start the findings of before are taken for the same.
 const START_TIME: Duration = Duration::from_secs(60);
 
@@ -101,7 +101,7 @@ pub struct Observer {
     peers: Peers,
     members: Members,
     presence: Presence,
-    shortages: Vec<connections::Shortage>,
+    shortages: Vec<shortages::Shortage>,
     visits: visits::Visits,
     hold: hold::HoldWatch,
     /// The failures at this server's ports, and the recent changes by its clients that are no `ovn-ic`.
@@ -370,7 +370,7 @@ impl Observer {
 
     /// Returns all that is wrong now.
     fn issues(&mut self, now: Timestamp, sightings: &[Sighting]) -> Vec<Issue> {
-        let mut issues = members::issues(&self.members, now);
+        let mut issues = members::issues::issues(&self.members, now);
         issues.extend(self.elections.issue(now));
         issues.extend(members::tls::issues(&self.members, now));
         for zone in self.zones.iter() {
@@ -410,7 +410,7 @@ impl Observer {
             notes: (members::schemas::notes(&self.members).into_iter())
                 .chain(self.count_note())
                 .collect(),
-            checks: members::checks(&self.members, now),
+            checks: members::checks::checks(&self.members, now),
             accepted: self.acceptances.list(self.tracker.accepted()),
             databases: self.members.databases(now),
             members: self.members.members(now),

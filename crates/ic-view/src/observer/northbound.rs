@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use super::location::{Census, KnownZone, Location};
+use super::counting::{Census, KnownZone, Location};
 use crate::input::Sighting;
 
 /// The zones, by their indexes, that lack a session at the northbound database.

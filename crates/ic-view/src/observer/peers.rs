@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::members::MAX_REPORT_AGE;
-use super::{client_changes, failures, visits};
+use super::{failures, visits};
 use crate::clients::{ClientChange, ClientReport, Side};
 use crate::clock_step::HasTimes;
 use crate::input::{FindingStart, MemberReport, Sighting};
@@ -60,8 +60,8 @@ impl Peers {
                 clients.rejections.truncate(MAX_SIGHTINGS);
                 clients.visits.truncate(visits::MAX_HOSTS);
                 clients.failures.truncate(failures::MAX_HOSTS);
-                clients.held.truncate(super::MAX_HELD_HOSTS);
-                clients.changes.truncate(client_changes::MAX_CHANGES);
+                clients.held.truncate(super::hold::MAX_HELD_HOSTS);
+                clients.changes.truncate(MAX_CHANGES);
             }
             // An earlier version reports each client that monitors the zones. An ovn-ic stays only at the leader.
             None if southbound_role(report).is_some_and(|it| it != Role::Leader) => {
@@ -157,3 +157,6 @@ pub fn southbound_role(report: &MemberReport) -> Option<Role> {
     let mut rafts = southbound.flat_map(|database| &database.raft);
     rafts.next().map(|raft| raft.role)
 }
+
+/// Maximum number of changes in a report. The oldest one is dropped.
+pub const MAX_CHANGES: usize = 100;

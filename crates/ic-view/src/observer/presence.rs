@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::remembered::RememberedZone;
+use serde::{Deserialize, Serialize};
+
 use crate::time::Time;
 use crate::view::{Connection, Evidence, Timestamp};
 
@@ -390,4 +391,25 @@ impl ZonePresence {
         }
         self.connection = Connection::Gone { since: lost };
     }
+}
+
+/// What is kept of a zone.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RememberedZone {
+    pub name: String,
+    /// The host of its `ovn-ic`. Empty if none is known.
+    pub host: String,
+    /// The hosts that its `ovn-ic` has run on before, the latest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_hosts: Vec<String>,
+    /// The hosts of the unnamed sessions that it was last counted with.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub counted_hosts: Vec<String>,
+    /// The last change of its rows.
+    pub last_write: Timestamp,
+    /// When its present or last connection began.
+    pub connected_since: Option<Timestamp>,
+    /// Since when it has not been connected. `None` if it is.
+    pub gone_since: Option<Timestamp>,
 }

@@ -10,7 +10,7 @@ use super::zone_list::ZoneList;
 use crate::clients::{RejectedSession, Rejection};
 use crate::contents::Contents;
 use crate::finding::{Issue, column_argument, key_of, shell_argument};
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};

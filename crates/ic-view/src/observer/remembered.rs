@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::Observer;
 use super::deleted_switches::DeletedSwitch;
+use super::presence::RememberedZone;
 use crate::clients::Withdrawal;
 use crate::clock_step::HasTimes;
 use crate::input::FindingStart;
@@ -58,74 +58,18 @@ impl Default for Remembered {
     }
 }
 
-/// What is kept of a zone.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RememberedZone {
-    pub name: String,
-    /// The host of its `ovn-ic`. Empty if none is known.
-    pub host: String,
-    /// The hosts that its `ovn-ic` has run on before, the latest first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub former_hosts: Vec<String>,
-    /// The hosts of the unnamed sessions that it was last counted with.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub counted_hosts: Vec<String>,
-    /// The last change of its rows.
-    pub last_write: Timestamp,
-    /// When its present or last connection began.
-    pub connected_since: Option<Timestamp>,
-    /// Since when it has not been connected. `None` if it is.
-    pub gone_since: Option<Timestamp>,
-}
-
-impl Observer {
-    /// Returns what is to be kept over a restart.
-    pub fn remembered(&self) -> Remembered {
-        let zones = self.presence.iter().filter(|(_, presence)| {
-            presence.since.is_some() || presence.host().is_some() || presence.is_reported()
-        });
-        let mut zones: Vec<RememberedZone> = zones
-            .map(|(name, presence)| RememberedZone {
-                name: name.clone(),
-                host: presence.host().unwrap_or_default().to_owned(),
-                former_hosts: presence.hosts.iter().skip(1).cloned().collect(),
-                counted_hosts: presence.counted_hosts.clone(),
-                last_write: self.last_changes.get(name).copied().unwrap_or(0),
-                connected_since: presence.since,
-                gone_since: presence.gone_since(),
-            })
-            .collect();
-        if zones.len() > MAX_ZONES {
-            zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
-            zones.truncate(MAX_ZONES);
+impl HasTimes for Remembered {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        for zone in &mut self.zones {
+            change(&mut zone.last_write);
+            let times = [&mut zone.connected_since, &mut zone.gone_since];
+            times.into_iter().flatten().for_each(&mut *change);
         }
-        let findings = self.tracker.starts();
-        self.step.applied(Remembered {
-            zones,
-            findings,
-            deleted_switches: self.deleted_switches.switches.clone(),
-            withdrawals: self.withdrawals.all.clone(),
-            ..Remembered::default()
-        })
-    }
-
-    /// Takes what was kept over a restart, before the first tick. Other versions of the format are ignored.
-    pub fn remember(&mut self, now: Timestamp, remembered: Remembered) {
-        if remembered.version != VERSION {
-            return;
+        for switch in &mut self.deleted_switches {
+            change(&mut switch.time);
         }
-        let mut remembered = self.step.reversed().applied(remembered);
-        // The clock may have been set back since. A finding would wait until it has reached that time again.
-        remembered.for_each_time(&mut |time| *time = now.min(*time));
-        for zone in remembered.zones.into_iter().take(MAX_ZONES) {
-            if zone.last_write > 0 {
-                self.last_changes.insert(zone.name.clone(), zone.last_write);
-            }
-            self.presence.restore(zone);
+        for finding in &mut self.findings {
+            change(&mut finding.since);
         }
-        self.former_findings = remembered.findings;
-        self.deleted_switches.restore(remembered.deleted_switches);
-        self.withdrawals.replace(remembered.withdrawals);
     }
 }

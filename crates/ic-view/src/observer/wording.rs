@@ -1,5 +1,6 @@
 //! Times and lists in texts.
 
+use crate::clients::ClientChange;
 use crate::format::{count, utc};
 use crate::text::{Text, text};
 use crate::view::Timestamp;
@@ -43,5 +44,16 @@ pub fn shorten(text: &mut String, max: usize) {
     if let Some((end, _)) = text.char_indices().nth(max) {
         text.truncate(end);
         text.push('…');
+    }
+}
+
+/// Returns what follows a change in a sentence: the client's certificate and command line, as far as it has them.
+pub fn means(change: &ClientChange) -> Text {
+    let (certificate, command) = (&change.certificate, &change.command);
+    match (certificate.is_empty(), command.is_empty()) {
+        (true, true) => Text::new(),
+        (true, false) => text!(": {:code}", command),
+        (false, true) => text!(" (certificate {:name})", certificate),
+        (false, false) => text!(" (certificate {:name}): {:code}", certificate, command),
     }
 }

@@ -10,7 +10,7 @@ use super::gateway_moves::GatewayMoves;
 use super::zone_issues;
 use crate::finding::Issue;
 use crate::format::count;
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{FindingKind, Platform, Severity, Timestamp, Zone};

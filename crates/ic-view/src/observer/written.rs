@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::contents::Contents;
 use crate::contents::network::Network;
-use crate::input::{Origin, Row, RowChange, RowId};
+use crate::input::Origin;
+use crate::row::{Row, RowChange, RowId};
 use crate::time::Time;
 use crate::view::{Gateway, Port, Timestamp, Writer};
 

@@ -7,7 +7,7 @@ use super::gateway_changes::gateway_events;
 use super::wording;
 use crate::contents::Contents;
 use crate::guard::GuardObserver;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{Subnet, Timestamp, Zone};

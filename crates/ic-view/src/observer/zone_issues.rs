@@ -1,7 +1,7 @@
 //! The findings about zones that are not connected.
 
-use super::connections::Shortage;
 use super::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
+use super::shortages::Shortage;
 use super::wording;
 use super::zone_list::{ZoneList, row_id};
 use crate::clients::Side;

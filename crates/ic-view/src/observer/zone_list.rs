@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::contests::Contests;
 use super::presence::{Presence, ZonePresence};
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::view::{Evidence, Timestamp, Writer, Zone};
 
 /// Maximum number of zones that show all subnets of their summaries. Subnets are most of a large view's size.

@@ -9,9 +9,9 @@ use ic_guard::rules::{Mode, Rules};
 use ic_node::guard::AccessReport;
 use ic_node::view::RowReader;
 use ic_view::guard::{
-    Cutoff, Effects, GuardClient, Rows, cutoff, effects, published_from_backup, revision,
-    shared_hosts,
+    Cutoff, Effects, Rows, cutoff, effects, published_from_backup, revision, shared_hosts,
 };
+use ic_view::guard_report::GuardClient;
 use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_daemon::program;
 use ovsdb_engine::{Amendments, Version};

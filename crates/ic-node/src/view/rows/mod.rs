@@ -3,7 +3,7 @@
 
 use ic_guard::mark::MARK_KEY;
 use ic_view::view::Platform;
-use ic_view::{acceptance, input};
+use ic_view::{acceptance, row as model};
 use ovsdb::{Atom, ColumnId, Schema, TableId, TableSchema, Uuid};
 use ovsdb_engine::Row;
 
@@ -93,7 +93,7 @@ impl RowReader {
     }
 
     /// Returns a row, or `None` if the rows of its table do not matter.
-    pub fn read(&self, table: TableId, row: &Row) -> Option<input::Row> {
+    pub fn read(&self, table: TableId, row: &Row) -> Option<model::Row> {
         let columns = (*self.tables.get(table.index())?)?;
         let read = match columns {
             Columns::Switch {
@@ -101,7 +101,7 @@ impl RowReader {
                 other_config,
                 external_ids,
                 is_router,
-            } => input::Row::Switch {
+            } => model::Row::Switch {
                 name: text(row, name),
                 is_router,
                 subnets: map_value(row, external_ids, SUBNET)
@@ -113,13 +113,13 @@ impl RowReader {
                 name,
                 chassis,
                 networks,
-            } => input::Row::PortRequest {
+            } => model::Row::PortRequest {
                 name: text(row, name),
                 chassis: text(row, chassis),
                 networks: words(row, networks),
             },
-            Columns::Acceptances(column) => input::Row::Acceptances(acceptances(row, column)),
-            Columns::Zone { name } => input::Row::Zone {
+            Columns::Acceptances(column) => model::Row::Acceptances(acceptances(row, column)),
+            Columns::Zone { name } => model::Row::Zone {
                 name: text(row, name),
             },
             Columns::Gateway {
@@ -127,7 +127,7 @@ impl RowReader {
                 chassis,
                 host,
                 tunnels,
-            } => input::Row::Gateway {
+            } => model::Row::Gateway {
                 zone: id(row, zone),
                 chassis: text(row, chassis),
                 host: text(row, host),
@@ -137,7 +137,7 @@ impl RowReader {
                 kind,
                 address,
                 options,
-            } => input::Row::Tunnel {
+            } => model::Row::Tunnel {
                 kind: text(row, kind),
                 address: text(row, address),
                 udp_port: map_value(row, options, "dst_port").and_then(|it| it.trim().parse().ok()),
@@ -147,7 +147,7 @@ impl RowReader {
                 key,
                 kind,
                 owner,
-            } => input::Row::Datapath {
+            } => model::Row::Datapath {
                 switch: text(row, switch),
                 key: integer(row, key),
                 is_router: text(row, kind) == ROUTER_DATAPATH,
@@ -162,7 +162,7 @@ impl RowReader {
                 address,
                 key,
                 external_ids,
-            } => input::Row::Port {
+            } => model::Row::Port {
                 zone: id(row, zone),
                 name: text(row, name),
                 switch: text(row, switch),
@@ -180,7 +180,7 @@ impl RowReader {
                 next_hop,
                 origin,
                 external_ids,
-            } => input::Row::Route {
+            } => model::Row::Route {
                 zone: id(row, zone),
                 switch: text(row, switch),
                 table: text(row, table),
@@ -194,7 +194,7 @@ impl RowReader {
             Columns::Route { external_ids, .. } | Columns::Port { external_ids, .. }
                 if map_value(row, external_ids, MARK_KEY).is_some() =>
             {
-                input::Row::Withheld(Box::new(read))
+                model::Row::Withheld(Box::new(read))
             }
             _ => read,
         })
@@ -303,12 +303,12 @@ fn integer(row: &Row, column: MaybeColumn) -> i64 {
     }
 }
 
-fn ids(row: &Row, column: MaybeColumn) -> impl Iterator<Item = input::RowId> + '_ {
+fn ids(row: &Row, column: MaybeColumn) -> impl Iterator<Item = model::RowId> + '_ {
     let ids = atoms(row, column).iter().filter_map(Atom::as_uuid);
     ids.map(|id: Uuid| id.as_u128())
 }
 
-fn id(row: &Row, column: MaybeColumn) -> Option<input::RowId> {
+fn id(row: &Row, column: MaybeColumn) -> Option<model::RowId> {
     ids(row, column).next()
 }
 

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use ic_schemas::{IcDatabase, SchemaPolicy};
-use ic_view::input::Row as Input;
+use ic_view::row::Row as Input;
 
 use super::*;
 use crate::view::testing::{execute, version};

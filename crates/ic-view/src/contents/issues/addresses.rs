@@ -11,7 +11,7 @@ use crate::contents::name_order::OrderedName;
 use crate::contents::paths::links::Clash;
 use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 

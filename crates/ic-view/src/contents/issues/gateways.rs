@@ -12,8 +12,8 @@ use crate::contents::analysis::Analysis;
 use crate::contents::paths::links::GatewayFault;
 use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
-use crate::input::RowId;
 use crate::kube_ovn;
+use crate::row::RowId;
 use crate::text::text;
 use crate::view::{Command, FindingKind, Platform, Severity};
 

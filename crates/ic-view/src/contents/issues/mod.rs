@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use super::analysis::Analysis;
 use crate::finding::{Issue, key};
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Span, Text, text};
 use crate::view::Subject;
 

@@ -7,7 +7,7 @@ use crate::contents::analysis::Analysis;
 use crate::contents::name_order::compare_names;
 use crate::finding::{Issue, key, key_name};
 use crate::hashes::fnv;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Span, Text};
 use crate::view::{Command, FindingKind, Platform, Severity, Subject};
 

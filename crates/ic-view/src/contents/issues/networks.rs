@@ -12,7 +12,7 @@ use crate::contents::analysis::Analysis;
 use crate::contents::paths::survey::Stray;
 use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::text;
 use crate::view::{Command, FindingKind, Severity, Subject};
 

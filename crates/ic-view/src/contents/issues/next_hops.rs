@@ -15,7 +15,7 @@ use crate::contents::routes::{Entrance, HopFault};
 use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, column_argument};
 use crate::hashes::fnv;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity};
 

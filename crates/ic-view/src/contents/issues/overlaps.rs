@@ -10,7 +10,7 @@ use crate::contents::network::Network;
 use crate::contents::overlaps::Overlap;
 use crate::contents::routes::{Origin, Route};
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, Severity, Subject};
 

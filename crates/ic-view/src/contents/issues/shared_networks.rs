@@ -11,7 +11,7 @@ use super::named_zones::{NamedZone, names, text_key};
 use crate::contents::analysis::Analysis;
 use crate::contents::paths::topology::{Topology, TransitPort};
 use crate::finding::{Issue, key};
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Text, text};
 use crate::view::{Command, FindingKind, Platform, Severity};
 

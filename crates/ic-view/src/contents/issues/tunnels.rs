@@ -12,8 +12,8 @@ use crate::contents::paths::links::{Clash, MAX_VXLAN_KEY, VXLAN};
 use crate::contents::paths::tunnel_classes::TunnelMismatch;
 use crate::contents::zone_rows::uuid;
 use crate::finding::{Issue, key};
-use crate::input::{Row, RowId};
 use crate::ovn_bugs;
+use crate::row::{Row, RowId};
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
 

@@ -7,7 +7,7 @@ use crate::contents::network::PortAddresses;
 use crate::contents::paths::links::Clash;
 use crate::contents::paths::topology::TransitPort;
 use crate::finding::Issue;
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 use crate::text::{Text, text};
 use crate::view::{FindingKind, Severity};
 

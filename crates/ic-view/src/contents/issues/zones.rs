@@ -10,7 +10,7 @@ use super::{MISSING_GRACE, list};
 use crate::contents::analysis::Analysis;
 use crate::contents::zone_rows::{ZoneRows, uuid};
 use crate::finding::Issue;
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 use crate::text::{Span, Text, text};
 use crate::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
 use crate::{kube_ovn, ovn_bugs};

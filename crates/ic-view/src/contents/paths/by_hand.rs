@@ -11,7 +11,7 @@ use super::walk::Step;
 use crate::contents::analysis::Analysis;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::text;
 use crate::view::{Answer, Severity, Trace};
 

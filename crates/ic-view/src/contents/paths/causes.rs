@@ -4,7 +4,7 @@ use super::trace::{Direction, End};
 use super::walk::Fault;
 use crate::contents::analysis::Analysis;
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::view::{FindingKind, Subject};
 
 /// Returns the issue that is about the missing link of a direction.

@@ -4,7 +4,7 @@ use ic_addresses::parse_endpoint;
 use ipnet::IpNet;
 
 use crate::contents::analysis::Analysis;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Text, text};
 
 /// Where a trace begins or ends.

@@ -10,7 +10,7 @@ use ic_addresses::{is_link_local_hop, mac_text};
 use super::topology::{Topology, TransitGateway, TransitPort};
 use crate::contents::analysis::Analysis;
 use crate::contents::routes::{Entrance, HopFault};
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 
 /// The tunnel type with only 12 bits for the key of a switch, and the largest key that fits.
 pub const VXLAN: &str = "vxlan";

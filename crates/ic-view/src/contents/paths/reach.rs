@@ -8,7 +8,7 @@ use super::walk::Site;
 use crate::contents::analysis::Analysis;
 use crate::contents::overlaps::Repetition;
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::view::{FindingKind, Severity};
 
 /// Maximum number of classes of zones that are compared in pairs. With more, and without a switch that serves all,

@@ -14,7 +14,7 @@ use super::topology::TransitPort;
 use super::tunnel_classes::{self, TunnelMismatch};
 use crate::contents::analysis::Analysis;
 use crate::contents::name_order::OrderedName;
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// A port that is not in the network of the others.
 #[derive(Debug)]

@@ -10,7 +10,7 @@ use super::links::Clash;
 use crate::contents::Contents;
 use crate::contents::network::{Address, PortAddresses};
 use crate::contents::switches::ROUTER_PORT;
-use crate::input::{Row, RowId};
+use crate::row::{Row, RowId};
 
 /// A zone's port on a transit switch or router.
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use crate::contents::analysis::Analysis;
 use crate::contents::network::Address;
 use crate::contents::routes::{Entrance, Origin, Route};
 use crate::finding::Issue;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::Text;
 use crate::view::{Timestamp, Trace};
 

@@ -10,7 +10,7 @@ use super::links::{Clash, GatewayFault, SwitchFault, VXLAN, common_tunnel};
 use super::topology::TransitPort;
 use crate::contents::analysis::Analysis;
 use crate::contents::routes::{Entrance, HopFault, Origin, Route};
-use crate::input::RowId;
+use crate::row::RowId;
 
 /// Maximum number of zones that a walk passes through. Beyond it, the rows are taken to end.
 const MAX_ZONES: usize = 16;

@@ -10,7 +10,7 @@ use crate::contents::analysis::Analysis;
 use crate::contents::routes::Origin;
 use crate::finding::Issue;
 use crate::format::broken_paths;
-use crate::input::RowId;
+use crate::row::RowId;
 use crate::text::{Text, text};
 use crate::view::{Answer, Command, Severity, Trace, Way};
 

@@ -370,7 +370,7 @@ fn routes_without_router_are_an_issue_beside_newer_ones() {
     let mut old_zones = |rows: &str, is_newer| {
         let mut rows = super::changes(rows);
         for (_, row) in &mut rows {
-            if let Some(crate::input::Row::Route { names_router, .. }) = row {
+            if let Some(crate::row::Row::Route { names_router, .. }) = row {
                 *names_router = Some(is_newer);
             }
         }

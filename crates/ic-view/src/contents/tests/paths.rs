@@ -8,7 +8,7 @@ use std::path::Path;
 use super::rows::id;
 use super::{analysis, changes, describe};
 use crate::contents::analysis::Analysis;
-use crate::input::Row;
+use crate::row::Row;
 use crate::terminal;
 
 fn output(analysis: &mut Analysis, line: &str) -> String {

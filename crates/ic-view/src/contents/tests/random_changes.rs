@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::changes;
 use crate::contents::analysis::Analysis;
 use crate::contents::name_order::compare_names;
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 
 /// Rows that have much in common.
 fn rows() -> Vec<(RowId, Row)> {

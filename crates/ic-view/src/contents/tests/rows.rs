@@ -14,7 +14,7 @@
 //! `vip` are routes of other origins; a route's table may follow its next hop. `ts` has the mark of Kube-OVN.
 //! `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
 
-use crate::input::{Row, RowChange, RowId};
+use crate::row::{Row, RowChange, RowId};
 use crate::view::Platform;
 
 /// Returns the UUID of the row with this name.

@@ -3,11 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Members;
 use super::differences::MAX_CLOCK_DIFFERENCE;
 use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
-use super::joining::wait_of;
 use super::links::is_address_of;
+use super::{Members, wait_of};
 use crate::format;
 use crate::input::MemberReport;
 use crate::text::{Text, text};

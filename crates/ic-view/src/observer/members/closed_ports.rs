@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use super::issues::issue;
 use super::links::is_address_of;
+use super::phrases::issue;
 use super::{Members, raft_member};
 use crate::clients::Side;
 use crate::finding::Issue;

@@ -1,6 +1,6 @@
 //! Members that wait for their cluster with a damaged file.
 
-use super::issues::issue;
+use super::phrases::issue;
 use super::{Members, RESTART_TIME};
 use crate::finding::Issue;
 use crate::input::DatabaseReport;

@@ -2,7 +2,7 @@
 
 use super::Members;
 use super::commands::with_path;
-use super::issues::issue;
+use super::phrases::issue;
 use crate::finding::Issue;
 use crate::text::{Text, text};
 use crate::view::{FindingKind, Member, Severity, Timestamp};

@@ -1,7 +1,7 @@
 //! The findings about members that run and write their files, but do not count for the quorum.
 
 use super::delay::MAX_DELAY;
-use super::issues::{ELECTION_TIME, issue, what_is_left, with_margin};
+use super::phrases::{ELECTION_TIME, issue, what_is_left, with_margin};
 use super::{Members, RESTART_TIME, joining};
 use crate::finding::Issue;
 use crate::observer::wording;

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use super::RESTART_TIME;
 use super::commands::with_path;
 use super::differences::{clocks, versions};
-use super::{MAX_SILENCE, Members, is_disk_full, membership};
-use crate::finding::{Issue, key, key_name};
+use super::phrases::{ELECTION_TIME, addresses, issue, what_is_left, with_margin};
+use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
+use crate::finding::Issue;
 use crate::format;
 use crate::input::MemberReport;
-use crate::observer::wording;
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
@@ -19,9 +18,6 @@ pub const MIN_DISK_FREE: u64 = 100 << 20;
 
 /// How long before its end a certificate is a finding.
 pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
-
-/// How long an election or a restart may take.
-pub(super) const ELECTION_TIME: Duration = Duration::from_secs(10);
 
 /// Returns what is wrong with the members now.
 pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
@@ -75,60 +71,6 @@ impl Members {
             .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
         let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
         self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
-    }
-}
-
-pub(super) fn issue(
-    kind: FindingKind,
-    severity: Severity,
-    about: &str,
-    host: &str,
-    what: Text,
-    remedy: Text,
-) -> Issue {
-    // Addresses of IPv6 have colons.
-    let host_key = key_name(&host.replace(':', "."), 0);
-    let key = key(about, &[host_key]);
-    let mut issue = Issue::new(kind, severity, key, what, remedy);
-    issue.subjects = vec![Subject::Member(host.to_owned())];
-    issue
-}
-
-pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
-    let hosts = hosts.iter().map(|host| text!("{:address}", host));
-    wording::list(text, hosts, conjunction)
-}
-
-/// Returns how many members still write, and what follows from it. Empty for a standalone server.
-pub(super) fn what_is_left(databases: &[Database]) -> Text {
-    let clustered = databases.iter().filter(|database| database.clustered);
-    let Some(database) = clustered.min_by_key(|database| database.connected) else {
-        return Text::new();
-    };
-    let needed = database.voters / 2 + 1;
-    let spare = database.connected.saturating_sub(needed);
-    let end = match spare {
-        0 if database.connected < needed => "there is no quorum".to_owned(),
-        0 => "if one more fails, there is no quorum".to_owned(),
-        1 => "the cluster can tolerate one more failure".to_owned(),
-        _ => format!("the cluster can tolerate {spare} more failures"),
-    };
-    text!(
-        "{} of {} members are connected: {}.",
-        database.connected,
-        database.voters,
-        end
-    )
-}
-
-/// Appends to a remedy that no further member may fail, if that is so. Short screens show no effect.
-pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
-    let clustered = databases.iter().filter(|database| database.clustered);
-    match clustered.min_by_key(|database| database.connected) {
-        Some(worst) if worst.has_no_margin() => {
-            text!("{} The cluster cannot tolerate another failure.", remedy)
-        }
-        _ => Text::from(remedy),
     }
 }
 

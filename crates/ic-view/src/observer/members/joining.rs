@@ -1,18 +1,13 @@
 //! Nodes that run, and wait to join their cluster.
 
-use super::issues::{ELECTION_TIME, addresses, issue};
-use super::{MAX_REPORT_AGE, Members};
+use super::phrases::{ELECTION_TIME, addresses, issue};
+use super::{MAX_REPORT_AGE, Members, wait_of};
 use crate::finding::{Issue, shell_argument};
 use crate::format::sentence_list;
-use crate::input::{JoinWait, MemberReport};
+use crate::input::JoinWait;
 use crate::text::{Text, text};
 use crate::time::Time;
 use crate::view::{Command, Database, FindingKind, Severity, Timestamp};
-
-/// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
-pub(super) fn wait_of(report: &MemberReport) -> Option<&JoinWait> {
-    report.databases.iter().find_map(|it| it.waiting.as_ref())
-}
 
 impl Members {
     /// Returns the verdict if this node waits to join. It then knows nothing about the quorum of its cluster.

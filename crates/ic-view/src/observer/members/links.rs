@@ -3,7 +3,7 @@
 //! Raft needs only one of the two connections between two members. The hand-over needs the one that the follower opens,
 //! and the view needs the client ports.
 
-use super::issues::{ELECTION_TIME, issue};
+use super::phrases::{ELECTION_TIME, issue};
 use super::{Members, RESTART_TIME};
 use crate::finding::{Issue, shell_argument};
 use crate::observer::wording;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::issues::{addresses, issue, what_is_left};
+use super::phrases::{addresses, issue, what_is_left};
 use super::{Members, RESTART_TIME};
 use crate::contents::name_order::compare_names;
 use crate::finding::{Issue, shell_argument};

@@ -1,6 +1,6 @@
 //! The members of the cluster, from their reports and from what they know of each other.
 
-mod checks;
+pub mod checks;
 mod closed_ports;
 mod commands;
 mod damage;
@@ -9,11 +9,12 @@ mod delay;
 mod differences;
 mod files;
 mod impaired;
-mod issues;
+pub mod issues;
 mod joining;
 mod leader_contact;
 mod links;
 mod membership;
+mod phrases;
 mod quorum;
 pub mod schemas;
 mod settings;
@@ -24,6 +25,8 @@ pub mod tls;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use self::delay::Delay;
+use self::leader_contact::LeaderContact;
 use super::wording;
 use crate::clock_step::ClockStep;
 use crate::contents::name_order::compare_names;
@@ -31,9 +34,6 @@ use crate::format::sentence_list;
 use crate::input::{DatabaseReport, JoinWait, MemberReport, RaftMember, RaftReport};
 use crate::time::Time;
 use crate::view::{Database, Impairment, Member, Role, Timestamp};
-
-pub use checks::checks;
-pub use issues::issues;
 
 /// How long a member may be away for a restart.
 const RESTART_TIME: Duration = Duration::from_secs(30);
@@ -57,8 +57,8 @@ pub struct Members {
     servers: BTreeMap<String, Server>,
     /// Since when each database has had no leader or no quorum, by name.
     unserved_since: BTreeMap<String, Timestamp>,
-    backlogs: stalls::Backlogs,
-    followers: quorum::FollowerHistories,
+    backlogs: Backlogs,
+    followers: FollowerHistories,
     /// What the nodes that wait to join have last reported, and when. They are not among the members.
     joining: BTreeMap<String, (Timestamp, JoinWait)>,
     /// The nodes at which a standalone server answers, and when it last did.
@@ -98,7 +98,7 @@ impl Members {
             return;
         }
         self.standalone.remove(&report.host);
-        match joining::wait_of(&report) {
+        match wait_of(&report) {
             Some(wait) => self
                 .joining
                 .insert(report.host.clone(), (now, wait.clone())),
@@ -359,4 +359,31 @@ fn is_disk_full(report: &MemberReport) -> bool {
         .as_deref()
         .is_some_and(|why| why.to_lowercase().contains("no space") || why.contains("os error 28"));
     says_full || report.disk_free == Some(0)
+}
+
+/// The members that lack entries, by the name of the database and their host.
+type Backlogs = BTreeMap<(String, String), Backlog>;
+
+/// A member that lacks entries of a database.
+#[derive(Debug, Clone, Copy)]
+struct Backlog {
+    /// The index of its last entry.
+    index: u64,
+    /// The time of the report that has shown its last progress.
+    since: Timestamp,
+    has_stalled: bool,
+}
+
+/// The recent history of each follower, by the name of the database and its host.
+type FollowerHistories = BTreeMap<(String, String), FollowerHistory>;
+
+#[derive(Debug, Default)]
+struct FollowerHistory {
+    delay: Option<Delay>,
+    contact: LeaderContact,
+}
+
+/// Returns why the server of a report has not joined a cluster, or `None` if it has joined both.
+fn wait_of(report: &MemberReport) -> Option<&JoinWait> {
+    report.databases.iter().find_map(|it| it.waiting.as_ref())
 }

@@ -2,23 +2,13 @@
 //!
 //! `health`, `status`, `doctor` and `cluster members` all show the result of [`Members::impairment`].
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::delay::{Delay, LogSample};
-use super::leader_contact::{ContactSample, LeaderContact};
-use super::{MAX_MEMBERS, MAX_SILENCE, Members, raft_member, raft_of};
+use super::leader_contact::ContactSample;
+use super::{FollowerHistories, MAX_MEMBERS, MAX_SILENCE, Members, raft_member, raft_of};
 use crate::input::{DatabaseReport, RaftMember, RaftReport};
 use crate::view::{Impairment, Role, Timestamp};
-
-/// The recent history of each follower, by the name of the database and its host.
-pub(super) type FollowerHistories = BTreeMap<(String, String), FollowerHistory>;
-
-#[derive(Debug, Default)]
-pub(super) struct FollowerHistory {
-    delay: Option<Delay>,
-    contact: LeaderContact,
-}
 
 impl Members {
     /// Returns why a member does not count for the quorum of one of this server's databases. `None` if it does, or if

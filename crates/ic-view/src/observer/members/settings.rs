@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::issues::addresses;
+use super::phrases::addresses;
 use super::{Members, RESTART_TIME};
 use crate::finding::Issue;
 use crate::observer::wording;

@@ -3,11 +3,10 @@
 //! The reason does not matter, and the member need not know it: it may be an `ovsdb-server`, or the fault may be the
 //! leader's. So a member has stalled if it lacks an entry, and neither its log nor a transfer to it makes progress.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::issues::{issue, what_is_left, with_margin};
-use super::{Members, raft_member, raft_of};
+use super::phrases::{issue, what_is_left, with_margin};
+use super::{Backlog, Backlogs, Members, raft_member, raft_of};
 use crate::finding::Issue;
 use crate::input::{MemberReport, RaftMember, RaftReport};
 use crate::text::{Text, text};
@@ -19,19 +18,6 @@ const STALL_TIME: Duration = Duration::from_secs(10);
 
 /// The same if neither the member nor its leader reports transfers: a large entry may be on a slow link.
 const UNOBSERVED_STALL_TIME: Duration = Duration::from_secs(60);
-
-/// The members that lack entries, by the name of the database and their host.
-pub(super) type Backlogs = BTreeMap<(String, String), Backlog>;
-
-/// A member that lacks entries of a database.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Backlog {
-    /// The index of its last entry.
-    index: u64,
-    /// The time of the report that has shown its last progress.
-    since: Timestamp,
-    has_stalled: bool,
-}
 
 impl Members {
     /// Returns whether a member's log of a database makes no progress.

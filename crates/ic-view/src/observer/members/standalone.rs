@@ -1,7 +1,7 @@
 //! Standalone servers at the addresses of nodes, as after a start without the cluster's settings.
 
 use super::Members;
-use super::issues::{ELECTION_TIME, issue, what_is_left};
+use super::phrases::{ELECTION_TIME, issue, what_is_left};
 use crate::finding::{Issue, shell_argument};
 use crate::input::{DatabaseReport, MemberReport};
 use crate::text::text;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use super::scene::{Client, Scene};
 use super::script::{self, DAY, pass_time, read_time};
 use crate::clients::{ClientChange, HeldHost, HostFailure, Rejection, Side, Visit};
-use crate::input::Row;
-use crate::observer::UnfilledDatabase;
+use crate::observer::hold::UnfilledDatabase;
+use crate::row::Row;
 
 /// Runs a command that [`script::execute`] does not know.
 pub fn execute(scene: &mut Scene, command: &[&str], out: &mut String) {

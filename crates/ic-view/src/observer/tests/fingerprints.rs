@@ -13,9 +13,10 @@ use ic_guard::rules::Rules;
 use crate::acceptance::StoredAcceptance;
 use crate::contents::analysis::Analysis;
 use crate::contents::tests::rows::changes;
-use crate::guard::{GuardClient, GuardReport};
+use crate::guard_report::{GuardClient, GuardReport};
 use crate::input::*;
 use crate::observer::Observer;
+use crate::row::Row;
 use crate::view::{Finding, FindingKind, Refusal, RefusalKind, Role};
 
 const ROWS: &str = "

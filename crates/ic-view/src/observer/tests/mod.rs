@@ -13,6 +13,8 @@ mod trace;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use super::history::History;
+use super::remembered::Remembered;
 use super::*;
 use crate::input::{DatabaseReport, RaftMember, RaftReport};
 use crate::view::FindingKind;

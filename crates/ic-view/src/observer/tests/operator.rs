@@ -2,8 +2,9 @@
 
 use super::scene::Scene;
 use crate::acceptance::StoredAcceptance;
-use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport, Row};
+use crate::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use crate::observer::Observer;
+use crate::row::Row;
 use crate::view::{Role, View};
 
 const HOSTS: [&str; 3] = ["a", "b", "c"];

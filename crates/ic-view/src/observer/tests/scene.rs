@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::clients::{Counters, HostFailure, Session, Side};
 use crate::clock_step::ClockStep;
 use crate::input::{
-    Commit, DatabaseReport, Election, JoinWait, MemberReport, Origin, RaftMember, RaftReport, Row,
-    RowChange, RowId,
+    Commit, DatabaseReport, Election, JoinWait, MemberReport, Origin, RaftMember, RaftReport,
 };
-use crate::observer::{History, Observer};
+use crate::observer::Observer;
+use crate::observer::history::History;
+use crate::row::{Row, RowChange, RowId};
 use crate::tls_report::{TlsMismatch, TlsReport};
 use crate::view::{Role, Timestamp};
 

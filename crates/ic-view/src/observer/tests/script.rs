@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use super::scene::Scene;
 use crate::format::{age, utc};
-use crate::input::{Election, Row};
+use crate::input::Election;
+use crate::row::Row;
 use crate::view::{Connection, Evidence, Finding, Timestamp, View, Zone};
 
 /// 2026-12-18, the day of all scripts.

@@ -2,8 +2,9 @@
 
 use crate::acceptance::StoredAcceptance;
 use crate::contents::tests::rows::changes;
-use crate::input::{Commit, Row, RowChange};
+use crate::input::Commit;
 use crate::observer::Observer;
+use crate::row::{Row, RowChange};
 use crate::view::{Answer, FindingKind, Timestamp};
 
 /// A time after the delay of all findings about rows.

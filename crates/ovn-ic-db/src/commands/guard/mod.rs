@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use ic_guard::rules::{Mode, Role};
 use ic_node::view::GUARD;
-use ic_view::guard::GuardClients;
+use ic_view::guard_report::GuardClients;
 use ic_view::terminal;
 use ic_view::view::View;
 use ovsdb_daemon::program;

@@ -7,7 +7,8 @@ use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
 use ic_node::guard::AccessReport;
 use ic_schemas::IcDatabase;
-use ic_view::guard::{GuardClient, rule_changes};
+use ic_view::guard::rule_changes;
+use ic_view::guard_report::GuardClient;
 use serde_json::{Value, json};
 
 use crate::client::GlobalIds;

@@ -9,7 +9,7 @@ use ic_node::view::RowReader;
 use ic_schemas::IcDatabase;
 use ic_view::format::short_name;
 use ic_view::guard::{Advertised, Suggestion, suggest};
-use ic_view::input::{Row, RowId};
+use ic_view::row::{Row, RowId};
 use ic_view::view::ShownRule;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
