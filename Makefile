@@ -217,7 +217,7 @@ BENCH_FLAGS ?=
 bench: packages release ## throughput, latency and memory, compared with ovsdb-server (REFERENCE, BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-bench -- --reference $(REFERENCE) $(BENCH_FLAGS)
 	$(CARGO) run --release -p ovn-ic-db-bench --bin look-figures
-	$(CARGO) bench -p ic-view --bench thousand_zones
+	$(CARGO) bench -p ic-observer --bench thousand_zones
 
 FAULT_ROUNDS ?= 10
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use ic_terminal::names::{name, sentence};
+use ic_terminal::paragraph;
+use ic_terminal::table::{Cell, Table};
 use ic_view::format::counted;
-use ic_view::terminal::names::{name, sentence};
-use ic_view::terminal::paragraph;
-use ic_view::terminal::table::{Cell, Table};
 use ic_view::text::{Span, Text, text};
 use serde::Serialize;
 

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use ic_view::row::Row;
+use ic_rows::row::Row;
 use ic_zones::interconnection::Interconnection;
 use ovsdb_testkit::{Line, check_directory};
 use serde_json::json;

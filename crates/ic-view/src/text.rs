@@ -109,6 +109,7 @@ impl<T: Argument + ?Sized> Argument for &T {
     }
 }
 
+#[macro_export]
 macro_rules! arguments_as_words {
     ($($type:ty),*) => {$(
         impl $crate::text::Argument for $type {
@@ -119,7 +120,7 @@ macro_rules! arguments_as_words {
     )*};
 }
 arguments_as_words!(str, String, usize, u64, u32, u16, i64, IpAddr, IpNet);
-pub(crate) use arguments_as_words;
+pub use arguments_as_words;
 
 impl<T: Into<String>> From<T> for Text {
     fn from(words: T) -> Text {

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 
 use ic_addresses::{Mac, parse_mac, parse_prefix, route_prefix};
-use ic_view::listing::{ListedZone, Listing};
-use ic_view::row::RowChange;
+use ic_rows::listing::{ListedZone, Listing};
+use ic_rows::row::RowChange;
 use ipnet::IpNet;
 
 /// A gateway chassis.

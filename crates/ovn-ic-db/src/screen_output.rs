@@ -4,7 +4,6 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use ic_node::settings::Environment;
-use ic_view::terminal;
 use ovsdb_daemon::program;
 use serde::Serialize;
 
@@ -34,7 +33,7 @@ pub fn fit_screens() {
         let variable = std::env::var("COLUMNS").ok()?;
         variable.trim().parse().ok().filter(|columns| *columns > 0)
     });
-    terminal::set_width(columns.unwrap_or(terminal::WIDTH));
+    ic_terminal::set_width(columns.unwrap_or(ic_terminal::WIDTH));
 }
 
 /// Returns whether texts on the standard output have colours.

@@ -73,6 +73,7 @@ impl Guard {
 
 #[cfg(test)]
 mod tests {
+    use ic_rows::testing::databases::{execute, version};
     use ic_schemas::{IcDatabase, SchemaPolicy};
     use ovsdb_net::address::Host;
     use ovsdb_net::in_memory_stream::InMemoryStream;
@@ -84,7 +85,6 @@ mod tests {
     use tokio::io::Interest;
 
     use super::*;
-    use crate::view::testing::{execute, version};
 
     const RULES: [(&str, &str); 3] = [
         ("guard.mode", "enforce"),

@@ -13,10 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ic_observer::hold::{HoldEnd, UnfilledDatabase};
+use ic_observer::remembered::KnownTransactions;
+use ic_observer::reports::clients::HeldHost;
 use ic_schemas::IcDatabase;
-use ic_view::clients::HeldHost;
-use ic_view::observer::hold::{HoldEnd, UnfilledDatabase};
-use ic_view::observer::remembered::KnownTransactions;
 use ic_view::view::Timestamp;
 use ovsdb_engine::Version;
 use ovsdb_server::database::Database;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ic_view::clients::HeldHost;
-use ic_view::observer::hold::{MAX_HELD_HOSTS, UnfilledDatabase};
-use ic_view::observer::remembered::KnownTransactions;
+use ic_observer::hold::{MAX_HELD_HOSTS, UnfilledDatabase};
+use ic_observer::remembered::KnownTransactions;
+use ic_observer::reports::clients::HeldHost;
 use ic_view::view::Timestamp;
 use ovsdb::Uuid;
 use ovsdb_engine::{History, Row, Version};

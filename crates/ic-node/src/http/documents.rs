@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ic_view::page;
 use ovsdb_util::blocking::spawn_blocking_work;
 use tokio::sync::Mutex;
 
@@ -33,7 +32,7 @@ impl CachedPage {
         }
         let view = handle.view();
         let made = spawn_blocking_work(move || {
-            let page = Bytes::from(page::render(&view));
+            let page = Bytes::from(ic_page::render(&view));
             *cached = Some((update, Instant::now(), page.clone()));
             page
         });
@@ -70,8 +69,8 @@ impl TraceRequest {
         let (TraceRequest { from, to }, handle) = (self, handle.clone());
         let made = spawn_blocking_work(move || {
             let result = handle.trace(&from, &to);
-            let query = page::TraceQuery { from, to, result };
-            page::with_trace(&String::from_utf8_lossy(&html), &query).into()
+            let query = ic_page::TraceQuery { from, to, result };
+            ic_page::with_trace(&String::from_utf8_lossy(&html), &query).into()
         });
         made.await.map_err(|error| error.to_string())
     }

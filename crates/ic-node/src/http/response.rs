@@ -13,7 +13,6 @@ use hyper::header::{
 };
 use hyper::http::request::Parts;
 use hyper::{Method, Response, StatusCode};
-use ic_view::page;
 use prometheus::TEXT_FORMAT;
 
 use super::documents::{ApiAnswer, ApiRequest, TraceRequest};
@@ -97,7 +96,7 @@ async fn respond_to_reader(
             Ok(html) => {
                 let response = text_response(StatusCode::OK, HTML, html);
                 let response = with_header(response, REFERRER_POLICY, "no-referrer");
-                with_header(response, CONTENT_SECURITY_POLICY, page::content_policy())
+                with_header(response, CONTENT_SECURITY_POLICY, ic_page::content_policy())
             }
             Err(error) => internal_error(&error),
         },

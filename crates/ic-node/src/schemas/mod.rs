@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
+use ic_observer::reports::member::{ConversionFailure, SchemaReport};
 use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
-use ic_view::input::{ConversionFailure, SchemaReport};
 use ovsdb_engine::Version;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;

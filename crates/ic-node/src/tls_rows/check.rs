@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ic_observer::reports::tls::{TlsMismatch, TlsReport};
 use ic_schemas::IcDatabase;
-use ic_view::tls_report::{TlsMismatch, TlsReport};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::service::{LOCAL_SOCKET, Service};

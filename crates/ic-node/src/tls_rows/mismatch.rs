@@ -1,6 +1,6 @@
 //! Decides whether the rows of a database ask for other TLS than its client port serves.
 
-use ic_view::tls_report::TlsMismatch;
+use ic_observer::reports::tls::TlsMismatch;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::Remote;
 

@@ -2,7 +2,7 @@
 //!
 //! All texts come from the client, and go to the log, the page and other members. So they are escaped and cut here.
 
-use ic_view::clients::ClientChange;
+use ic_observer::reports::clients::ClientChange;
 use ic_view::format::counted;
 use ic_view::view::Timestamp;
 use ovsdb_engine::{PastCommit, RowChange};

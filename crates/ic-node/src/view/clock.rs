@@ -4,7 +4,7 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use ic_view::clock_step::ClockStep;
+use ic_observer::clock_step::ClockStep;
 use ic_view::view::Timestamp;
 use ovsdb_daemon::control::Commands;
 pub use ovsdb_server::report::milliseconds;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use ic_observer::reports::clients::Counters;
 use ic_schemas::IcDatabase;
-use ic_view::clients::Counters;
 use ovsdb::{Atom, Datum};
 use ovsdb_engine::{Row, Version};
 

@@ -8,7 +8,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use ic_view::observer::history::{History, HistoryChange};
+use ic_observer::events::history::{History, HistoryChange};
 use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 
@@ -157,7 +157,7 @@ fn read(path: &Path, history: &mut History) -> io::Result<u64> {
 mod tests {
     use std::os::unix::fs::MetadataExt;
 
-    use ic_view::observer::Observer;
+    use ic_observer::observer::Observer;
     use ic_view::view::Event;
 
     use super::*;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ic_view::observer::Observer;
-use ic_view::observer::remembered::Remembered;
+use ic_observer::observer::Observer;
+use ic_observer::remembered::Remembered;
 use ic_view::view::Timestamp;
 
 use super::background::Background;

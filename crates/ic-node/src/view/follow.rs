@@ -6,16 +6,16 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
+use ic_observer::reports::clients::ClientChange;
+use ic_observer::reports::member::{Commit, Origin};
+use ic_rows::reader::RowReader;
+use ic_rows::row::{Row, RowChange, RowId};
 use ic_schemas::IcDatabase;
-use ic_view::clients::ClientChange;
-use ic_view::input::{Commit, Origin};
-use ic_view::row::{Row, RowChange, RowId};
 use ic_view::view::Timestamp;
 use ovsdb_engine::{Changes, PastCommit, Version};
 use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;
 
-use super::rows::RowReader;
 use super::{client_changes, sessions};
 
 /// Reads the commits of one database.
@@ -237,12 +237,12 @@ fn changed_rows(reader: &RowReader, changes: &Changes) -> Vec<RowChange> {
 
 #[cfg(test)]
 mod tests {
+    use ic_rows::testing::databases::version;
     use ic_schemas::SchemaPolicy;
     use ovsdb_server::commit_log::InMemoryLog;
     use ovsdb_server::own_transaction;
 
     use super::*;
-    use crate::view::testing::version;
 
     async fn transact(database: &Database, operations: &str) {
         let version = database.committed().version.clone();

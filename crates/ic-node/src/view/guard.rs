@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ic_guard::rules::Rules;
+use ic_observer::guard::revision;
+use ic_observer::reports::guard::{GuardClient, GuardClients, GuardReport};
+use ic_observer::reports::member::MemberReport;
 use ic_schemas::IcDatabase;
-use ic_view::guard::revision;
-use ic_view::guard_report::{GuardClient, GuardClients, GuardReport};
-use ic_view::input::MemberReport;
 use ic_view::view::{Refusal, RefusalKind};
 use ovsdb_server::program_methods::MethodHandler;
 use ovsdb_server::service::client_host;

@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use ic_view::input::MemberReport;
-use ic_view::observer::Observer;
+use ic_observer::observer::Observer;
+use ic_observer::reports::member::MemberReport;
 use ic_view::text::Text;
 use ic_view::view::{Event, Trace, View, is_starting};
 use ovsdb_util::blocking;
@@ -182,10 +182,11 @@ fn differ(old: &View, new: &View) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::view::methods;
     use ic_view::view::{Database, Member, Switch};
     use ovsdb_server::program_methods::MethodCall;
+
+    use super::*;
+    use crate::view::methods;
 
     #[test]
     fn stopped_view_is_neither_served_nor_reported() {

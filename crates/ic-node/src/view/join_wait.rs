@@ -1,7 +1,7 @@
 //! Why this server has not joined its cluster, for its report.
 
+use ic_observer::reports::member::JoinWait;
 use ic_view::format::sentence_list;
-use ic_view::input::JoinWait;
 use ovsdb_raft::status::{JoinObstacle, MemberState, MemberStatus};
 use ovsdb_server::service::client_host;
 

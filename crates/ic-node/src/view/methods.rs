@@ -164,8 +164,9 @@ pub fn json(value: &impl Serialize) -> MethodResult {
 
 #[cfg(test)]
 mod tests {
+    use ic_observer::observer::Observer;
+
     use super::*;
-    use ic_view::observer::Observer;
 
     #[test]
     fn wrong_calls_are_rejected() {

@@ -20,23 +20,19 @@ mod peers;
 mod raft_report;
 mod recent_durations;
 mod remembered;
-mod rows;
 mod schedule;
 pub(crate) mod sessions;
 mod spellings;
-#[cfg(test)]
-pub(crate) mod testing;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use self::spellings::Spellings;
+use ic_observer::clock_step::ClockStep;
+use ic_observer::observer::Observer;
+use ic_observer::reports::member::{Commit, MemberReport};
 use ic_schemas::IcDatabase;
-use ic_view::clock_step::ClockStep;
-use ic_view::input::{Commit, MemberReport};
-use ic_view::observer::Observer;
 use ic_view::view::{Event, Timestamp};
 use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
@@ -52,6 +48,7 @@ use self::guard::Guards;
 use self::own_report::OwnReporter;
 use self::peers::{ClientPorts, PeerAnswer, Peers};
 use self::sessions::SessionReader;
+use self::spellings::Spellings;
 use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
@@ -64,7 +61,6 @@ pub use self::counters::ROLL_CALL_KEY;
 pub use self::guard::GUARD;
 pub use self::handle::{InterconnectionHandle, STOPPED};
 pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, TRACE, TraceReply, json};
-pub use self::rows::RowReader;
 
 /// Time between two reports of this server, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;

@@ -5,9 +5,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ic_observer::reports::guard::GuardReport;
+use ic_observer::reports::member::{
+    DatabaseReport, Deployment, Election, MemberReport, RaftReport,
+};
 use ic_schemas::IcDatabase;
-use ic_view::guard_report::GuardReport;
-use ic_view::input::{DatabaseReport, Deployment, Election, MemberReport, RaftReport};
 use ic_view::view::Timestamp;
 use ovsdb::Tag;
 use ovsdb_net::address::Host;

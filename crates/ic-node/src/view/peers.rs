@@ -7,8 +7,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_observer::reports::member::MemberReport;
 use ic_schemas::IcDatabase;
-use ic_view::input::MemberReport;
 use ic_view::view::Timestamp;
 use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::{CallError, Client, quoted};

@@ -1,6 +1,6 @@
 //! What this server's member of one cluster reports about itself and the other members.
 
-use ic_view::input::{RaftMember, RaftReport};
+use ic_observer::reports::member::{RaftMember, RaftReport};
 use ic_view::view::Role;
 use ovsdb_net::address::Host;
 use ovsdb_raft::node::Node;

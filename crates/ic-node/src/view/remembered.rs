@@ -7,8 +7,8 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, ensure};
+use ic_observer::remembered::Remembered;
 use ic_schemas::IcDatabase;
-use ic_view::observer::remembered::Remembered;
 use ic_view::view::Timestamp;
 use ovsdb_util::text::os_error_text;
 use serde_json::Value;

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use ic_guard::judge::SHARED_WORK_LOCK;
 use ic_guard::rules::Mode;
+use ic_observer::reports::clients::{HostFailure, Rejection, Session, Side, Visit};
 use ic_schemas::IcDatabase;
-use ic_view::clients::{HostFailure, Rejection, Session, Side, Visit};
 use ic_view::view::Timestamp;
 use ovsdb_net::failed_hosts;
 use ovsdb_server::report::behavior::Behavior;

@@ -1,7 +1,7 @@
 //! One spelling for each node in the view. The settings, the members of the two databases and the reports of other
 //! nodes may each have a node's name or its IP address.
 
-use ic_view::input::MemberReport;
+use ic_observer::reports::member::MemberReport;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 

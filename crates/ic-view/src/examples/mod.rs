@@ -16,7 +16,7 @@ pub use no_quorum::no_quorum;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::contents::name_order::compare_names;
+    use crate::name_order::compare_names;
     use crate::view::View;
 
     #[test]

@@ -90,7 +90,7 @@ impl Subject {
 
 impl Finding {
     /// The sentence before a list of pending findings.
-    pub(crate) const PENDING: &str =
+    pub const PENDING: &str =
         "A pending finding may be a change in progress. It counts only if it persists.";
 
     /// Returns whether the finding is about a zone or something of it.
@@ -308,8 +308,8 @@ impl FindingKind {
 }
 
 /// OVN's tools as remedies name them. Without the flag, they reject the Unix socket of a follower.
-pub(crate) const IC_NBCTL: &str = "ovn-ic-nbctl --no-leader-only";
-pub(crate) const IC_SBCTL: &str = "ovn-ic-sbctl --no-leader-only";
+pub const IC_NBCTL: &str = "ovn-ic-nbctl --no-leader-only";
+pub const IC_SBCTL: &str = "ovn-ic-sbctl --no-leader-only";
 
 /// A command that helps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,7 +20,7 @@ use crate::format::sentence_list;
 use crate::text::{Text, text};
 pub use evidence::Evidence;
 pub use findings::{Acceptance, Command, Finding, FindingKind, Subject};
-pub(crate) use findings::{IC_NBCTL, IC_SBCTL};
+pub use findings::{IC_NBCTL, IC_SBCTL};
 pub use guard::{
     GuardMode, GuardView, GuardedZone, Refusal, RefusalKind, RuleHosts, ShownRule, WithheldReason,
     WithheldRoute,
@@ -82,7 +82,7 @@ impl View {
     }
 
     /// Returns the sentence that counts the pending findings. `None` if there are none.
-    pub(crate) fn pending_summary(&self) -> Option<Text> {
+    pub fn pending_summary(&self) -> Option<Text> {
         match self.pending.len() {
             0 => None,
             1 => Some("1 finding is pending.".into()),
@@ -91,7 +91,7 @@ impl View {
     }
 
     /// Returns the sentences about [`View::not_joined`], or `None` if there is no such node.
-    pub(crate) fn not_joined_note(&self) -> Option<Text> {
+    pub fn not_joined_note(&self) -> Option<Text> {
         let hosts = sentence_list(&self.not_joined);
         (!self.not_joined.is_empty()).then(|| {
             text!("Allowed to join, but not a member: {}. To revoke that, run `ovn-ic-db cluster remove HOST`.", hosts)
@@ -213,21 +213,21 @@ pub struct Member {
 
 impl Database {
     /// Returns whether members are missing, and the quorum ends with the next one.
-    pub(crate) fn has_no_margin(&self) -> bool {
+    pub fn has_no_margin(&self) -> bool {
         self.connected < self.voters && self.connected == self.voters / 2 + 1
     }
 }
 
 impl Member {
     /// The note of a member whose disk is full.
-    pub(crate) const DISK_FULL: &str = "disk full";
+    pub const DISK_FULL: &str = "disk full";
     /// The note of a member that cannot write a file for another reason.
-    pub(crate) const DISK_FAILURE: &str = "disk failure";
+    pub const DISK_FAILURE: &str = "disk failure";
 
     /// The note of a member whose writes or syncs make no progress.
-    pub(crate) const DISK_STALLED: &str = "disk hangs";
+    pub const DISK_STALLED: &str = "disk hangs";
     /// The note of a member that answers and reports no failure, but whose log makes no progress.
-    pub(crate) const STALLED: &str = "takes no entries";
+    pub const STALLED: &str = "takes no entries";
 
     /// Returns whether the member takes no entries although it answers, so that it does not count for a quorum.
     pub fn takes_no_entries(&self) -> bool {

@@ -44,7 +44,6 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::input::RaftReport;
 
     /// Members of different versions exchange these words during an upgrade.
     #[test]
@@ -59,14 +58,6 @@ mod tests {
         ] {
             let role: Role = serde_json::from_value(json!(word)).expect("a role");
             assert_eq!((role.name(), json!(role)), (word, json!(word)));
-        }
-    }
-
-    #[test]
-    fn report_with_an_unknown_or_missing_role_is_read() {
-        for report in [json!({"role": "witness", "term": 3}), json!({"term": 3})] {
-            let report: RaftReport = serde_json::from_value(report).expect("a report");
-            assert_eq!((report.role, report.term), (Role::Unknown, 3));
         }
     }
 }

@@ -54,7 +54,7 @@ impl Trace {
     }
 
     /// Concludes that the answer is unknown. The reason is the second half of a sentence.
-    pub(crate) fn conclude_unknown(&mut self, reason: &Text) {
+    pub fn conclude_unknown(&mut self, reason: &Text) {
         let text = text!(
             "The databases do not show whether there is a path from {:name} to {:name}: {}.",
             self.from,
@@ -65,7 +65,7 @@ impl Trace {
     }
 
     /// Returns a critical finding after which the rows of a zone on the way may differ from what the zone does.
-    pub(crate) fn unreliable_rows<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+    pub fn unreliable_rows<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         use FindingKind::{
             OvnIcTooOld, TunnelAddressTwice, WriteLoop, WritesRejected, ZoneSilent, ZoneTwice,
         };

@@ -17,7 +17,7 @@ mod rows;
 use std::collections::HashMap;
 use std::{fs, io};
 
-use ic_view::contents::analysis::Analysis;
+use ic_paths::analysis::Analysis;
 use ic_view::view::{Command, View};
 use ic_zones::{Evidence, Packet, TraceOutput};
 use ovsdb_testkit::{Line, check_directory};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ic_view::row::{Row, RowChange};
+use ic_rows::row::{Row, RowChange};
 use ic_zones::Evidence;
 use ic_zones::interconnection::Interconnection;
 use ic_zones::tables::{Database, NORTHBOUND, SOUTHBOUND};

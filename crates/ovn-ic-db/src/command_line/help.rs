@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use clap::Command;
-use ic_view::terminal::{WIDTH, wrap};
+use ic_terminal::{WIDTH, wrap};
 
 /// The headings of the program's help, each with its commands.
 const GROUPS: [(&str, &[&str]); 6] = [

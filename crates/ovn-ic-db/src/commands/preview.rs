@@ -7,11 +7,11 @@ use anyhow::{Context, bail};
 use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zones};
 use ic_guard::rules::{Mode, Rules};
 use ic_node::guard::AccessReport;
-use ic_node::view::RowReader;
-use ic_view::guard::{
+use ic_observer::guard::{
     Cutoff, Effects, Rows, cutoff, effects, published_from_backup, revision, shared_hosts,
 };
-use ic_view::guard_report::GuardClient;
+use ic_observer::reports::guard::GuardClient;
+use ic_rows::reader::RowReader;
 use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_daemon::program;
 use ovsdb_engine::{Amendments, Version};

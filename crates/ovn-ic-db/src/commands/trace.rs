@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use ic_node::view::TraceReply;
-use ic_view::terminal;
 use ic_view::view::Answer;
 use ovsdb_daemon::program;
 
@@ -45,7 +44,7 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
     }
     flags.query.servers.fill_in(&mut trace.checks, &[]);
     let printed = match flags.query.format {
-        OutputFormat::Text => print_screen(&terminal::trace(&trace)),
+        OutputFormat::Text => print_screen(&ic_terminal::trace(&trace)),
         OutputFormat::Json => print_json(&trace),
     };
     match trace.answer {

@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ic_node::repair::describe_failed_start;
-use ic_view::terminal;
 use ovsdb_net::address::Address;
 
 use crate::client::leader::closing_hint;
@@ -33,7 +32,7 @@ pub enum NoReply {
 impl NoReply {
     /// Returns the message as lines for a terminal.
     pub fn screen(&self) -> String {
-        terminal::paragraph(&ovsdb_util::text::line(&self.to_string()))
+        ic_terminal::paragraph(&ovsdb_util::text::line(&self.to_string()))
     }
 
     /// Prints the message, and returns the exit status. The message has no program name before it, as it replaces the

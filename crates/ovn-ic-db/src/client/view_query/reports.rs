@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ic_view::input::{DatabaseReport, MemberReport, RaftMember, RaftReport};
+use ic_observer::reports::member::{DatabaseReport, MemberReport, RaftMember, RaftReport};
 use ic_view::view::Role;
 use ovsdb_net::address::Address;
 

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
-use ic_node::view::RowReader;
+use ic_observer::observer::Observer;
+use ic_observer::reports::member::Commit;
+use ic_rows::listing::{DatabaseRows, RowsResult};
+use ic_rows::reader::RowReader;
+use ic_rows::row::{Row, RowChange};
 use ic_schemas::IcDatabase;
-use ic_view::input::Commit;
-use ic_view::listing::{DatabaseRows, RowsResult};
-use ic_view::observer::Observer;
-use ic_view::row::{Row, RowChange};
 use ic_view::view::{Timestamp, View};
 use ic_zones::interconnection::Interconnection;
 use ovsdb_net::address::Address;

@@ -1,8 +1,8 @@
 //! Asks the server with the best view for a trace, or makes the trace from the rows.
 
 use ic_node::view::{TRACE, TraceReply};
+use ic_paths::analysis::Analysis;
 use ic_schemas::IcDatabase;
-use ic_view::contents::analysis::Analysis;
 use ic_view::view::{Answer, Finding};
 use serde_json::{Value, json};
 

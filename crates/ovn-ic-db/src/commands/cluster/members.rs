@@ -2,7 +2,6 @@
 
 use std::process::ExitCode;
 
-use ic_view::terminal;
 use serde_json::json;
 
 use crate::client::view_query::ViewQuery;
@@ -16,7 +15,7 @@ pub fn main(flags: &QueryFlags) -> ExitCode {
         Err(status) => return status,
     };
     match flags.format {
-        OutputFormat::Text => print_screen(&terminal::members(&view)),
+        OutputFormat::Text => print_screen(&ic_terminal::members(&view)),
         OutputFormat::Json => print_json(
             &json!({"databases": view.databases, "members": view.members, "not_joined": view.not_joined}),
         ),

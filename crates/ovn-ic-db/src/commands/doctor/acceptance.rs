@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
 use ic_schemas::IcDatabase;
+use ic_terminal::paragraph;
 use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
 use ic_view::format::short_name;
-use ic_view::terminal::paragraph;
 use ic_view::view::{Finding, View};
 use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};

@@ -7,7 +7,6 @@ mod zones;
 
 use std::process::ExitCode;
 
-use ic_view::terminal;
 use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
@@ -47,7 +46,7 @@ fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
             let has_zones = !flags.zones.zone.is_empty() || !flags.zones.zone_nb.is_empty();
             further.retain(|it| !(has_zones && it.is_about_zones()));
             flags.query.servers.fill_in(&mut further, &view.members);
-            print_screen(&(answers + &terminal::doctor(&view, &further, is_complete)))
+            print_screen(&(answers + &ic_terminal::doctor(&view, &further, is_complete)))
         }
         OutputFormat::Json => print_json(&json!({
             "findings": view.findings, "pending": view.pending, "accepted": view.accepted,

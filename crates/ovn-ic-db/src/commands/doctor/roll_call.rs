@@ -8,7 +8,6 @@ use anyhow::{Context, bail, ensure};
 use ic_node::view::ROLL_CALL_KEY;
 use ic_schemas::IcDatabase;
 use ic_view::format::{counted, sentence_list, short_name};
-use ic_view::terminal;
 use ic_view::view::{Evidence, View};
 use ovsdb_daemon::program;
 use serde::Serialize;
@@ -62,7 +61,7 @@ impl RollCall {
                 sentence_list(&names)
             );
         }
-        terminal::paragraph(&text) + "\n"
+        ic_terminal::paragraph(&text) + "\n"
     }
 }
 

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_view::terminal::{self, EventLog};
+use ic_terminal::EventLog;
 use ic_view::view::Event;
 use ovsdb_daemon::program;
 use tokio::time::sleep;
@@ -43,7 +43,7 @@ async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
     }
     if !flags.follow {
         match flags.query.format {
-            OutputFormat::Text => print_screen(&terminal::events(&events)),
+            OutputFormat::Text => print_screen(&ic_terminal::events(&events)),
             OutputFormat::Json => print_json(&events),
         };
         return Ok(());

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
+use ic_observer::guard::{RuleChange, revision, rule_changes};
 use ic_schemas::IcDatabase;
 use ic_view::format::{sentence_list, short_name};
-use ic_view::guard::{RuleChange, revision, rule_changes};
-use ic_view::terminal;
 use ic_view::view::GuardMode;
 use ovsdb_server::service::client_host;
 use serde_json::json;
@@ -160,7 +159,7 @@ impl<'a> Change<'a> {
                 .and_then(|view| view.guard);
             let guard =
                 guard.filter(|guard| self.is_of_mode && guard.mode == GuardMode::from(mode));
-            summary = guard.map(|guard| terminal::guard_summary(&guard));
+            summary = guard.map(|guard| ic_terminal::guard_summary(&guard));
         }
         Ok(self.print(&change, &preview, summary))
     }

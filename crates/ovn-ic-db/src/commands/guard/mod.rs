@@ -12,8 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use ic_guard::rules::{Mode, Role};
 use ic_node::view::GUARD;
-use ic_view::guard_report::GuardClients;
-use ic_view::terminal;
+use ic_observer::reports::guard::GuardClients;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 use ovsdb_net::client::{CallError, Client};
@@ -112,7 +111,7 @@ async fn show(query: &ViewQuery, format: OutputFormat) -> anyhow::Result<ExitCod
         .as_ref()
         .with_context(|| format!("{}: the server has no data yet", view.server))?;
     Ok(match format {
-        OutputFormat::Text => print_screen(&terminal::guard(&view, guard)),
+        OutputFormat::Text => print_screen(&ic_terminal::guard(&view, guard)),
         OutputFormat::Json => print_json(guard),
     })
 }

@@ -6,9 +6,9 @@ use anyhow::{Context, bail};
 use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
 use ic_node::guard::AccessReport;
+use ic_observer::guard::rule_changes;
+use ic_observer::reports::guard::GuardClient;
 use ic_schemas::IcDatabase;
-use ic_view::guard::rule_changes;
-use ic_view::guard_report::GuardClient;
 use serde_json::{Value, json};
 
 use crate::client::GlobalIds;

@@ -5,11 +5,11 @@ use std::ffi::OsStr;
 use std::process::ExitCode;
 
 use ic_addresses::{network_text, route_prefix};
-use ic_node::view::RowReader;
+use ic_observer::guard::{Advertised, Suggestion, suggest};
+use ic_rows::reader::RowReader;
+use ic_rows::row::{Row, RowId};
 use ic_schemas::IcDatabase;
 use ic_view::format::short_name;
-use ic_view::guard::{Advertised, Suggestion, suggest};
-use ic_view::row::{Row, RowId};
 use ic_view::view::ShownRule;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;

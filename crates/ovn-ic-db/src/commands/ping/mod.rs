@@ -11,7 +11,7 @@ use std::time::Duration;
 use ic_ping::host::Host;
 use ic_ping::plan::plan;
 use ic_ping::report::Report;
-use ic_view::terminal::names::sentence;
+use ic_terminal::names::sentence;
 use ovsdb_daemon::program;
 
 use crate::client::view_query::ViewQuery;

@@ -13,7 +13,6 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ic_view::terminal;
 use ovsdb_daemon::program;
 
 use crate::command_line::ReportFlags;
@@ -28,7 +27,7 @@ const NOTICE: &str =
 /// Runs the command. Returns exit status 0 if the report was written, whatever it lacks.
 pub fn main(flags: &ReportFlags) -> ExitCode {
     // The text is read elsewhere.
-    terminal::set_width(terminal::WIDTH);
+    ic_terminal::set_width(ic_terminal::WIDTH);
     let facts = match Facts::collect(flags) {
         Ok(facts) => facts,
         Err(status) => return status,

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use ic_node::settings::startup::Setting;
 use ic_schemas::IcDatabase;
-use ic_view::terminal::{self, paragraph};
+use ic_terminal::paragraph;
 use ic_view::view::{Event, View};
 use ovsdb_util::text;
 
@@ -20,15 +20,15 @@ const MAX_EVENTS: usize = 200;
 
 /// Returns all sections with their headings, without colours, control characters and keys.
 pub fn all(facts: &Facts) -> String {
-    let doctor = |view: &View| terminal::doctor(view, &[], true);
-    let status = shown(&facts.view, terminal::status) + &facts.failed_start;
+    let doctor = |view: &View| ic_terminal::doctor(view, &[], true);
+    let status = shown(&facts.view, ic_terminal::status) + &facts.failed_start;
     let servers = facts.summaries.each_ref().map(all_servers::screen);
     let sections = [
         ("Versions", versions(facts)),
         ("Settings", settings(facts)),
         ("Status", status),
         ("Findings", shown(&facts.view, doctor)),
-        ("Members", shown(&facts.view, terminal::members)),
+        ("Members", shown(&facts.view, ic_terminal::members)),
         ("Servers", servers.join("\n")),
         ("Events", shown(&facts.events, |all| events(all))),
         ("Logs", logs(facts)),
@@ -139,7 +139,7 @@ fn setting_lines<'a>(settings: impl Iterator<Item = &'a Setting>) -> String {
 
 fn events(all: &[Event]) -> String {
     let skipped = all.len().saturating_sub(MAX_EVENTS);
-    let last = terminal::events(&all[skipped..]);
+    let last = ic_terminal::events(&all[skipped..]);
     match skipped {
         0 => last,
         _ => format!("The last {MAX_EVENTS} of {}:\n{last}", all.len()),

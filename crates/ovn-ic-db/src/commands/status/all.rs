@@ -5,10 +5,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use ic_node::repair::describe_failed_start;
+use ic_paths::listing::listing_with_issues;
+use ic_rows::listing::Listing;
 use ic_schemas::IcDatabase;
-use ic_view::listing::Listing;
-use ic_view::listing_issues::listing_with_issues;
-use ic_view::terminal;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 use serde::Serialize;
@@ -98,7 +97,7 @@ impl FullStatus {
 
     fn screen(&self) -> String {
         let [northbound, southbound] = self.summaries.each_ref().map(all_servers::screen);
-        let interconnection = terminal::status_all(&self.listing, self.view.as_ref());
+        let interconnection = ic_terminal::status_all(&self.listing, self.view.as_ref());
         [northbound, southbound, interconnection].join("\n")
     }
 

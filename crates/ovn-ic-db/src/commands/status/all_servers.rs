@@ -2,10 +2,10 @@
 
 use std::fmt::Write;
 
+use ic_terminal::style::{BOLD, GREEN, PLAIN, RED, YELLOW};
+use ic_terminal::table::{Cell, Table};
+use ic_terminal::write_styled_item;
 use ic_view::format::{duration, quantity, size};
-use ic_view::terminal::style::{BOLD, GREEN, PLAIN, RED, YELLOW};
-use ic_view::terminal::table::{Cell, Table};
-use ic_view::terminal::write_styled_item;
 use ic_view::view::Role;
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};

@@ -9,7 +9,6 @@ mod watch;
 
 use std::process::ExitCode;
 
-use ic_view::terminal;
 use ovsdb_daemon::program;
 
 use crate::client::view_query::ViewQuery;
@@ -29,7 +28,7 @@ pub fn main(flags: &StatusFlags) -> ExitCode {
 fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::from_flags(flags)?;
     let view = query.run(None)?.view;
-    print_screen(&terminal::status(&view));
+    print_screen(&ic_terminal::status(&view));
     if !view.is_served() {
         return Ok(ExitCode::FAILURE);
     }

@@ -5,7 +5,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use console::Term;
-use ic_view::terminal;
 use ovsdb_daemon::program;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
@@ -70,7 +69,7 @@ async fn append(query: &ViewQuery, format: OutputFormat) -> io::Result<()> {
                 (OutputFormat::Json, view) => {
                     ovsdb_util::text::json(serde_json::to_string(&view.ok())?)
                 }
-                (OutputFormat::Text, Ok(view)) => plain(&terminal::status(&view)),
+                (OutputFormat::Text, Ok(view)) => plain(&ic_terminal::status(&view)),
                 (OutputFormat::Text, Err(failure)) => plain(&failure.screen()),
             };
             if text != last {
@@ -112,7 +111,7 @@ async fn watch(query: &ViewQuery) -> io::Result<String> {
         }
         fit_screens();
         status = match &reply {
-            Some(Ok(reply)) => terminal::status(&reply.view),
+            Some(Ok(reply)) => ic_terminal::status(&reply.view),
             Some(Err(failure)) => failure.screen(),
             None => String::new(),
         };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
-use ic_view::terminal::OtherRows;
+use ic_terminal::OtherRows;
 use ovsdb::Schema;
 use serde_json::{Value, json};
 

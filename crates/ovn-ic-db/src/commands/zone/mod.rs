@@ -8,7 +8,6 @@ mod transaction;
 
 use std::process::ExitCode;
 
-use ic_view::terminal;
 use serde_json::json;
 
 use crate::client::view_query::{ViewQuery, ViewReply};
@@ -31,7 +30,7 @@ pub fn main(command: &ZoneCommand) -> ExitCode {
 fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
     let ViewReply { view, .. } = ViewQuery::from_flags(flags)?.run(None)?;
     Ok(match flags.format {
-        OutputFormat::Text => print_screen(&terminal::zone_list(&view)),
+        OutputFormat::Text => print_screen(&ic_terminal::zone_list(&view)),
         OutputFormat::Json => print_json(&view.zones),
     })
 }
@@ -41,7 +40,7 @@ fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     let ViewReply { view, .. } = ViewQuery::from_flags(&flags.query)?.run(Some(name))?;
     let zone = find_zone(&view, name).map_err(|error| program::fail(&error, ExitCode::FAILURE))?;
     Ok(match flags.query.format {
-        OutputFormat::Text => print_screen(&terminal::zone_show(&view, name)),
+        OutputFormat::Text => print_screen(&ic_terminal::zone_show(&view, name)),
         OutputFormat::Json => {
             let [findings, pending] = [&view.findings, &view.pending]
                 .map(|all| Vec::from_iter(all.iter().filter(|it| it.is_about(name))));

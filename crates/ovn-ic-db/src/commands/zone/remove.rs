@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
 use ic_view::format::short_name;
-use ic_view::terminal;
 use ic_view::view::View;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
@@ -72,7 +71,7 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     let is_done = !flags.dry_run;
     Ok(match flags.query.format {
         OutputFormat::Text => {
-            let screen = terminal::zone_removal(&view, &flags.name, &inventory.others, is_done);
+            let screen = ic_terminal::zone_removal(&view, &flags.name, &inventory.others, is_done);
             print_screen(&if is_done {
                 screen
             } else {
@@ -140,7 +139,7 @@ async fn inventory_of(query: &ViewQuery, name: &str) -> anyhow::Result<Removal> 
 
 /// Prints why the zone is not removed. Returns the exit status.
 fn refuse(flags: &RemoveZoneFlags, view: &View) -> ExitCode {
-    let screen = terminal::zone_removal_refusal(view, &flags.name);
+    let screen = ic_terminal::zone_removal_refusal(view, &flags.name);
     match flags.query.format {
         OutputFormat::Text => print_screen(&screen),
         OutputFormat::Json => program::fail(&plain(&screen), ExitCode::FAILURE),

@@ -1,0 +1,138 @@
+//! Converts between the observer's times and times of day.
+//!
+//! The observer's clock begins at the time of day and is monotonic, so that a step of the system clock changes no
+//! duration. Times that leave the observer are converted by the clock as it is now: a step usually corrects the clock,
+//! and readers compute ages as differences of times.
+
+use std::sync::Arc;
+
+use ic_view::view::{Connection, Refusal, Timestamp, Trace, View};
+
+use crate::reports::clients::ClientReport;
+use crate::reports::member::MemberReport;
+
+/// The time of day less the time of the observer's clock, in milliseconds: the sum of all steps since startup.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ClockStep(pub i64);
+
+impl ClockStep {
+    /// Returns the time of day for a time of the observer. 0 stands for an unknown time, and stays.
+    pub fn apply(self, time: Timestamp) -> Timestamp {
+        match time {
+            0 => 0,
+            _ => time.saturating_add_signed(self.0),
+        }
+    }
+
+    /// Converts all times in a value.
+    pub fn applied<T: HasTimes>(self, mut value: T) -> T {
+        if self.0 != 0 {
+            value.for_each_time(&mut |time| *time = self.apply(*time));
+        }
+        value
+    }
+
+    /// Returns the step that converts times of day to those of the observer.
+    pub fn reversed(self) -> ClockStep {
+        ClockStep(self.0.saturating_neg())
+    }
+}
+
+/// A value with times that a server has measured. Dates from elsewhere, such as that of a certificate or an acceptance,
+/// are not among them. Neither are those of events, which have their own rule.
+pub trait HasTimes {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp));
+}
+
+fn refusal_times(refusals: &mut [Refusal]) -> impl Iterator<Item = &mut Timestamp> {
+    refusals
+        .iter_mut()
+        .flat_map(|it| [&mut it.first, &mut it.last])
+}
+
+impl HasTimes for View {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        change(&mut self.time);
+        for database in &mut self.databases {
+            database.leaderless_since.iter_mut().for_each(&mut *change);
+        }
+        for zone in self.zones.iter_mut().map(Arc::make_mut) {
+            if let Connection::Connected { since } | Connection::Gone { since } =
+                &mut zone.connection
+            {
+                change(since);
+            }
+            let writers = zone.writers.iter_mut().flat_map(|writer| &mut writer.since);
+            writers.chain(&mut zone.changed).for_each(&mut *change);
+        }
+        let accepted = self.accepted.iter_mut().flat_map(|it| &mut it.finding);
+        let findings = self.findings.iter_mut().chain(&mut self.pending);
+        for finding in findings.chain(accepted) {
+            change(&mut finding.since);
+        }
+        if let Some(guard) = &mut self.guard {
+            let zones = guard.zones.iter_mut().map(Arc::make_mut);
+            let zones = zones.flat_map(|zone| &mut zone.withheld_since);
+            zones
+                .chain(refusal_times(&mut guard.refusals))
+                .for_each(change);
+        }
+    }
+}
+
+impl HasTimes for Trace {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        change(&mut self.time);
+        let legs = self.ways.iter_mut().flat_map(|way| &mut way.legs);
+        let links = legs.flat_map(|leg| &mut leg.links);
+        links.flat_map(|link| &mut link.since).for_each(change);
+    }
+}
+
+impl HasTimes for MemberReport {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        change(&mut self.time);
+        for it in &mut self.sightings {
+            change(&mut it.last_write);
+            let times = [
+                &mut it.connected_since,
+                &mut it.disconnected,
+                &mut it.zone_since,
+            ];
+            let written = it.written.iter_mut().map(|writer| &mut writer.since);
+            times
+                .into_iter()
+                .chain(written)
+                .flatten()
+                .for_each(&mut *change);
+        }
+        for finding in &mut self.findings {
+            change(&mut finding.since);
+        }
+        for election in &mut self.elections {
+            change(&mut election.time);
+        }
+        if let Some(clients) = &mut self.clients {
+            clients.for_each_time(change);
+        }
+        refusal_times(&mut self.guard.refusals).for_each(change);
+    }
+}
+
+impl HasTimes for ClientReport {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        let rejections = self.rejections.iter_mut().map(|it| &mut it.rejection);
+        let rejections = rejections.flat_map(|it| [&mut it.first, &mut it.last]);
+        let failures = (self.failures.iter_mut()).flat_map(|it| [&mut it.first, &mut it.last]);
+        let changes = self.changes.iter_mut().map(|it| &mut it.time);
+        rejections
+            .chain(failures)
+            .chain(changes)
+            .chain(self.held.iter_mut().map(|it| &mut it.last))
+            .for_each(&mut *change);
+        for visits in &mut self.visits {
+            let times = [&mut visits.first, &mut visits.last].into_iter();
+            times.chain(&mut visits.stayed).for_each(&mut *change);
+        }
+    }
+}

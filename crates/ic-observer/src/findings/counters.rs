@@ -1,0 +1,193 @@
+//! The counters of `ovn-ic-nbctl --wait=sb`: zones that do not reach them, and zones that count past them.
+//!
+//! While the counters of the two databases differ, each `ovn-ic` from OVN 24.03 on adds 1 to its zone's counter until
+//! that equals the northbound's. The last zone to arrive makes the two equal.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use ic_view::finding::Issue;
+use ic_view::text::{Text, text};
+use ic_view::view::{
+    Command, Connection, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp,
+};
+
+use super::disconnected_zones::listed;
+use crate::reports::clients::Counters;
+use crate::reports::member::Sighting;
+use crate::sessions::zone_list::ZoneList;
+use crate::time::Time;
+
+/// A zone whose counter has not changed for this time does not count any more.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+
+/// How long zones must count past the northbound's counter before that is a finding.
+const RUNAWAY_GRACE: Duration = Duration::from_secs(5);
+
+/// How long a zone may be late.
+const LATE_GRACE: Duration = Duration::from_secs(15);
+
+/// How long a zone may take to answer a roll call. `doctor` waits for 5 s before it shows the findings.
+const SILENT_GRACE: Duration = Duration::from_secs(3);
+
+/// Maximum number of silent zones that have a command.
+const MAX_LOGS: usize = 3;
+
+/// The counters, and when each zone's has changed.
+#[derive(Debug, Default)]
+pub struct CounterWatch {
+    counters: Counters,
+    /// The last change of each zone's counter that was seen.
+    changes: HashMap<String, Timestamp>,
+}
+
+impl CounterWatch {
+    /// Takes the present counters.
+    pub fn update(&mut self, now: Timestamp, counters: Counters) {
+        let former = std::mem::replace(&mut self.counters, counters);
+        let former: HashMap<String, i64> = former.zones.into_iter().collect();
+        self.changes.retain(|_, time| now.since(*time) <= MAX_PAUSE);
+        for (zone, value) in &self.counters.zones {
+            if former.get(zone).is_some_and(|former| former < value) {
+                self.changes.insert(zone.clone(), now);
+            }
+        }
+    }
+
+    /// Returns what is wrong with the counters, or `None` if nothing is.
+    pub fn issue(&self, zones: &ZoneList, sightings: &[Sighting]) -> Option<Issue> {
+        let counters = &self.counters;
+        if counters.requested == counters.reached {
+            return None;
+        }
+        let (mut ahead, mut late) = (Vec::new(), Vec::new());
+        for (zone, value) in &counters.zones {
+            match self.changes.contains_key(zone) {
+                true if *value > counters.requested => ahead.push(zone.clone()),
+                false if *value != counters.requested => late.push(zone.clone()),
+                _ => {}
+            }
+        }
+        if counters.is_roll_call {
+            late = able_to_answer(&late, zones, sightings);
+        }
+        let (mut issue, names) = match ahead.is_empty() {
+            false => (runaway(counters, &ahead), ahead),
+            _ if late.is_empty() || counters.requested < counters.reached => return None,
+            _ if counters.is_roll_call => (silent(&late, zones), late),
+            _ => (held_up(counters, &late, zones), late),
+        };
+        issue.subjects = names.into_iter().map(Subject::Zone).collect();
+        Some(issue)
+    }
+}
+
+/// Returns those of some zones that are connected, by an `ovn-ic` of a release that answers a roll call.
+fn able_to_answer(names: &[String], zones: &ZoneList, sightings: &[Sighting]) -> Vec<String> {
+    let mut able: HashMap<&str, bool> = HashMap::new();
+    for sighting in sightings.iter().filter(|it| it.connected_since.is_some()) {
+        *able.entry(&sighting.zone).or_insert(true) &= sighting.knows_roll_call;
+    }
+    // Any session without a zone may be that of a zone without a session.
+    let zones = zones.named(names).filter(|zone| {
+        matches!(zone.connection, Connection::Connected { .. })
+            && able.get(zone.name.as_str()).or(able.get("")) == Some(&true)
+    });
+    zones.map(|zone| zone.name.clone()).collect()
+}
+
+fn silent(late: &[String], zones: &ZoneList) -> Issue {
+    let what = text!(
+        "{} not answered the roll call",
+        names(late, " has", " have")
+    );
+    let remedy = text!(
+        "Check whether its `ovn-ic` is paused, hung, only a standby, or unable to reach its own zone's databases."
+    );
+    let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from("The zone neither advertises nor learns changes.");
+    let writers = zones.named(late).flat_map(|zone| &zone.writers);
+    let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
+    issue.evidence = match hosts.len() == late.len() {
+        true => text!(
+            "The ovn-ic at {} is connected and monitors nb_ic_cfg, so it is new enough to answer.",
+            listed(&hosts, |host| text!("{:address}", host), "and")
+        ),
+        false => {
+            text!(
+                "Every ovn-ic that may belong to the zone monitors nb_ic_cfg, so it is new enough to answer."
+            )
+        }
+    };
+    for zone in zones.named(late).take(MAX_LOGS) {
+        issue.commands.extend(zone.platform.ovn_ic_log(&zone.name));
+    }
+    issue.grace = SILENT_GRACE;
+    issue
+}
+
+fn names(zones: &[String], singular: &str, plural: &str) -> Text {
+    let verb = if zones.len() == 1 { singular } else { plural };
+    text!(
+        "{}{}",
+        listed(zones, |zone| text!("{:name}", zone), "and"),
+        verb
+    )
+}
+
+fn runaway(counters: &Counters, zones: &[String]) -> Issue {
+    let (requested, reached) = (counters.requested, counters.reached);
+    let what = text!(
+        "{}`nb_ic_cfg` in a loop",
+        names(zones, " increments ", " increment ")
+    );
+    // The zones' own counters are no target: they have moved on before a command is typed.
+    let remedy = text!(
+        "Set the northbound counter to {} to match the southbound database.",
+        reached
+    );
+    let (kind, key) = (FindingKind::CountersRunAway, "counters".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from(
+        "Each increment is a transaction that the databases and all zones must process.",
+    );
+    issue.evidence = text!(
+        "The northbound database requests {}, but at least one zone is past that value. This \
+         happens if only the northbound database was lost or restored from an older backup.",
+        requested
+    );
+    let set = format!("{IC_NBCTL} set IC_NB_Global . nb_ic_cfg={reached} sb_ic_cfg={reached}");
+    issue.commands = vec![Command::new("", set)];
+    issue.grace = RUNAWAY_GRACE;
+    issue
+}
+
+fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
+    let what = text!("{}`--wait=sb`", names(late, " holds up ", " hold up "));
+    let remedy = text!(
+        "Check that each `ovn-ic` is running, is not paused, and is from OVN 24.03 or newer. \
+         Remove any zone that no longer exists."
+    );
+    let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from("A command that waits for all zones does not return.");
+    issue.evidence = text!(
+        "The northbound database requests nb_ic_cfg {}, which ",
+        counters.requested
+    );
+    issue.evidence = text!("{}{}", issue.evidence, names(late, " has", " have"));
+    issue.evidence = text!("{} not confirmed.", issue.evidence);
+    let platform = Platform::common(zones.named(late).map(|zone| zone.platform));
+    let at = match late {
+        [zone] => zone,
+        _ => "each zone",
+    };
+    let lines = ["ovn-ic --version", "ovn-appctl -t ovn-ic status"];
+    issue.commands = lines
+        .iter()
+        .flat_map(|it| platform.beside_ovn_ic(at, it))
+        .collect();
+    issue.grace = LATE_GRACE;
+    issue
+}

@@ -1,0 +1,62 @@
+//! The finding that several clusters are registered under one name.
+
+use ic_view::finding::Issue;
+use ic_view::format::count;
+use ic_view::text::{Text, text};
+use ic_view::view::{FindingKind, Platform, Zone};
+
+use super::disconnected_zones::issue;
+use crate::renaming::rename_commands;
+use crate::sessions::contests::Contest;
+
+/// Returns the finding that several clusters are registered under one name.
+pub fn twins(zone: &Zone, contest: &Contest) -> Issue {
+    let name = &zone.name;
+    let writers = &zone.writers;
+    let number = match writers.len() {
+        0..=2 => "Two".to_owned(),
+        count => count.to_string(),
+    };
+    let what = text!("{} clusters are registered as {:name}", number, name);
+    let remedy = remedy(zone.platform);
+    let mut issue = issue(FindingKind::ZoneTwice, "twins", zone, what, remedy);
+    issue.effect =
+        Text::from("The other zones flip between the clusters' subnets many times a second.");
+    let rate = match contest.rate() {
+        0 | 1 => "all the time".to_owned(),
+        rate => format!("{} times a second", count(rate)),
+    };
+    let mut evidence = text!("They overwrite each other's rows {}.", rate);
+    for (i, writer) in writers.iter().enumerate().take(2) {
+        evidence = text!(
+            "{}{}",
+            evidence,
+            if i == 0 { " One" } else { ", the other" }
+        );
+        if let Some(gateway) = writer.gateways.first() {
+            let verb = if i == 0 { " has the gateway " } else { " has " };
+            evidence = text!("{}{}{:name} and", evidence, verb, gateway.host);
+        }
+        evidence = text!("{} connects from {:address}", evidence, writer.host);
+    }
+    issue.evidence = text!("{}.", evidence);
+    issue.commands = rename_commands(zone, name, None);
+    issue.details = writers.iter().map(|writer| writer.host.clone()).collect();
+    issue.since = Some(contest.since);
+    issue
+}
+
+/// Returns how one cluster gets another name. The rows of the old name belong to the cluster that keeps it, and whatever
+/// runs during the change takes them for its own: Kube-OVN's controller deletes them every second, also for
+/// `enable-ic: "false"`, and `ovn-ic` renames the zone. Neither knows the old name after a restart.
+fn remedy(platform: Platform) -> Text {
+    let kube_ovn = text!(
+        "In one of them, stop `ovn-ic-controller`, change `az-name`, and only then restart it. A running \
+         controller would delete the rows under the old name, which the other cluster still uses."
+    );
+    let other = text!(
+        "In one of them, stop `ovn-ic`, rename the zone and any ports that have the same name in \
+         both clusters, and only then restart it."
+    );
+    platform.remedy(kube_ovn, other)
+}

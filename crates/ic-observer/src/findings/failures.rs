@@ -1,0 +1,195 @@
+//! Connections that have failed at any port of any member: as a part of the findings about a zone or node, and as a
+//! finding of their own.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use ic_view::finding::{Issue, key_of};
+use ic_view::format::{age, count};
+use ic_view::text::{Text, text};
+use ic_view::view::{FindingKind, Member, Severity, Subject, Timestamp};
+
+use crate::reports::clients::HostFailure;
+use crate::reports::member::Sighting;
+use crate::sessions::zone_list::ZoneList;
+use crate::time::Time;
+
+/// Maximum number of hosts in a report. Further ones are ignored.
+pub const MAX_HOSTS: usize = 1_024;
+
+/// Maximum number of hosts that are findings, and of those that another finding names.
+const MAX_FINDINGS: usize = 20;
+const MAX_NAMED: usize = 3;
+
+/// A host keeps failing after so many failures over so many milliseconds.
+const MIN_COUNT: u64 = 3;
+const MIN_DURATION: Duration = Duration::from_secs(20);
+
+/// A host has stopped trying after this time. OVN's programs pause for 8 s at most.
+const MAX_PAUSE: Duration = Duration::from_secs(20);
+
+/// The last failure of each host at any member, with the count of all members.
+pub struct Failures<'a>(BTreeMap<&'a str, HostFailure>);
+
+impl<'a> Failures<'a> {
+    pub fn new(now: Timestamp, all: impl Iterator<Item = &'a HostFailure>) -> Failures<'a> {
+        let mut hosts: BTreeMap<&str, HostFailure> = BTreeMap::new();
+        let mut all: Vec<&HostFailure> = all.collect();
+        all.sort_by_key(|it| std::cmp::Reverse(it.last));
+        for failure in all {
+            match hosts.get_mut(failure.host.as_str()) {
+                None => drop(hosts.insert(&failure.host, failure.clone())),
+                // A client tries one member after the other.
+                Some(last) if now.since(failure.last) <= 3 * MAX_PAUSE => {
+                    last.count = last.count.saturating_add(failure.count);
+                    last.first = last.first.min(failure.first);
+                }
+                Some(_) => {}
+            }
+        }
+        Failures(hosts)
+    }
+
+    /// Returns an issue for each host that keeps failing. Members have findings of their own.
+    pub fn issues(
+        &self,
+        now: Timestamp,
+        zones: &ZoneList,
+        members: &[Member],
+        sightings: &[Sighting],
+    ) -> Vec<Issue> {
+        let failing = self.0.values().filter(|failure| {
+            let is_back = |it: &Sighting| it.connected_since > Some(failure.last);
+            failure.count >= MIN_COUNT
+                && failure.last.since(failure.first) >= MIN_DURATION
+                && now.since(failure.last) <= MAX_PAUSE
+                && !members
+                    .iter()
+                    .any(|member| is_of_node(failure, &member.host))
+                && !(sightings.iter()).any(|it| it.host == failure.host && is_back(it))
+        });
+        let issue = |failure: &HostFailure| {
+            let host = &failure.host;
+            let mut issue = Issue::new(
+                FindingKind::HostFailing,
+                Severity::Warning,
+                key_of("failing", &host.replace(':', ".")),
+                text!("Connections from {:address} keep failing", host),
+                match is_at_raft_port(failure) {
+                    true => sentence(now, failure),
+                    false => text!(
+                        "{} Check the client's log, addresses, ports and certificate (if any), or stop the client.",
+                        sentence(now, failure)
+                    ),
+                },
+            );
+            issue.effect = text!("If the client is an ovn-ic, its zone learns no changes.");
+            let zones = zones.at(host);
+            issue.subjects = zones.map(|it| Subject::Zone(it.name.clone())).collect();
+            issue.since = Some(failure.first);
+            issue
+        };
+        failing.take(MAX_FINDINGS).map(issue).collect()
+    }
+
+    /// Adds to each issue how the hosts of its zones and nodes have failed last, unless that was before it. That goes
+    /// before the remedy, as a terminal shows no evidence.
+    pub fn add_to(&self, now: Timestamp, zones: &ZoneList, issues: &mut [Issue]) {
+        if self.0.is_empty() {
+            return;
+        }
+        let zones: HashMap<&str, _> = zones.iter().map(|it| (&*it.name, &it.writers)).collect();
+        for issue in issues
+            .iter_mut()
+            .filter(|it| it.kind != FindingKind::HostFailing)
+        {
+            let start = issue.since.unwrap_or(now).minus(MAX_PAUSE);
+            let hosts = issue.subjects.iter().flat_map(|subject| {
+                let writers = subject.zone().and_then(|zone| zones.get(zone).copied());
+                let node = match subject {
+                    Subject::Member(node) => self.0.values().find(|it| is_of_node(it, node)),
+                    _ => None,
+                };
+                let writers = writers.into_iter().flatten();
+                writers
+                    .map(|writer| &writer.host)
+                    .chain(node.map(|it| &it.host))
+            });
+            let failures = hosts.filter_map(|host| self.0.get_key_value(host.as_str()));
+            let failures: BTreeMap<_, _> = failures.filter(|(_, it)| it.last >= start).collect();
+            for failure in failures.values().take(MAX_NAMED) {
+                issue.remedy = text!("{} {}", sentence(now, failure), issue.remedy);
+            }
+        }
+    }
+}
+
+fn is_of_node(failure: &HostFailure, node: &str) -> bool {
+    failure.host == node || failure.node_name.as_deref() == Some(node)
+}
+
+/// Members report only the text of a reason.
+fn is_at_raft_port(failure: &HostFailure) -> bool {
+    failure.reason.ends_with("connected to a Raft port")
+}
+
+/// Returns how a host has failed, and the remedy if the reason leaves only one.
+fn sentence(now: Timestamp, failure: &HostFailure) -> Text {
+    let (host, port, reason) = (&failure.host, failure.port, &failure.reason);
+    let age = age(now, failure.last);
+    let seen = match failure.count {
+        0 | 1 => text!(
+            "A connection from {:address} to port {} failed {} ago: {}.",
+            host,
+            port,
+            age,
+            reason
+        ),
+        number => text!(
+            "{} connections from {:address} have failed, the last one {} ago at port {}: {}.",
+            count(number),
+            host,
+            age,
+            port,
+            reason
+        ),
+    };
+    match is_at_raft_port(failure) {
+        true => text!(
+            "{} Point it at the client ports, by default 6645 and 6646: set ovn-ic's `--ic-nb-db` \
+             and `--ic-sb-db`, or Kube-OVN's `ic-nb-port` and `ic-sb-port`.",
+            seen
+        ),
+        false => seen,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_of_a_member_with_a_host_name_go_into_its_own_findings() {
+        let (now, zones, name) = (30_000, ZoneList::default(), "db1".to_owned());
+        let failure = HostFailure {
+            host: "10.0.0.1".to_owned(),
+            node_name: Some(name.clone()),
+            count: 3,
+            last: now,
+            ..HostFailure::default()
+        };
+        let failures = Failures::new(now, [&failure].into_iter());
+        let member = Member {
+            host: name.clone(),
+            ..Member::default()
+        };
+        assert!(failures.issues(now, &zones, &[member], &[]).is_empty());
+
+        let mut issues = failures.issues(now, &zones, &[], &[]);
+        issues[0].kind = FindingKind::MemberGone;
+        issues[0].subjects = vec![Subject::Member(name)];
+        issues[0].remedy = text!("Start it.");
+        failures.add_to(now, &zones, &mut issues);
+        assert!(format!("{:?}", issues[0].remedy).contains("10.0.0.1"));
+    }
+}

@@ -1,0 +1,81 @@
+//! A port that keeps moving between the gateways of its zone.
+//!
+//! Gateways watch each other with BFD over their tunnel. If only that tunnel fails, each of them claims the port.
+
+use std::collections::BTreeSet;
+
+use ic_view::finding::Issue;
+use ic_view::text::text;
+use ic_view::view::{Command, FindingKind, Zone};
+use ovsdb_util::text::shell_word;
+
+use super::disconnected_zones::{self, listed};
+
+/// Maximum number of gateways that are kept for a period. Further ones are not named.
+const MAX_GATEWAYS: usize = 8;
+
+/// The recent gateways of a port, by chassis name.
+#[derive(Debug, Default)]
+pub struct GatewayMoves {
+    last: Option<String>,
+    /// The gateways that it has moved to in this period.
+    targets: BTreeSet<String>,
+    /// The targets of the last whole period.
+    rivals: BTreeSet<String>,
+}
+
+impl GatewayMoves {
+    /// Records the gateway that a commit has left the port with.
+    pub fn add(&mut self, chassis: Option<String>) {
+        if chassis.is_some() && chassis != self.last {
+            if self.targets.len() < MAX_GATEWAYS {
+                self.targets.extend(chassis.clone());
+            }
+            self.last = chassis;
+        }
+    }
+
+    /// Begins the next period, and returns whether the port has kept moving in this one.
+    pub fn end_period(&mut self) -> bool {
+        self.rivals = std::mem::take(&mut self.targets);
+        // A failover has one target. No rate is required, as `ovn-controller` delays repeated claims.
+        self.rivals.len() > 1
+    }
+
+    /// Returns the finding, or `None` unless the zone has several of the gateways at once. Two clusters under one name
+    /// also move the port, but delete each other's gateways.
+    pub fn issue(&self, zone: &Zone, port: &str) -> Option<Issue> {
+        let gateways = zone
+            .gateways
+            .iter()
+            .filter(|it| self.rivals.contains(&it.chassis));
+        let hosts = Vec::from_iter(gateways.map(|it| it.host.clone()));
+        if hosts.len() < 2 {
+            return None;
+        }
+        // Names in this sentence are part of an acceptance, so it has the same ones as for any other loop.
+        let what = text!(
+            "Port {:name} of {:name} keeps moving between gateways",
+            port,
+            zone.name
+        );
+        let remedy = text!(
+            "{} take turns claiming the port, which happens when BFD between gateways fails. Check their load and the \
+             tunnel between them (UDP 6081 for Geneve). If BFD stays up, find out what is changing the port's gateway \
+             priorities.",
+            listed(&hosts, |it| text!("{:name}", it), "and")
+        );
+        let mut issue =
+            disconnected_zones::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
+        issue.effect = text!("Other zones keep switching tunnels, and packets can be lost.");
+        issue.evidence = text!("The gateway in the port's Port_Binding row keeps changing.");
+        for host in hosts.iter().map(shell_word) {
+            let at_zone = |line: String| [Command::new(&zone.name, line)];
+            issue.commands.extend(zone.platform.commands(
+                at_zone(format!("kubectl ko appctl {host} bfd/show")),
+                at_zone(format!("ovs-appctl bfd/show  # on {host}")),
+            ));
+        }
+        Some(issue)
+    }
+}

@@ -1,0 +1,319 @@
+//! Zones whose transactions keep being rejected, with the value that another row has.
+//!
+//! An `ovn-ic` sends all its changes in one transaction. So one row that cannot be written holds back all others, and a
+//! transaction that succeeds shows that the trouble is over.
+
+use std::time::Duration;
+
+use ic_rows::contents::Contents;
+use ic_rows::row::RowId;
+use ic_view::finding::{Issue, column_argument, key_of, shell_argument};
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};
+
+use super::disconnected_zones;
+use crate::reports::clients::{RejectedSession, Rejection};
+use crate::sessions::zone_list::ZoneList;
+use crate::time::Time;
+
+/// Rejections count when the first one is this old. Zones that race for a tunnel key succeed sooner.
+const MIN_AGE: Duration = Duration::from_secs(8);
+
+/// Rejections count only if the transaction was repeated for this time.
+const MIN_DURATION: Duration = Duration::from_secs(2);
+
+/// Limits of the pause after which an `ovn-ic` has nothing to write any more. It repeats a transaction
+/// whenever it wakes, which its probes cause every 5 s unless they are set otherwise.
+const MIN_PAUSE: Duration = Duration::from_secs(15);
+const MAX_PAUSE: Duration = Duration::from_secs(150);
+
+/// Maximum number of characters of an error's text in a finding.
+const MAX_DETAILS: usize = 300;
+
+/// Two rows that a unique index does not allow, as the error's details describe them.
+#[derive(Debug, PartialEq, Eq)]
+struct Duplicate<'a> {
+    table: &'a str,
+    /// The values as a list in English: `geneve and "192.0.2.1"`.
+    values: &'a str,
+    /// The columns, likewise.
+    columns: &'a str,
+    /// The row that has the values already. `None` if the transaction inserts both.
+    holder: Option<RowId>,
+}
+
+impl Duplicate<'_> {
+    /// Reads the text that this server and `ovsdb-server` write. Returns `None` for any other.
+    fn parse(details: &str) -> Option<Duplicate<'_>> {
+        let rest = details.strip_prefix("Transaction causes multiple rows in \"")?;
+        let (table, rest) = rest.split_once("\" table to have identical values (")?;
+        // The values may contain anything, and what follows them does not.
+        let (values, rest) = rest.rsplit_once(") for index on column")?;
+        let (columns, rows) = rest.split_once(".  ")?;
+        let holder = rows.split(" row, with UUID ").find_map(|row| {
+            let (uuid, _) = row.split_once(", existed in the database")?;
+            RowId::from_str_radix(&uuid.replace('-', ""), 16).ok()
+        });
+        Some(Duplicate {
+            table,
+            values,
+            columns: columns.trim_start_matches('s').trim(),
+            holder,
+        })
+    }
+
+    /// Returns the last of the values, without quotes.
+    fn last_value(&self) -> &str {
+        let last = self.values.rsplit(" and ").next();
+        last.unwrap_or(self.values).trim_matches('"')
+    }
+}
+
+/// Returns whether the client still repeats its transaction.
+pub fn is_current(now: Timestamp, rejection: &Rejection) -> bool {
+    let duration = rejection.last.saturating_sub(rejection.first);
+    let usual = Duration::from_millis(duration / rejection.count.saturating_sub(1).max(1));
+    let pause = usual.saturating_mul(3).clamp(MIN_PAUSE, MAX_PAUSE);
+    now.since(rejection.last) <= pause
+}
+
+/// Returns the finding about a session whose transactions are rejected, or `None` if that has not lasted yet.
+pub fn issue(session: &RejectedSession, zones: &ZoneList, contents: &Contents) -> Option<Issue> {
+    let rejection = &session.rejection;
+    if rejection.last.since(rejection.first) < MIN_DURATION {
+        return None;
+    }
+    let zone = zones.iter().find(|zone| zone.name == session.zone);
+    let duplicate = Duplicate::parse(&rejection.details);
+    let mut issue = match (zone, &duplicate) {
+        (Some(zone), Some(duplicate)) if duplicate.table == "Route" => too_old(zone, duplicate),
+        _ => rejected(session, zone),
+    };
+    if let Some(duplicate) = duplicate.filter(|_| issue.kind == FindingKind::WritesRejected) {
+        explain(&mut issue, session, &duplicate, zones, contents);
+    }
+    if session.owns_lock {
+        issue.effect = text!("It owns the lock `ovn_ic_sb`, so no transit switch gets a datapath.");
+        let switches = contents.switches_without_datapath().into_iter();
+        issue.subjects.extend(switches.map(Subject::Switch));
+    }
+    issue.grace = MIN_AGE;
+    issue.since = Some(rejection.first);
+    Some(issue)
+}
+
+fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
+    let what = text!("The {} database rejects ", session.side.word());
+    let what = match session.zone.as_str() {
+        "" => text!("{}writes from {:address}", what, session.host),
+        name => text!("{}writes from {:name}", what, name),
+    };
+    let mut error = format!("{}: {}", session.rejection.error, session.rejection.details);
+    crate::wording::shorten(&mut error, MAX_DETAILS);
+    let remedy = text!("{} {:name}", advice(&error), error);
+    let kind = FindingKind::WritesRejected;
+    let mut issue = match zone {
+        Some(zone) => disconnected_zones::issue(kind, "rejected", zone, what, remedy),
+        // Its first transaction would have registered it.
+        None if !session.zone.is_empty() => {
+            let key = key_of("rejected", &session.zone);
+            let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+            issue.subjects = vec![Subject::Zone(session.zone.clone())];
+            issue
+        }
+        None => {
+            // An IPv6 address has colons, which a key must not have.
+            let host = session
+                .host
+                .replace(|c: char| !c.is_ascii_alphanumeric(), ".");
+            let key = format!("rejected-from-{host}");
+            Issue::new(kind, Severity::Critical, key, what, remedy)
+        }
+    };
+    issue.effect = Text::from("None of its changes reaches the other zones.");
+    let Rejection {
+        count, first, last, ..
+    } = session.rejection;
+    issue.evidence = match count.saturating_mul(1000) / last.saturating_sub(first).max(1) {
+        0..10 => text!(
+            "Every transaction from the ovn-ic at {:address} fails.",
+            session.host
+        ),
+        rate => text!(
+            "Every transaction from the ovn-ic at {:address} fails, {} times a second.",
+            session.host,
+            ic_view::format::count(rate)
+        ),
+    };
+    let at = match session.zone.as_str() {
+        "" => &session.host,
+        name => name,
+    };
+    let platform = zone.map(|zone| zone.platform).unwrap_or_default();
+    issue.commands = platform.ovn_ic_log(at);
+    issue
+}
+
+/// Returns what to do about an error, in words that lead up to its text.
+fn advice(error: &str) -> Text {
+    if error.starts_with("unknown column") || error.contains("No table named") {
+        text!(
+            "Its `ovn-ic` is newer than the schema. Set `OVN_IC_DB_SCHEMA` on all nodes to the zone's OVN \
+             release or a later one (or to `incus` if Incus uses the databases), and unset \
+             `OVN_IC_DB_SCHEMA_UPGRADE`. If the schema is already the latest, upgrade ovn-ic-db. The error:"
+        )
+    } else if error.contains("is not one of the allowed values") {
+        text!(
+            "Its `ovn-ic` writes a value that this schema does not allow. Stop using that value in the zone, or set \
+             `OVN_IC_DB_SCHEMA` on all nodes to a release that allows it and works with the other zones. The error:"
+        )
+    } else {
+        text!("Fix the cause of this error, which its `ovn-ic` also logs:")
+    }
+}
+
+/// Adds to a finding which value is used twice, which row has it, and what to change.
+fn explain(
+    issue: &mut Issue,
+    session: &RejectedSession,
+    duplicate: &Duplicate,
+    zones: &ZoneList,
+    contents: &Contents,
+) {
+    let value = duplicate.last_value();
+    let (holder, gateway) = holder(duplicate, zones, contents);
+    let (noun, advice) = match (duplicate.table, duplicate.columns) {
+        ("Encap", _) => (
+            Some(": the tunnel address "),
+            "Give its gateway a unique tunnel address, or make another node its gateway.",
+        ),
+        ("Gateway", _) => (
+            Some(": the chassis name "),
+            "Give its gateway a unique system-id.",
+        ),
+        ("Port_Binding", "\"logical_port\"") => (
+            Some(": the port name "),
+            "Give its port on the transit switch a name that no other zone uses.",
+        ),
+        _ => (None, "Change one of the two conflicting rows."),
+    };
+    issue.details.push(duplicate.values.to_owned());
+    if let Some(zone) = zones.iter().find(|zone| zone.name == session.zone) {
+        let commands = gateway_commands(duplicate.table, value).into_iter();
+        let commands = commands.map(|line| Command::new(&zone.name, line));
+        issue.commands.extend(zone.platform.commands([], commands));
+    }
+    if let Some(noun) = noun {
+        let what = text!("{}{}{:name}", issue.what, noun, value);
+        issue.what = text!("{} is taken", what);
+    }
+    let rule = text!(
+        "The table {:name} allows {:name} only once in {:name}",
+        duplicate.table,
+        duplicate.values,
+        duplicate.columns
+    );
+    let rule = match (holder, gateway, duplicate.holder) {
+        (Some(zone), Some(gateway), _) => {
+            let text = text!("{}, and the gateway {:name}", rule, gateway);
+            text!("{} of {:name}", text, zone.name)
+        }
+        (Some(zone), ..) => text!("{}, and a row of {:name}", rule, zone.name),
+        (None, _, Some(id)) => text!("{}{}", rule, format!(", and the row {:08x}", id >> 96)),
+        (None, _, None) => text!("{}, and another row of the same transaction", rule),
+    };
+    issue.remedy = text!("{} {} already uses it.", advice, rule);
+    let is_left_over =
+        |it: &&Zone| it.name != session.zone && matches!(it.connection, Connection::Gone { .. });
+    if let Some(holder) = holder.filter(is_left_over) {
+        issue.remedy = text!(
+            "If {:name} is this zone's former name or is gone permanently, remove it. Otherwise: {}",
+            holder.name,
+            issue.remedy
+        );
+        let remove = format!("ovn-ic-db zone remove {}", shell_argument(&holder.name));
+        issue.commands.insert(0, Command::new("", remove));
+    }
+}
+
+/// Returns the commands that give a gateway of plain OVN another value for a table's index.
+fn gateway_commands(table: &str, value: &str) -> Vec<String> {
+    let set = "ovs-vsctl set Open_vSwitch . external_ids";
+    // The router's ports would stay bound to the old name, which is now that of another zone's gateway.
+    let rebind = |table: &str| {
+        let old = column_argument("chassis_name", value);
+        let find = format!("ovn-nbctl --bare --columns=_uuid find {table} {old}");
+        format!("for row in $({find}); do ovn-nbctl set {table} $row chassis_name=NEW-ID; done")
+    };
+    match table {
+        "Encap" => vec![format!("{set}:ovn-encap-ip=ADDRESS  # on its gateway")],
+        "Gateway" => vec![
+            "systemctl stop ovn-controller  # on its gateway".to_owned(),
+            format!("{set}:system-id=NEW-ID  # also in /etc/openvswitch/system-id.conf"),
+            "systemctl start ovn-controller".to_owned(),
+            rebind("Gateway_Chassis"),
+            rebind("HA_Chassis"),
+        ],
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the zone that has the values already, and its gateway if they are a gateway's.
+fn holder<'a>(
+    duplicate: &Duplicate,
+    zones: &'a ZoneList,
+    contents: &Contents,
+) -> (Option<&'a Zone>, Option<&'a str>) {
+    let Some(id) = duplicate.holder else {
+        return (None, None);
+    };
+    let value = duplicate.last_value();
+    let gateways = zones.iter();
+    let mut gateways = gateways.flat_map(|zone| zone.gateways.iter().map(move |it| (zone, it)));
+    let found = gateways.find(|(_, gateway)| match duplicate.table {
+        "Encap" => gateway.addresses.iter().any(|address| address == value),
+        "Gateway" => gateway.chassis == value,
+        _ => false,
+    });
+    if let Some((zone, gateway)) = found {
+        return (Some(zone), Some(&gateway.host));
+    }
+    let name = contents.zone_of(id).map(|(_, name)| name);
+    (zones.iter().find(|it| Some(&*it.name) == name), None)
+}
+
+fn too_old(zone: &Zone, duplicate: &Duplicate) -> Issue {
+    let mut issue = super::rejections::too_old(zone);
+    issue.effect = Text::from("None of its changes reaches the other zones.");
+    issue.evidence = text!(
+        "It writes duplicate routes, as ovn-ic did before OVN 22.12. The Route table allows \
+         {:name} only once.",
+        duplicate.values
+    );
+    issue
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_cannot_pass_for_the_rest_of_the_text() {
+        let values =
+            r#""a) for index on column \"b\".  First row, with UUID 7, existed in the database""#;
+        let details = format!(
+            "Transaction causes multiple rows in \"Gateway\" table to have identical values ({values}) for index on \
+             column \"name\".  First row, with UUID 00000000-0000-0000-0000-000000000001, was inserted by this \
+             transaction.  Second row, with UUID 00000000-0000-0000-0000-00000000002a, existed in the database before \
+             this transaction and was not modified by the transaction."
+        );
+        let expected = Duplicate {
+            table: "Gateway",
+            values,
+            columns: "\"name\"",
+            holder: Some(42),
+        };
+        assert_eq!(Duplicate::parse(&details), Some(expected));
+        assert_eq!(Duplicate::parse(&details[..60]), None);
+    }
+}

@@ -1,0 +1,53 @@
+//! The finding about clients that keep leaving the leader. Only their own logs say why, so a restart depends on those.
+
+use ic_view::finding::Issue;
+use ic_view::kube_ovn;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, FindingKind, Platform, Severity, Zone};
+
+/// Maximum number of zones that have commands of their own. More share them.
+const MAX_NAMED: usize = 3;
+
+/// Returns the finding for a standalone server. It has no log index, so no client finds its data stale.
+pub fn of_standalone(clients: Text, databases: &str, platform: Platform) -> Issue {
+    let what = text!("{} keep disconnecting without reading any rows", clients);
+    let remedy = text!(
+        "If their log says `does not have`, they use the wrong port: correct their northbound and \
+         southbound ports. If they time out, check their network connectivity and the server's load."
+    );
+    let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = text!(
+        "If one of them is an ovn-ic, its zone keeps its existing routes, but learns no changes."
+    );
+    issue.evidence = text!(
+        "They repeatedly ask for the state of {} and then disconnect immediately.",
+        databases
+    );
+    issue.commands = platform.ovn_ic_log("the zone");
+    issue
+}
+
+/// Returns the finding for a cluster. `zones` are those known to run on the clients' hosts, and `hosts` counts the hosts.
+pub fn of_cluster(clients: Text, databases: &str, zones: &[&Zone], hosts: usize) -> Issue {
+    let platform = Platform::common(zones.iter().map(|zone| zone.platform));
+    let mut issue = of_standalone(clients, databases, platform);
+    issue.remedy = text!(
+        "{} If their log says `stale data` and the databases were rebuilt, first restore a backup or create the \
+         transit switches, because a zone deletes any switch that it does not find here. Then restart each `ovn-ic` \
+         that logs this message.",
+        issue.remedy
+    );
+    let places = match (hosts..=MAX_NAMED).contains(&zones.len()) {
+        true => zones.iter().map(|it| (&*it.name, it.platform)).collect(),
+        false => vec![("each zone", platform)],
+    };
+    for (at, platform) in places {
+        let plain = Command::new(at, "systemctl restart ovn-ic");
+        for mut restart in platform.commands([kube_ovn::restart(at)], [plain]) {
+            restart.line += "  # only if its log says stale data";
+            issue.commands.push(restart);
+        }
+    }
+    issue
+}

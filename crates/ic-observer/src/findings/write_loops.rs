@@ -1,0 +1,236 @@
+//! Zones whose `ovn-ic` writes the same row again and again.
+//!
+//! A burst writes many rows once each, and a loop writes one row many times. Every member sees the commits, so no
+//! reports are needed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ic_rows::row::{Row, RowChange, RowId};
+use ic_view::finding::Issue;
+use ic_view::format::count;
+use ic_view::text::{Text, text};
+use ic_view::view::{FindingKind, Platform, Severity, Timestamp, Zone};
+
+use super::disconnected_zones;
+use super::gateway_moves::GatewayMoves;
+use crate::time::Time;
+
+/// Maximum number of rows that are followed for a zone. The one with the oldest write is dropped first.
+const MAX_ROWS: usize = 8;
+
+/// A row that was not written for this time is not in a loop.
+const MAX_PAUSE: Duration = Duration::from_secs(5);
+
+/// Writes count as a loop when they have gone on for this time. It is longer than it takes to notice
+/// two clusters under one name.
+const MIN_DURATION: Duration = Duration::from_secs(15);
+
+/// Minimum number of writes per second. A loop makes hundreds, but few over a long link or on a busy machine.
+const MIN_RATE: u64 = 2;
+
+/// What stays the same when a row is deleted and inserted again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Identity<T> {
+    Route {
+        prefix: T,
+        switch: T,
+    },
+    Port(T),
+    Gateway(T),
+    /// By the name of its switch, or else by the row of its router.
+    Datapath(T, Option<RowId>),
+}
+
+/// The row that stands for a commit.
+#[derive(Debug)]
+pub struct WrittenRow {
+    identity: Identity<String>,
+    /// The chassis that a port is bound to. `None` for other rows.
+    gateway: Option<String>,
+}
+
+/// The rows that each zone has written lately.
+#[derive(Debug, Default)]
+pub struct WriteLoops {
+    /// Datapaths belong to no zone, and stand under `None`.
+    zones: BTreeMap<Option<String>, Vec<Series>>,
+}
+
+#[derive(Debug)]
+struct Series {
+    row: Identity<String>,
+    moves: GatewayMoves,
+    first: Timestamp,
+    last: Timestamp,
+    /// Writes since `counted_since`.
+    writes: u64,
+    counted_since: Timestamp,
+    /// Writes per second in the last whole period. 0 in the first one.
+    rate: u64,
+}
+
+/// Returns the row that stands for a commit, which is the same for each commit with the same rows. `None` if the commit
+/// only deletes.
+pub fn written_row(rows: &[RowChange]) -> Option<WrittenRow> {
+    let identities = rows.iter().filter_map(|(_, row)| match row.as_ref()? {
+        Row::Route { prefix, switch, .. } => Some((Identity::Route { prefix, switch }, None)),
+        Row::Port { name, gateway, .. } => Some((Identity::Port(name), gateway.as_ref())),
+        Row::Gateway { chassis, .. } => Some((Identity::Gateway(chassis), None)),
+        Row::Datapath { switch, owner, .. } => Some((Identity::Datapath(switch, *owner), None)),
+        _ => None,
+    });
+    let (identity, gateway) = identities.min()?;
+    let identity = match identity {
+        Identity::Route { prefix, switch } => Identity::Route {
+            prefix: prefix.clone(),
+            switch: switch.clone(),
+        },
+        Identity::Port(name) => Identity::Port(name.clone()),
+        Identity::Gateway(chassis) => Identity::Gateway(chassis.clone()),
+        Identity::Datapath(switch, owner) => Identity::Datapath(switch.clone(), owner),
+    };
+    let gateway = gateway.cloned();
+    Some(WrittenRow { identity, gateway })
+}
+
+impl WriteLoops {
+    /// Records a commit of a zone's rows, or of no zone's.
+    pub fn add(&mut self, time: Timestamp, zone: Option<&str>, row: WrittenRow) {
+        let owner = match (&row.identity, zone) {
+            (Identity::Datapath(..), _) => None,
+            (_, Some(zone)) => Some(zone.to_owned()),
+            (_, None) => return,
+        };
+        let all = self.zones.entry(owner).or_default();
+        if let Some(series) = all.iter_mut().find(|series| series.row == row.identity) {
+            series.moves.add(row.gateway);
+            series.writes += 1;
+            series.last = series.last.max(time);
+            return;
+        }
+        if all.len() >= MAX_ROWS
+            && let Some(oldest) = (0..all.len()).min_by_key(|&i| (all[i].last, all[i].writes))
+        {
+            all.swap_remove(oldest);
+        }
+        all.push(Series {
+            row: row.identity,
+            moves: GatewayMoves::default(),
+            first: time,
+            last: time,
+            writes: 1,
+            counted_since: time,
+            rate: 0,
+        });
+    }
+
+    /// Computes the rates, and forgets the rows that are written rarely or not any more.
+    pub fn tick(&mut self, now: Timestamp) {
+        self.zones.retain(|_, all| {
+            all.retain_mut(|series| {
+                let period = now.saturating_sub(series.counted_since);
+                if now.since(series.counted_since) >= MAX_PAUSE {
+                    series.rate = series.writes.saturating_mul(1000) / period;
+                    (series.writes, series.counted_since) = (0, now);
+                    return series.moves.end_period() || series.rate >= MIN_RATE;
+                }
+                true
+            });
+            !all.is_empty()
+        });
+    }
+
+    fn oldest_loop(&self, owner: &Option<String>) -> Option<&Series> {
+        let all = self.zones.get(owner)?.iter();
+        all.filter(|series| series.last.since(series.first) >= MIN_DURATION)
+            .min_by_key(|series| (series.first, &series.row))
+    }
+
+    /// Returns the finding that zones undo each other's changes of a datapath, or `None` if they do not.
+    pub fn datapath_issue(&self) -> Option<Issue> {
+        let series = self.oldest_loop(&None)?;
+        let what = Text::from("The datapath of ");
+        let what = match &series.row {
+            Identity::Datapath(switch, _) if !switch.is_empty() => text!("{}{:name}", what, switch),
+            _ => text!("{}a transit router", what),
+        };
+        let remedy = text!(
+            "Check that every `ovn-ic` uses this northbound database. If you use transit routers, \
+             every zone needs an OVN release that supports them."
+        );
+        let (what, key) = (
+            text!("{} is rewritten in a loop", what),
+            "datapath-loop".to_owned(),
+        );
+        let mut issue = Issue::new(
+            FindingKind::WriteLoop,
+            Severity::Critical,
+            key,
+            what,
+            remedy,
+        );
+        issue.commands = Platform::Unknown.ovn_ic_log("each zone");
+        Some(series.explain(issue))
+    }
+
+    /// Returns the finding that a zone is in a loop, or `None` if it is not.
+    pub fn issue(&self, zone: &Zone) -> Option<Issue> {
+        let series = self.oldest_loop(&Some(zone.name.clone()))?;
+        if let Identity::Port(port) = &series.row
+            && let Some(mut issue) = series.moves.issue(zone, port)
+        {
+            issue.since = Some(series.first);
+            return Some(issue);
+        }
+        if series.rate < MIN_RATE {
+            return None;
+        }
+        let what = text!("{:name} rewrites its ", zone.name);
+        let what = match &series.row {
+            Identity::Route { prefix, .. } => text!("{}route {:address}", what, prefix),
+            Identity::Port(name) => text!("{}port {:name}", what, name),
+            Identity::Gateway(chassis) => text!("{}gateway {:name}", what, chassis),
+            Identity::Datapath(..) => return None,
+        };
+        let (what, remedy) = (text!("{} in a loop", what), remedy(zone, &series.row));
+        let mut issue =
+            disconnected_zones::issue(FindingKind::WriteLoop, "loop", zone, what, remedy);
+        issue.commands = zone.platform.ovn_ic_log(&zone.name);
+        Some(series.explain(issue))
+    }
+}
+
+impl Series {
+    fn explain(&self, mut issue: Issue) -> Issue {
+        issue.effect = Text::from(
+            "The other zones may fail to learn this row. The databases and every ovn-ic must process all these changes.",
+        );
+        let rate = count(self.rate);
+        issue.evidence = text!("The row is written at least {} times a second.", rate);
+        issue.since = Some(self.first);
+        issue
+    }
+}
+
+fn remedy(zone: &Zone, row: &Identity<String>) -> Text {
+    let unknown = text!(
+        "Check the zone's `ovn-ic` log. The row may keep changing inside the zone, a second cluster may \
+         have the same name, or another client may be writing the row, which `events` would show."
+    );
+    let Identity::Route { prefix, switch } = row else {
+        return unknown;
+    };
+    let is_ipv6 = prefix.contains(':');
+    let ports = zone.ports.iter().filter(|port| port.switch == *switch);
+    let mut addresses = ports.flat_map(|port| &port.addresses);
+    if addresses.any(|address| address.contains(':') == is_ipv6) {
+        return unknown;
+    }
+    let family = if is_ipv6 { "IPv6" } else { "IPv4" };
+    text!(
+        "Its port on {:name} has no {} address. Give it one.",
+        switch,
+        family
+    )
+}

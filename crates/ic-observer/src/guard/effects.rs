@@ -1,0 +1,203 @@
+//! What a change of the southbound rows does to routes and paths.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use ic_paths::analysis::Analysis;
+use ic_rows::network::Network;
+use ic_rows::row::{Row, RowId};
+use ic_view::format::{counted, short_name};
+use ipnet::IpNet;
+
+/// Maximum number of prefixes or zones that a sentence names.
+const MAX_NAMED: usize = 10;
+/// Maximum number of paths that are traced. A sentence says so if there are more.
+const MAX_TRACES: usize = 2_000;
+
+/// The rows of the southbound database.
+pub type Rows = HashMap<RowId, Row>;
+
+/// What a change does. Each entry is a sentence without a full stop.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Effects {
+    /// What costs traffic or protection.
+    pub harms: Vec<String>,
+    /// What an operator should know besides.
+    pub notes: Vec<String>,
+}
+
+/// The routes and links of one zone.
+#[derive(Default)]
+struct Offer<'a> {
+    published: BTreeSet<Network>,
+    withheld: BTreeSet<Network>,
+    /// Its ports and gateways that other zones see.
+    links: BTreeMap<RowId, &'a Row>,
+}
+
+fn offers(rows: &Rows) -> BTreeMap<&str, Offer<'_>> {
+    let mut offers: BTreeMap<&str, Offer> = BTreeMap::new();
+    for (id, row) in rows {
+        let Some(Row::Zone { name }) = rows.get(&row.zone().unwrap_or(*id)) else {
+            continue;
+        };
+        let offer = offers.entry(name).or_default();
+        match row {
+            Row::Route { prefix, .. } => drop(offer.published.insert(Network::new(prefix))),
+            Row::Withheld(route) => {
+                if let Row::Route { prefix, .. } = &**route {
+                    offer.withheld.insert(Network::new(prefix));
+                }
+            }
+            Row::Port { .. } | Row::Gateway { .. } => drop(offer.links.insert(*id, row)),
+            _ => {}
+        }
+    }
+    offers
+}
+
+fn listed(items: &[impl ToString]) -> String {
+    let named = items
+        .iter()
+        .take(MAX_NAMED)
+        .map(|it| short_name(&it.to_string()));
+    let more = (items.len() > MAX_NAMED).then(|| "...".to_owned());
+    Vec::from_iter(named.chain(more)).join(", ")
+}
+
+fn prefixes<'a>(networks: impl IntoIterator<Item = &'a Network>) -> impl Iterator<Item = IpNet> {
+    networks.into_iter().filter_map(|it| match it {
+        Network::Prefix(prefix) => Some(*prefix),
+        Network::Text(_) => None,
+    })
+}
+
+/// Returns what replacing the rows does. Both must have the marks that the server gives them.
+pub fn effects(before: &Rows, after: &Rows) -> Effects {
+    let (old, new, none) = (offers(before), offers(after), Offer::default());
+    let mut effects = Effects::default();
+    // The subnets to which a path may be lost, each with its zone.
+    let mut at_risk: BTreeSet<(&str, IpNet)> = BTreeSet::new();
+    for (zone, was) in &old {
+        let (is, name) = (new.get(zone).unwrap_or(&none), short_name(zone));
+        let gone = Vec::from_iter(was.published.difference(&is.published));
+        let withheld = Vec::from_iter(gone.iter().filter(|it| is.withheld.contains(it)));
+        if !withheld.is_empty() {
+            let routes = match is.published.is_empty() {
+                true => "all routes".to_owned(),
+                false => counted(withheld.len(), "route"),
+            };
+            effects.harms.push(format!(
+                "this withholds {routes} of {name}: {}",
+                listed(&withheld)
+            ));
+        }
+        let changed = if was.links == is.links {
+            gone
+        } else {
+            was.published.iter().collect()
+        };
+        at_risk.extend(prefixes(changed).map(|it| (*zone, it)));
+
+        let published = Vec::from_iter(
+            was.withheld
+                .difference(&was.published)
+                .filter(|it| is.published.contains(it)),
+        );
+        if published.is_empty() {
+            continue;
+        }
+        let routes = counted(published.len(), "route");
+        let text = format!("this publishes {routes} of {name}: {}", listed(&published));
+        // Such a route takes traffic from the subnet that it lies in.
+        let published: BTreeSet<IpNet> = prefixes(published).collect();
+        let is_entered = |outer: &IpNet| {
+            published
+                .range(*outer..)
+                .next()
+                .is_some_and(|it| outer.contains(it))
+        };
+        let others = new.iter().filter(|(other, _)| *other != zone);
+        let mut victims =
+            others.filter(|(_, it)| prefixes(&it.published).any(|it| is_entered(&it)));
+        match victims.next() {
+            Some((other, _)) => effects
+                .harms
+                .push(format!("{text}, in a subnet of {}", short_name(other))),
+            None => effects.notes.push(text),
+        }
+    }
+    if !at_risk.is_empty() {
+        let sources = Vec::from_iter(old.keys().copied().filter(|it| new.contains_key(it)));
+        effects
+            .harms
+            .extend(lost_paths(before, after, &sources, &at_risk));
+    }
+    effects
+}
+
+/// Returns a sentence for each zone with routes that a backup has withheld, and that its restore brings back published.
+/// Routes in `before` are left to [`effects`].
+pub fn published_from_backup(backup: &Rows, before: &Rows, after: &Rows) -> Vec<String> {
+    let (old, new, none) = (offers(before), offers(after), Offer::default());
+    let sentences = offers(backup).into_iter().filter_map(|(zone, saved)| {
+        let (was, is) = (old.get(zone).unwrap_or(&none), new.get(zone)?);
+        let mut routes = Vec::from_iter(saved.withheld.difference(&saved.published));
+        routes.retain(|it| {
+            is.published.contains(it) && !was.published.contains(it) && !was.withheld.contains(it)
+        });
+        let (count, name) = (counted(routes.len(), "route"), short_name(zone));
+        let list = (!routes.is_empty()).then(|| listed(&routes))?;
+        Some(format!(
+            "this publishes {count} of {name} that the backup withheld: {list}"
+        ))
+    });
+    sentences.collect()
+}
+
+/// Returns a sentence for each group of zones that loses its paths to subnets of another one.
+fn lost_paths(
+    before: &Rows,
+    after: &Rows,
+    sources: &[&str],
+    targets: &BTreeSet<(&str, IpNet)>,
+) -> Vec<String> {
+    let [mut before, mut after] = [before, after].map(|rows| {
+        let mut analysis = Analysis::default();
+        analysis.set_northbound_unknown();
+        analysis.apply(rows.iter().map(|(id, row)| (*id, Some(row.clone()))));
+        analysis
+    });
+    let traced = (MAX_TRACES / sources.len().max(1)).max(1);
+    let mut lost: BTreeMap<(&str, Vec<&str>), Vec<IpNet>> = BTreeMap::new();
+    for (zone, prefix) in targets.iter().take(traced) {
+        let has_path = |analysis: &mut Analysis, from| {
+            analysis
+                .trace(0, from, &prefix.to_string())
+                .is_ok_and(|it| it.has_path)
+        };
+        let others = sources.iter().copied().filter(|it| it != zone);
+        let losers = Vec::from_iter(
+            others.filter(|it| has_path(&mut before, it) && !has_path(&mut after, it)),
+        );
+        if !losers.is_empty() {
+            lost.entry((zone, losers)).or_default().push(*prefix);
+        }
+    }
+    let sentences = lost.iter().map(|((zone, losers), subnets)| {
+        format!(
+            "this cuts the path from {} to {} of {}",
+            listed(losers),
+            listed(subnets),
+            short_name(zone)
+        )
+    });
+    let untraced = targets.len().checked_sub(traced).filter(|count| *count > 0);
+    sentences
+        .chain(untraced.map(|count| {
+            format!(
+                "this may cut the paths to {}",
+                counted(count, "further subnet")
+            )
+        }))
+        .collect()
+}

@@ -1,0 +1,255 @@
+//! The findings of the guard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_guard::rules::{BrokenRule, MODE_KEY, Mode, Rules};
+use ic_view::finding::{Issue, key_of, shell_argument};
+use ic_view::format::{counted, duration};
+use ic_view::text::{Text, text};
+use ic_view::view::{
+    Command, FindingKind, GuardedZone, Refusal, RefusalKind, Severity, Subject, Zone,
+};
+use ic_view::{guard_wording, ovn_bugs};
+
+use super::refusals::REFUSAL_TIME;
+use super::remedies::{self, command};
+use super::rule_changes::rule_changes;
+use crate::time::Time;
+
+/// A command writes the two copies of the rules one after the other. They may differ for this long.
+const COPY_GRACE: Duration = Duration::from_secs(10);
+/// A member announces the guard a moment after it has connected. It may take this long.
+const ANNOUNCEMENT_GRACE: Duration = Duration::from_secs(5);
+/// Maximum number of broken rules of a database that are findings.
+const MAX_BROKEN: usize = 20;
+/// Maximum number of withheld prefixes that a finding names.
+const MAX_NAMED: usize = 3;
+
+/// Returns the finding that routes of a zone are withheld. `privileged` is a host whose `ovn-ic` sees them anyway.
+pub fn withheld(
+    zone: &GuardedZone,
+    rules: &Rules,
+    zones: &[Arc<Zone>],
+    privileged: Option<&str>,
+) -> Issue {
+    let is_enforced = rules.mode() == Mode::Enforce;
+    let verb = if is_enforced {
+        "withholds"
+    } else {
+        "would withhold"
+    };
+    let routes = counted(zone.withheld_count, "route");
+    let what = text!("The guard {} {} of ", verb, routes);
+    let remedy = if zone.rule.is_none() {
+        Text::from("Give the zone a rule, or remove it if it does not belong here.")
+    } else if zone.above_limit < zone.withheld_count {
+        text!(
+            "Stop advertising these routes. If they do belong to the zone, add them to its rule \
+             with `--add-prefixes`."
+        )
+    } else {
+        text!("Advertise fewer routes from the zone, or raise `--max-prefixes` in its rule.")
+    };
+    let severity = match is_enforced && zone.routes == 0 {
+        true => Severity::Critical,
+        false => Severity::Warning,
+    };
+    let (kind, key) = (FindingKind::RoutesWithheld, key_of("withheld", &zone.name));
+    let mut issue = Issue::new(
+        kind,
+        severity,
+        key,
+        text!("{}{:name}", what, zone.name),
+        remedy,
+    );
+    issue.effect = Text::from(match is_enforced {
+        true => "The other zones do not learn these routes, so they send no traffic over them.",
+        false => {
+            "The other zones still learn these routes, because the guard is not enforcing yet."
+        }
+    });
+    if !zone.seen_by.is_empty() {
+        issue.effect = text!(
+            "The routes are not withheld from {}, which the guard does not confine.",
+            guard_wording::names(&zone.seen_by)
+        );
+    } else if let Some(host) = privileged {
+        issue.effect = text!(
+            "The routes are not withheld from the ovn-ic at {:address}, which the guard does not confine.",
+            host
+        );
+    }
+    issue.subjects = vec![Subject::Zone(zone.name.clone())];
+    for (index, route) in zone.withheld.iter().take(MAX_NAMED).enumerate() {
+        let (before, separator) = if index == 0 { (": ", "") } else { (", ", " ") };
+        issue.what = text!("{}{}{:address}", issue.what, before, route.network);
+        let evidence = text!("{}{}{:address}", issue.evidence, separator, route.network);
+        issue.evidence = text!("{}: {}.", evidence, guard_wording::reason(route));
+        issue.subjects.push(Subject::Subnet {
+            zone: zone.name.clone(),
+            network: route.network.clone(),
+        });
+    }
+    if zone.withheld.is_empty() {
+        issue.evidence = Text::from("The zone advertises more prefixes than its limit allows.");
+    }
+    if (1..zone.withheld_count).contains(&zone.withheld.len().min(MAX_NAMED)) {
+        issue.what = text!("{}, ...", issue.what);
+    }
+    issue.commands = remedies::for_withheld(zone, rules, zones);
+    issue.commands.push(command("guard"));
+    issue.since = zone.withheld_since;
+    issue
+}
+
+/// Returns the finding that a client is refused.
+pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
+    let verb = if refusal.enforced {
+        "refuses"
+    } else {
+        "would refuse"
+    };
+    let (kind, about, object) = match refusal.kind {
+        RefusalKind::Write => (FindingKind::WriteRefused, "refused-write", "writes"),
+        RefusalKind::Connection => (FindingKind::HostRefused, "refused-host", "connections"),
+        RefusalKind::Raft => (FindingKind::HostRefused, "refused-node", "Raft connections"),
+    };
+    let what = text!("The guard {} {} from ", verb, object);
+    let mut what = text!("{}{:address}", what, refusal.host);
+    if let Some(owner) = &refusal.owner {
+        what = text!("{} to rows of {:name}", what, owner);
+    }
+    let remedy = match (refusal.kind, &refusal.owner) {
+        (RefusalKind::Raft, _) => text!(
+            "If this node should join the cluster, run {:code} on a member. If it is a zone or a \
+             tool, point it at the client ports (by default 6645 and 6646).",
+            format!("ovn-ic-db cluster add {}", refusal.host)
+        ),
+        (RefusalKind::Connection, _) => Text::from(
+            "If the host belongs to a zone or an operator, add it to the corresponding rule.",
+        ),
+        (RefusalKind::Write, Some(owner)) => text!(
+            "If the host belongs to {:name}, add it to that zone's rule. Otherwise correct the \
+             zone name that the host uses.",
+            owner
+        ),
+        (RefusalKind::Write, None) => Text::from(
+            "Make such changes on a member or from an operator's host, or extend the host's rule.",
+        ),
+    };
+    let remedy = match refusal.what.as_str() {
+        "" => remedy,
+        tried => text!("It tried to {}. {}", tried, remedy),
+    };
+    let key = key_of(about, &refusal.host.replace(':', "."));
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
+        (false, _) => "Nothing is refused until the guard is enforcing.",
+        (true, RefusalKind::Write) => {
+            "If the client is an ovn-ic, none of its changes reach the other zones, which are not otherwise affected."
+        }
+        (true, RefusalKind::Connection) => {
+            "If the client is an ovn-ic, its zone neither learns nor advertises changes."
+        }
+        (true, RefusalKind::Raft) => "The node cannot join the cluster.",
+    });
+    issue.evidence = text!(
+        "Seen: {}. The finding clears {} after the last attempt.",
+        guard_wording::refusal(refusal),
+        duration(0.plus(REFUSAL_TIME))
+    );
+    // The zone whose rows were protected has no problem.
+    if let [zone] = &refusal.zones[..] {
+        issue.subjects = vec![Subject::Zone(zone.clone())];
+    }
+    issue.commands = remedies::for_refusal(refusal, rules, zones);
+    if let Some((old, new)) = remedies::renaming(refusal, rules, zones) {
+        issue.remedy = text!(
+            "If {:name} was renamed to {:name}, rename its rule. Otherwise correct the zone name that the host uses.",
+            old,
+            new
+        );
+        if refusal.enforced {
+            issue.severity = Severity::Critical;
+            // Kube-OVN makes the zone's ports again, possibly with other tunnel keys.
+            issue.remedy = text!("{} {}", issue.remedy, ovn_bugs::stale_flows());
+            let recompute = "ovn-appctl -t ovn-controller inc-engine/recompute  # on its gateways, if traffic does not return";
+            issue.commands.push(Command::new(new, recompute));
+        }
+    }
+    issue.commands.push(command("guard"));
+    issue.since = Some(refusal.first);
+    issue
+}
+
+/// Returns the findings about the stored rules.
+pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
+    let only_northbound = (northbound.broken().iter().take(MAX_BROKEN))
+        .filter(|rule| southbound.broken().iter().all(|it| it.key != rule.key))
+        .map(|rule| broken(rule, "northbound"));
+    let mut issues: Vec<Issue> = (southbound.broken().iter().take(MAX_BROKEN))
+        .map(|rule| broken(rule, "southbound"))
+        .chain(only_northbound)
+        .collect();
+    if let Some(change) = rule_changes(northbound, southbound).first() {
+        let what = Text::from("The two databases have different rules for the guard");
+        let remedy = Text::from(
+            "Set the guard's mode again to copy the southbound rules to the northbound database. \
+             `--dry-run` shows which rules would be replaced.",
+        );
+        let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
+        let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+        issue.effect = Text::from("Each database applies its own copy of the rules.");
+        issue.evidence = text!("The first key that differs is {:code}.", change.key);
+        issue.commands = vec![command(format!("guard {}", southbound.mode()))];
+        issue.grace = COPY_GRACE;
+        issues.push(issue);
+    }
+    issues
+}
+
+fn broken(rule: &BrokenRule, database: &str) -> Issue {
+    let what = text!("The guard's rule {:code} cannot be parsed", rule.key);
+    let remedy = text!("Replace or remove it: {}.", rule.error);
+    let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.evidence = text!("The {} database has {:code}.", database, rule.value);
+    issue.effect = Text::from("The rule grants nothing while the guard is enforcing.");
+    issue.commands = vec![match rule.zone() {
+        Some(zone) => command(format!(
+            "guard zone {} --from NETWORKS --prefixes NETWORKS",
+            shell_argument(zone)
+        )),
+        None if rule.key == MODE_KEY => command("guard enforce"),
+        None => command(format!("guard remove {}", shell_argument(&rule.key))),
+    }];
+    if rule.key == MODE_KEY {
+        issue.effect = Text::from("The guard is enforcing.");
+    }
+    issue
+        .subjects
+        .extend(rule.zone().map(|zone| Subject::Zone(zone.to_owned())));
+    issue
+}
+
+/// Returns the finding that a member does not enforce the rules.
+pub fn unguarded(host: &str) -> Issue {
+    let what = text!("Member {:address} does not support the guard", host);
+    let remedy = Text::from("Upgrade it, or remove it from the cluster.");
+    let key = key_of("unguarded", &host.replace(':', "."));
+    let mut issue = Issue::new(
+        FindingKind::MemberUnguarded,
+        Severity::Critical,
+        key,
+        what,
+        remedy,
+    );
+    issue.effect =
+        Text::from("Its clients see the withheld routes, and may change the rows of any zone.");
+    issue.evidence = Text::from("It has not announced guard support to the other members.");
+    issue.subjects = vec![Subject::Member(host.to_owned())];
+    issue.commands = vec![command("cluster members")];
+    issue.grace = ANNOUNCEMENT_GRACE;
+    issue
+}

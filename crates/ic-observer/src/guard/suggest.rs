@@ -1,0 +1,299 @@
+//! Rules for the zones, hosts and routes of today.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::{IpAddr, Ipv4Addr};
+
+use ic_guard::rules::{Hosts, Rules, ZoneRule, renewable_name, zone_key};
+use ic_view::format::sentence_list;
+use ic_view::view::{View, Zone};
+use ipnet::IpNet;
+
+use crate::reports::guard::{GuardClient, address_of, known_writers};
+
+/// A suggested limit of prefixes is twice today's number, rounded up to a multiple of this.
+const LIMIT_STEP: u32 = 100;
+/// The names of the transit switches that Incus creates from its zones.
+const INCUS_SWITCHES: &str = "ts-incus-";
+/// Maximum number of other zones that a note names.
+const MAX_NAMED: usize = 3;
+
+/// The prefixes that each registered zone advertises, without withheld ones.
+pub type Advertised = BTreeMap<String, BTreeSet<IpNet>>;
+
+/// A suggested rule.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Suggestion {
+    /// `None` for the rule of an operator.
+    pub zone: Option<String>,
+    /// The rule. It has no hosts if a person has to choose them.
+    pub rule: ZoneRule,
+    /// Whether its prefixes overlap another zone's.
+    pub needs_force: bool,
+    /// What a person should check.
+    pub notes: Vec<String>,
+}
+
+/// Returns a rule for each zone, and one for a caller that is not an operator yet. A rule that exists is only extended.
+pub fn suggest(
+    rules: &Rules,
+    advertised: &Advertised,
+    view: &View,
+    caller: &GuardClient,
+    clients: &[GuardClient],
+) -> Vec<Suggestion> {
+    let hosts = ZoneHosts::new(view, caller, clients);
+    let zones: HashMap<&str, &Zone> = view.zones.iter().map(|z| (&*z.name, &**z)).collect();
+    let mut all = Vec::new();
+    for (name, prefixes) in advertised {
+        let mut suggestion = Suggestion {
+            zone: Some(rules.present_name(name).to_owned()),
+            rule: rules.rule_of(name).cloned().unwrap_or_default(),
+            ..Suggestion::default()
+        };
+        let zone = zones.get(name.as_str()).copied();
+        add_prefixes(&mut suggestion, prefixes, rules.rule_of(name).is_some());
+        if let Some(zone) = zone {
+            hosts.add_to(&mut suggestion, zone, rules);
+            add_switches(&mut suggestion.rule, zone);
+        }
+        if suggestion.rule.hosts.is_empty() && suggestion.notes.is_empty() {
+            let note =
+                "its host is not known: fill it in, or run this again when the zone is connected";
+            suggestion.notes.push(note.to_owned());
+        }
+        if suggestion.rule.prefixes.is_empty() {
+            let note = "it has no prefixes, so it may advertise anything that no other zone owns, even 0.0.0.0/1: give it --prefixes";
+            suggestion.notes.push(note.to_owned());
+        }
+        all.push(suggestion);
+    }
+    note_overlaps(&mut all, rules);
+    all.extend(hosts.operator(rules));
+    all
+}
+
+fn add_prefixes(suggestion: &mut Suggestion, prefixes: &BTreeSet<IpNet>, has_rule: bool) {
+    let rule = &mut suggestion.rule;
+    // A rule without prefixes allows more than any list.
+    if !has_rule || !rule.prefixes.is_empty() {
+        rule.prefixes.extend(prefixes);
+    }
+    rule.prefixes = IpNet::aggregate(&rule.prefixes);
+    let count = u32::try_from(prefixes.len()).unwrap_or(u32::MAX);
+    if rule.max_prefixes.map_or(!has_rule, |limit| limit < count) {
+        let limit = count.saturating_mul(2).max(1).div_ceil(LIMIT_STEP);
+        rule.max_prefixes = Some(limit.saturating_mul(LIMIT_STEP));
+    }
+}
+
+fn add_switches(rule: &mut ZoneRule, zone: &Zone) {
+    let mut switches = zone.ports.iter().map(|port| &port.switch);
+    if switches.any(|name| name.starts_with(INCUS_SWITCHES) && !rule.may_write_switch(name)) {
+        rule.switches.push(format!("{INCUS_SWITCHES}*"));
+    }
+}
+
+/// Marks the rules whose prefixes overlap. They stay, as withholding one of them would change today's routing.
+fn note_overlaps(suggestions: &mut [Suggestion], present: &Rules) {
+    let mut stored = present.stored().clone();
+    for suggestion in suggestions.iter() {
+        let key = suggestion.zone.as_deref().map(zone_key);
+        stored.extend(key.map(|key| (key, suggestion.rule.to_value())));
+    }
+    let rules = Rules::parse(stored);
+    let mut others: HashMap<String, BTreeSet<String>> = HashMap::new();
+    let suggested = suggestions.iter();
+    let suggested = suggested.filter_map(|it| Some((it.zone.as_ref()?, &it.rule)));
+    for (zone, rule) in suggested.chain(present.zones()) {
+        let owners = rule.prefixes.iter().flat_map(|it| rules.prefix_owners(*it));
+        for (owner, _) in owners.filter(|(owner, _)| owner != zone) {
+            for (one, other) in [(zone.as_str(), owner), (owner, zone)] {
+                let named = others.entry(one.to_owned()).or_default();
+                if named.len() < MAX_NAMED {
+                    named.insert(other.to_owned());
+                }
+            }
+        }
+    }
+    for suggestion in suggestions {
+        if let Some(others) = suggestion.zone.as_ref().and_then(|zone| others.get(zone)) {
+            let others = sentence_list(&others.iter().collect::<Vec<_>>());
+            suggestion.needs_force = true;
+            suggestion.notes.push(format!(
+                "its prefixes overlap those of {others} today: remove any that do not belong to it"
+            ));
+        }
+    }
+}
+
+/// What tells the zones' hosts from each other.
+struct ZoneHosts<'a> {
+    caller: &'a GuardClient,
+    clients: HashMap<&'a str, Vec<&'a GuardClient>>,
+    /// The hosts that present each certificate.
+    certificates: HashMap<&'a str, BTreeSet<&'a str>>,
+    /// The zones that write from each host.
+    zones_at: HashMap<&'a str, BTreeSet<&'a str>>,
+    /// The zones that have a writer or a gateway in each site's network.
+    zones_in: HashMap<IpNet, BTreeSet<&'a str>>,
+}
+
+impl<'a> ZoneHosts<'a> {
+    fn new(view: &'a View, caller: &'a GuardClient, clients: &'a [GuardClient]) -> ZoneHosts<'a> {
+        let mut hosts = ZoneHosts {
+            caller,
+            clients: HashMap::new(),
+            certificates: HashMap::new(),
+            zones_at: HashMap::new(),
+            zones_in: HashMap::new(),
+        };
+        for client in clients {
+            hosts.clients.entry(&client.host).or_default().push(client);
+            if let Some(name) = &client.certificate {
+                let users = hosts.certificates.entry(name).or_default();
+                users.insert(&client.host);
+            }
+        }
+        for zone in &view.zones {
+            let writers = known_writers(zone).iter().map(|writer| &writer.host);
+            for host in writers.clone() {
+                hosts.zones_at.entry(host).or_default().insert(&zone.name);
+            }
+            let gateways = zone.gateways.iter().flat_map(|gateway| &gateway.addresses);
+            let addresses = writers.chain(gateways).filter_map(|it| address_of(it));
+            for network in addresses.filter_map(site_network) {
+                let zones = hosts.zones_in.entry(network).or_default();
+                zones.insert(&zone.name);
+            }
+        }
+        hosts
+    }
+
+    fn add_to(&self, suggestion: &mut Suggestion, zone: &Zone, rules: &Rules) {
+        let (hosts, notes) = (&mut suggestion.rule.hosts, &mut suggestion.notes);
+        let writers: BTreeSet<&str> = known_writers(zone)
+            .iter()
+            .map(|it| it.host.as_str())
+            .collect();
+        let writers = Vec::from_iter(writers);
+        let host = match writers[..] {
+            [] => return,
+            [host] => host,
+            _ => {
+                let writers = sentence_list(&writers);
+                return notes.push(format!(
+                    "several clusters write its rows, from {writers}: put only the right one in its rule"
+                ));
+            }
+        };
+        let Some(address) = address_of(host) else {
+            if hosts.is_empty() {
+                hosts.from.push(IpAddr::from(Ipv4Addr::LOCALHOST).into());
+            }
+            let note = "it uses the Unix socket, which has operator rights: the guard can only withhold its routes";
+            return notes.push(note.to_owned());
+        };
+        let clients = self.clients.get(host).map_or(&[][..], Vec::as_slice);
+        let is_listed = |certificate: Option<&str>| {
+            let grant = rules.identify(Some(address), certificate);
+            grant.is_some_and(|grant| grant.zones.contains(&zone.name))
+        };
+        if is_listed(None) || (clients.iter()).any(|it| is_listed(it.certificate.as_deref())) {
+            return;
+        }
+        // The host of a zone that is away may have a certificate that its rule names.
+        if clients.is_empty() && !hosts.certificates.is_empty() {
+            return;
+        }
+        if let Some(name) = self.own_certificate(&zone.name, host, clients) {
+            return hosts.certificates.push(self.lasting_name(name));
+        }
+        let is_alone = |zones: Option<&BTreeSet<&str>>| zones.is_some_and(|it| it.len() == 1);
+        // A single zone does not show whether each zone has a network of its own.
+        let network = site_network(address)
+            .filter(|network| self.zones_at.len() > 1 && is_alone(self.zones_in.get(network)));
+        hosts.from.push(network.unwrap_or(address.into()));
+        if let Some(network) = network {
+            notes.push(format!(
+                "it connects from {host}; {network} is a guess at the other hosts that may run its ovn-ic"
+            ));
+        } else if !is_alone(self.zones_at.get(host)) {
+            notes.push(format!(
+                "it shares {host} with other zones, and is not protected from them"
+            ));
+        }
+    }
+
+    /// Returns the name that also matches the renewals of a certificate, unless only the ID tells it from another client's.
+    fn lasting_name(&self, name: &str) -> String {
+        let names = self
+            .certificates
+            .keys()
+            .copied()
+            .chain(self.caller.certificate.as_deref());
+        let others = || {
+            names
+                .clone()
+                .filter(|other| *other != name)
+                .filter_map(renewable_name)
+        };
+        let renewable = renewable_name(name).filter(|it| !others().any(|other| other == *it));
+        renewable.unwrap_or_else(|| name.to_owned())
+    }
+
+    /// Returns the name of a certificate that only this zone presents.
+    fn own_certificate(
+        &self,
+        zone: &str,
+        host: &str,
+        clients: &[&'a GuardClient],
+    ) -> Option<&'a str> {
+        let is_only_zone = self.zones_at.get(host).is_some_and(|it| it.len() == 1);
+        let mut names = clients.iter().filter_map(|it| it.certificate.as_deref());
+        names.find(|name| {
+            let is_only_host = self.certificates.get(name).is_some_and(|it| it.len() == 1);
+            // If all have the same certificate, the next zone will have it too.
+            let is_distinct = is_only_zone
+                && clients.len() == 1
+                && self.certificates.len() > 1
+                && self.caller.certificate.as_deref() != Some(name);
+            is_only_host && (name.split(" id:").next() == Some(zone) || is_distinct)
+        })
+    }
+
+    /// Returns the rule that keeps the caller an operator.
+    fn operator(&self, rules: &Rules) -> Option<Suggestion> {
+        let address = self.caller.address()?;
+        if self.caller.is_operator(rules) {
+            return None;
+        }
+        let (mut hosts, mut notes) = (Hosts::default(), Vec::new());
+        let certificate = self.caller.certificate.as_deref();
+        // Clients with certificates of their own show that this one is not shared by all.
+        let is_own =
+            |name: &&str| !self.certificates.is_empty() && !self.certificates.contains_key(name);
+        match certificate.filter(is_own) {
+            Some(name) => hosts.certificates.push(self.lasting_name(name)),
+            None if self.zones_at.contains_key(self.caller.host.as_str()) => notes.push(format!(
+                "{address}, where this command runs, is also a zone's host: as an operator, that zone could change \
+                 everything. Run the commands on a member instead, or fill in another host"
+            )),
+            None => hosts.from.push(address.into()),
+        }
+        Some(Suggestion {
+            rule: ZoneRule {
+                hosts,
+                ..ZoneRule::default()
+            },
+            notes,
+            ..Suggestion::default()
+        })
+    }
+}
+
+/// Returns the /24 or /64 of an address, which the nodes of a cluster often have in common.
+fn site_network(address: IpAddr) -> Option<IpNet> {
+    let length = if address.is_ipv4() { 24 } else { 64 };
+    let network = IpNet::new(address, length).ok()?;
+    (!address.is_loopback()).then(|| network.trunc())
+}

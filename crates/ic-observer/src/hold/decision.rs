@@ -1,0 +1,137 @@
+//! Decides whether the zones that are held back would lose a port.
+//!
+//! Before OVN 26.03, an active `ovn-ic` keeps writing to the southbound database: its ports, and a datapath for every
+//! switch in its copy of the northbound one. So one zone can show what all zones with the same copy need. A standby and a
+//! later release write nothing.
+
+use std::time::Duration;
+
+/// Time in which each running `ovn-ic` has tried three addresses, as it pauses for up to 8 s before each.
+pub const RECONNECT_TIME: Duration = Duration::from_secs(26);
+
+/// What is known of a host whose sessions are closed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HostEvidence {
+    /// See [`crate::reports::clients::HeldHost::transaction`].
+    pub transaction: Option<u64>,
+    /// See [`crate::reports::clients::HeldHost::is_silent`].
+    pub is_silent: bool,
+    /// Number of registered zones whose `ovn-ic` runs there.
+    pub zones: usize,
+    /// Number of its southbound sessions, or 0 if the last transaction of one has failed.
+    pub southbound: usize,
+    /// The most northbound sessions that it has had at once. Their zones know only this database's switches.
+    pub served: usize,
+}
+
+/// What the decision is based on.
+#[derive(Debug, Clone, Default)]
+pub struct HoldEvidence {
+    pub hosts: Vec<HostEvidence>,
+    /// Time for which this server has watched the zones being held.
+    pub duration: Duration,
+    /// Whether the northbound database lacks a transit router, or a switch that has ports.
+    pub lacks_used_switch: bool,
+    /// Whether there have been datapaths, and the northbound database has the switches of all of them.
+    pub has_all_switches: bool,
+    /// Whether zones are registered, and no host is known for any: their rows are older than this server's memory.
+    pub has_only_older_rows: bool,
+}
+
+impl HostEvidence {
+    /// Returns whether its copy has all that another host's has. Only the silent releases know transit routers.
+    fn has_copy_of(&self, other: &HostEvidence) -> bool {
+        self.transaction == other.transaction && (self.is_silent || !other.is_silent)
+    }
+
+    fn is_connected(&self) -> bool {
+        self.southbound > self.served
+    }
+}
+
+impl HoldEvidence {
+    /// Returns whether the zones can be served without losing a port.
+    pub fn is_nothing_missing(&self) -> bool {
+        let has_seen_all = self.duration >= RECONNECT_TIME;
+        // The rows of a silent release are from before the loss, or from a new zone that has yet to reconnect.
+        let has_rows = |host: &HostEvidence| {
+            let is_registered = match has_seen_all {
+                true => host.zones > host.served || self.has_only_older_rows,
+                false => host.zones > host.served && !host.is_silent,
+            };
+            host.is_connected() && is_registered
+        };
+        let witnesses = Vec::from_iter(self.hosts.iter().filter(|it| has_rows(it)));
+        let has_complete_copy = |host: &HostEvidence| {
+            self.has_all_switches
+                && host.transaction.is_some()
+                && witnesses.iter().any(|it| it.has_copy_of(host))
+        };
+        // An `ovn-ic` that could write and has not is a standby.
+        let has_shown_ports = |host: &HostEvidence| {
+            has_seen_all && (has_rows(host) || host.is_connected() && !host.is_silent)
+        };
+        !self.lacks_used_switch
+            && !witnesses.is_empty()
+            && (self.hosts.iter()).all(|it| has_complete_copy(it) || has_shown_ports(it))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn host(name: &str) -> HostEvidence {
+        let (transaction, is_silent, zones, southbound, served) = match name {
+            "active" => (1, false, 1, 1, 0),
+            "standby" => (1, false, 0, 1, 0),
+            "unconnected" => (1, false, 0, 0, 0),
+            "restarted" => (1, false, 1, 1, 1),
+            "silent" => (1, true, 0, 1, 0),
+            "silent-with-rows" => (1, true, 1, 1, 0),
+            "silent-with-other-copy" => (2, true, 0, 1, 0),
+            "silent-and-new-zone" => (1, true, 1, 2, 1),
+            _ => panic!("{name}"),
+        };
+        HostEvidence {
+            transaction: Some(transaction),
+            is_silent,
+            zones,
+            southbound,
+            served,
+        }
+    }
+
+    #[test]
+    fn zones_are_served_only_with_evidence() {
+        let (at_once, later, never) = ([true, true], [false, true], [false, false]);
+        for (hosts, rows, expected) in [
+            ("", "complete", never),
+            ("active active", "complete", at_once),
+            ("active standby unconnected", "complete", at_once),
+            ("active silent", "complete", never),
+            ("active active", "used switch missing", never),
+            ("active standby", "unused switch missing", later),
+            ("active silent", "unused switch missing", never),
+            ("active unconnected", "unused switch missing", never),
+            ("silent-with-rows silent-with-other-copy", "complete", never),
+            ("standby", "complete", never),
+            ("restarted silent", "complete", never),
+            ("silent-and-new-zone", "complete", never),
+            ("silent-with-rows silent", "complete", later),
+            ("standby silent", "older", later),
+        ] {
+            let verdicts = [Duration::ZERO, RECONNECT_TIME].map(|duration| {
+                let evidence = HoldEvidence {
+                    hosts: hosts.split_whitespace().map(host).collect(),
+                    duration,
+                    lacks_used_switch: rows == "used switch missing",
+                    has_all_switches: !rows.ends_with("missing"),
+                    has_only_older_rows: rows == "older",
+                };
+                evidence.is_nothing_missing()
+            });
+            assert_eq!(verdicts, expected, "{hosts}: {rows}");
+        }
+    }
+}

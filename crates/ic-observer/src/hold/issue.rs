@@ -1,0 +1,83 @@
+//! The finding about zones that are held back.
+
+use std::time::Duration;
+
+use ic_paths::analysis::Analysis;
+use ic_paths::findings::switches::recreate_switch;
+use ic_view::finding::Issue;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, FindingKind, Severity, Subject};
+
+use crate::findings::disconnected_zones::listed;
+
+/// Time in which a hold ends by itself if nothing is missing.
+const GRACE: Duration = Duration::from_secs(10);
+/// Maximum number of switches that get a command. Further ones get theirs when these exist.
+const MAX_COMMANDS: usize = 20;
+
+/// Returns the issue about the hosts that are held. `switches` are those that are known to be missing.
+pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue {
+    let what = text!(
+        "The northbound database was created empty, so ovn-ic at {} is held back",
+        listed(hosts, |it| text!("{:address}", it), "and")
+    );
+    let names = listed(switches, |it| text!("{:name}", it), "and");
+    let missing = match switches.len() {
+        0 => text!("all transit switches and routers that the zones had"),
+        1 => text!("the missing transit switch {}", names),
+        _ => text!("the missing transit switches {}", names),
+    };
+    let remedy = text!(
+        "Do not restart `ovn-ic`: its zone would lose this protection. If the server is missing its volume \
+         or settings such as `NODE_IPS` or `TS_NUM`, correct that. Otherwise restore a backup from before \
+         the loss, or create {}. The protection ends at most 60 s after you last add a switch. If nothing is \
+         missing, or you meant to start empty, run `ovn-ic-db zone release`.",
+        missing
+    );
+    let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
+    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    issue.effect = Text::from(
+        "The zones keep their ports for now. Once released, they delete every transit switch that \
+         is missing here, along with their ports on it.",
+    );
+    issue.evidence = Text::from(
+        "These clients ask for the changes since a transaction that this database never had.",
+    );
+    let named = switches.iter().take(MAX_COMMANDS);
+    issue.commands = vec![restore()];
+    (issue.commands).extend(named.clone().map(|it| recreate_switch(contents, it)));
+    issue.commands.push(release());
+    issue.subjects = named.cloned().map(Subject::Switch).collect();
+    if switches.is_empty() {
+        issue.grace = GRACE;
+    }
+    issue
+}
+
+pub fn restore() -> Command {
+    Command::new(
+        "",
+        "ovn-ic-db restore BACKUP-DIRECTORY  # add --with-rules if the guard's rules were lost too",
+    )
+}
+
+pub fn release() -> Command {
+    Command::new(
+        "",
+        "ovn-ic-db zone release  # only if no missing switch is needed",
+    )
+}
+
+/// Returns the issue about hosts that have not tried again since the hold ended. It stays pending, and only keeps their
+/// symptoms hidden.
+pub fn released(hosts: &[String]) -> Issue {
+    let what = text!(
+        "The ovn-ic at {} is no longer held back, and has yet to reconnect",
+        listed(hosts, |it| text!("{:address}", it), "and")
+    );
+    let (kind, key) = (FindingKind::EmptyDatabase, "zones-released".to_owned());
+    let remedy = Text::from("Wait for its next connection attempt.");
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.grace = Duration::MAX;
+    issue
+}

@@ -1,0 +1,72 @@
+//! Follows the zones that the members hold back from a northbound database that was created empty, and says when that
+//! ends.
+
+pub mod decision;
+pub mod issue;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ic_rows::contents::Contents;
+use ic_rows::row::{Row, RowChange};
+use ic_view::view::Timestamp;
+
+use crate::reports::clients::HeldHost;
+
+/// Maximum number of held hosts that are known. Further ones are held too, but not named.
+pub const MAX_HELD_HOSTS: usize = 4_096;
+/// Maximum number of missing switches that are remembered. Of further ones, only the present rows count.
+const MAX_SWITCHES: usize = 1_024;
+
+/// What a server knows of a northbound database that was created empty.
+#[derive(Debug, Clone, Default)]
+pub struct UnfilledDatabase {
+    /// The hosts whose sessions it has closed.
+    pub held: Vec<HeldHost>,
+    /// When a client has last added a transit switch. `None` if there is no switch of a client.
+    pub last_addition: Option<Timestamp>,
+}
+
+/// Why zones need not be held back any longer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum HoldEnd {
+    Filled,
+    NothingMissing,
+}
+
+/// The hold at all members.
+#[derive(Debug, Default)]
+pub(crate) struct HoldWatch {
+    /// `None` if the database holds no zone back.
+    pub(crate) own: Option<UnfilledDatabase>,
+    /// The held hosts, each with [`HostEvidence::served`].
+    pub(crate) hosts: BTreeMap<String, (HeldHost, usize)>,
+    /// The missing switches that have had a datapath. A new zone deletes these as often as the held ones write them.
+    pub(crate) missing: BTreeSet<String>,
+    /// Since when hosts have been held, and all sessions visible.
+    pub(crate) watched_since: Option<Timestamp>,
+    /// Since when nothing has been missing.
+    pub(crate) complete_since: Option<Timestamp>,
+    /// The last tick during the hold.
+    pub(crate) last_tick: Timestamp,
+}
+
+impl HoldWatch {
+    /// Notes the datapaths of missing switches in a commit.
+    pub(crate) fn commit(&mut self, contents: &Contents, rows: &[RowChange]) {
+        if self.own.is_none() || self.hosts.is_empty() {
+            return self.missing.clear();
+        }
+        for (_, row) in rows {
+            if let Some(Row::Datapath {
+                switch,
+                is_router: false,
+                ..
+            }) = row
+                && !contents.has_switch(switch)
+                && self.missing.len() < MAX_SWITCHES
+            {
+                self.missing.insert(switch.clone());
+            }
+        }
+    }
+}

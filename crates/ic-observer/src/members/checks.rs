@@ -1,0 +1,111 @@
+//! What is in order, for `doctor`.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use ic_view::format;
+use ic_view::text::{Text, text};
+use ic_view::view::Timestamp;
+
+use super::differences::MAX_CLOCK_DIFFERENCE;
+use super::issues::{CERTIFICATE_WARNING, MIN_DISK_FREE};
+use super::links::is_address_of;
+use super::{Members, wait_of};
+use crate::reports::member::MemberReport;
+use crate::time::Time;
+
+/// A disk whose syncs take longer is not called in order, in milliseconds. The alert about slow disks has the same limit.
+const MAX_SYNC: f64 = 500.0;
+
+/// Returns what has been measured and is within its limit. What nobody has measured, or cannot be wrong, has no line.
+pub fn checks(members: &Members, now: Timestamp) -> Vec<Text> {
+    // A removed node is not among the members that the lines speak of.
+    if members.databases(now).iter().any(|it| it.removed) {
+        return Vec::new();
+    }
+    // A report without ports stands for a server that only answers, such as an `ovsdb-server`.
+    let reports = members.fresh_reports(now);
+    let reports: Vec<&MemberReport> = reports.filter(|it| !it.ports.is_empty()).collect();
+    let hosts = members.members(now).len();
+    let scope = match reports.len() < hosts {
+        true => format!(", on {} of {hosts} members", reports.len()),
+        false => String::new(),
+    };
+    let is_whole_cluster = hosts > 1 && reports.len() == hosts;
+    let checks = [
+        ports(members, &reports).filter(|_| is_whole_cluster),
+        clocks(members, now).filter(|_| is_whole_cluster),
+        syncs(&reports),
+        free_disk(&reports),
+        open_files(&reports),
+        versions(members, now, &reports).filter(|_| is_whole_cluster),
+        certificates(members.step.apply(now), &reports),
+    ];
+    let checks = checks.into_iter().flatten();
+    checks.map(|check| text!("{}{}.", check, scope)).collect()
+}
+
+fn ports(members: &Members, reports: &[&MemberReport]) -> Option<String> {
+    // An outdated `NODE_IPS` has nodes that are gone.
+    let hosts = members.raft_hosts();
+    let mut unreachable = reports.iter().flat_map(|report| &report.unreachable);
+    let all_answer = !unreachable.any(|it| hosts.iter().any(|host| is_address_of(it, host)));
+    // A node that has not joined knows no members, and may wait because of these ports.
+    let have_joined = reports.iter().all(|it| wait_of(it).is_none());
+    // A firewall can keep established connections, and drop the new one that each hand-over needs.
+    let databases = reports.iter().flat_map(|report| &report.databases);
+    let mut clusters = databases.filter_map(|database| database.raft.as_ref());
+    let all_hand_over = clusters.all(|raft| raft.hand_over_failure.is_none());
+    (all_answer && have_joined && all_hand_over)
+        .then(|| format!("Ports {} answer between all members", members.ports()))
+}
+
+fn clocks(members: &Members, now: Timestamp) -> Option<String> {
+    let difference = members.clock_difference(now)?;
+    (Duration::from_millis(difference) < MAX_CLOCK_DIFFERENCE)
+        .then(|| format!("Clocks differ by at most {difference} ms"))
+}
+
+fn syncs(reports: &[&MemberReport]) -> Option<String> {
+    let sync = reports.iter().filter_map(|it| it.sync).reduce(f64::max)?;
+    // Only syncs that have succeeded were measured.
+    (sync <= MAX_SYNC && all_write(reports))
+        .then(|| format!("Disk syncs take at most {sync:.1} ms (p99)"))
+}
+
+fn all_write(reports: &[&MemberReport]) -> bool {
+    reports.iter().all(|report| report.disk_failure.is_none())
+}
+
+fn free_disk(reports: &[&MemberReport]) -> Option<String> {
+    let free = reports.iter().filter_map(|report| report.disk_free).min()?;
+    (free >= MIN_DISK_FREE && all_write(reports))
+        .then(|| format!("Free disk: at least {}", format::size(free)))
+}
+
+fn open_files(reports: &[&MemberReport]) -> Option<String> {
+    let files = reports.iter().filter_map(|report| report.open_files);
+    // The server that is nearest to its limit.
+    let (open, limit) = files
+        .max_by_key(|&(open, limit)| u128::from(open) * 1_000_000 / u128::from(limit.max(1)))?;
+    (open < limit / 10 * 9).then(|| {
+        let (open, limit) = (format::count(open), format::count(limit));
+        format!("Open files: at most {open} of {limit}")
+    })
+}
+
+fn versions(members: &Members, now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
+    let programs: BTreeSet<&str> = reports.iter().map(|it| it.program.as_str()).collect();
+    let program = programs.first().filter(|_| programs.len() == 1)?;
+    let databases = members.databases(now).into_iter();
+    let schemas: Vec<String> = databases.map(|it| it.schema_version).collect();
+    let has_schemas = schemas.iter().all(|version| !version.is_empty());
+    let schemas = schemas.join(" and ");
+    has_schemas.then(|| format!("All members run {program}, with schemas {schemas}"))
+}
+
+fn certificates(now: Timestamp, reports: &[&MemberReport]) -> Option<String> {
+    let end = reports.iter().filter_map(|it| it.certificate_end).min()?;
+    let text = "No server's certificate expires within 30 days";
+    (end > now.plus(CERTIFICATE_WARNING)).then(|| text.to_owned())
+}

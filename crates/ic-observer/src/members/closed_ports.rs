@@ -1,0 +1,119 @@
+//! Members whose client port is closed, as they lack the keys that the rows name.
+//!
+//! Reports travel over the southbound client port. So such a member may neither get the reports of the others, nor send
+//! its own.
+
+use std::time::Duration;
+
+use ic_view::finding::Issue;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, FindingKind, Severity, Timestamp};
+
+use super::links::is_address_of;
+use super::phrases::issue;
+use super::{Members, raft_member};
+use crate::reports::clients::Side;
+use crate::reports::member::MemberReport;
+use crate::reports::tls::{TlsMismatch, TlsReport};
+
+/// How an attempt to connect to such a port fails.
+const SYMPTOM: &str = "closed the connection during the TLS handshake";
+/// A member that joins or exits may fail in the same way for this long.
+const GRACE: Duration = Duration::from_secs(10);
+
+fn closed_ports(report: &MemberReport) -> impl Iterator<Item = &TlsReport> {
+    let ports = report.databases.iter().map(|it| &it.tls);
+    ports.filter(|it| it.mismatch == Some(TlsMismatch::Closed))
+}
+
+impl Members {
+    /// Returns the TLS of this server's southbound port, if it has a Raft connection with `host` for that database.
+    fn own_port_if_connected(&self, host: &str) -> Option<&TlsReport> {
+        let mut databases = self.own_report()?.databases.iter();
+        let database = databases.find(|it| Side::Southbound.is_named(&it.name))?;
+        let member = raft_member(database.raft.as_ref()?, host)?;
+        (!member.disconnected).then_some(&database.tls)
+    }
+
+    /// Returns whether a member runs, but this server lacks the keys to ask it for its report.
+    pub(super) fn cannot_ask(&self, host: &str) -> bool {
+        self.own_port_if_connected(host)
+            .is_some_and(|it| it.mismatch == Some(TlsMismatch::Closed))
+    }
+
+    /// Returns whether an entry of [`MemberReport::unreachable`] is due to missing keys at either end.
+    pub(super) fn lacks_keys_for(
+        &self,
+        now: Timestamp,
+        from: &MemberReport,
+        address: &str,
+    ) -> bool {
+        let to = self
+            .fresh_reports(now)
+            .filter(|it| is_address_of(address, &it.host));
+        let mut ports = to.chain([from]).flat_map(closed_ports);
+        ports.any(|it| address.contains(&format!(":{} (", it.port)))
+    }
+}
+
+/// Returns an issue if a member reports a closed port, or its port behaves like one.
+pub(super) fn closed(members: &Members, now: Timestamp, host: &str) -> Option<Issue> {
+    let (what, remedy, grace) = match members.fresh(now, host) {
+        Some(report) => {
+            let tls = closed_ports(report).next()?;
+            let remedy = match &tls.key_error {
+                Some(error) => text!(
+                    "Install the files named in the SSL row. The port then opens without a restart. {}.",
+                    error
+                ),
+                None => {
+                    Text::from("Restart the member, because the database no longer asks for TLS.")
+                }
+            };
+            let what = text!(
+                "Member {:address} keeps port {} closed, because it lacks the TLS keys",
+                host,
+                tls.port
+            );
+            (what, remedy, Duration::ZERO)
+        }
+        None => {
+            // A joining server loads the keys only when it has caught up.
+            let seen = members.seen_by_leader(now, "OVN_IC_Southbound", host);
+            if seen.is_some_and(|it| !it.votes || it.is_busy == Some(true)) {
+                return None;
+            }
+            let tls = members
+                .own_port_if_connected(host)
+                .filter(|it| it.needs_tls)?;
+            members
+                .servers
+                .get(host)?
+                .failure
+                .as_ref()
+                .filter(|it| it.contains(SYMPTOM))?;
+            let what = text!(
+                "Member {:address} closes TLS connections on port {}",
+                host,
+                tls.port
+            );
+            (
+                what,
+                Text::from("Check that the member has the key files named in the SSL row."),
+                GRACE,
+            )
+        }
+    };
+    let mut issue = issue(
+        FindingKind::PortClosed,
+        Severity::Critical,
+        "closed",
+        host,
+        what,
+        remedy,
+    );
+    issue.effect = Text::from("It remains a member, but serves no clients on that port.");
+    issue.commands = vec![Command::new(host, "ovn-ic-db health")];
+    issue.grace = grace;
+    Some(issue)
+}

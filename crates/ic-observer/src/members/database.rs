@@ -1,0 +1,81 @@
+//! A database on all its servers.
+
+use std::time::Duration;
+
+use ic_view::view::{Database, Impairment, Timestamp};
+
+use super::{MAX_SILENCE, Members, raft_member};
+use crate::reports::member::{DatabaseReport, RaftReport};
+
+impl Members {
+    /// Returns a database of this server, with what its cluster knows of it.
+    pub(super) fn database(&self, now: Timestamp, own: &DatabaseReport) -> Database {
+        let mut database = Database {
+            name: own.name.clone(),
+            served: true,
+            clustered: false,
+            removed: false,
+            voters: 1,
+            connected: 1,
+            leader: None,
+            leaderless_since: None,
+            changes: own.changes,
+            schema_version: own.schema_version.clone(),
+        };
+        let Some(raft) = &own.raft else {
+            return database;
+        };
+        database.clustered = true;
+        // The others still report a leader, but it does not lead this server.
+        if raft.has_left {
+            return Database {
+                served: false,
+                removed: true,
+                voters: 0,
+                connected: 0,
+                ..database
+            };
+        }
+        let (leader, seen) = self.leader_of(now, &own.name, raft);
+        let voters = seen.members.iter().filter(|member| member.votes);
+        let (mut all, mut connected, mut unsteady) = (0, 0, 0);
+        for voter in voters {
+            all += 1;
+            match self.impairment(now, own, &voter.host) {
+                None => connected += 1,
+                Some(Impairment::LosesLeader) => unsteady += 1,
+                Some(_) => {}
+            }
+        }
+        // A leader that keeps its quorum with such members shows that they follow it at the moment.
+        connected = connected.max((connected + unsteady).min(all / 2 + 1));
+        database.voters = all;
+        database.connected = connected;
+        // The leader of a cluster that this server has not joined may report, but it does not lead this server.
+        database.served = leader.is_some() && connected * 2 > all && own.waiting.is_none();
+        database.leader = leader.map(str::to_owned).filter(|_| database.served);
+        if !database.served {
+            let since = self.unserved_since.get(&own.name);
+            database.leaderless_since = Some(since.copied().unwrap_or(now));
+        }
+        database
+    }
+
+    /// Returns the leader of a database and its report. A leader that does not report, such as an `ovsdb-server`, is
+    /// known from `own`, the report of this member, which is returned then.
+    pub(super) fn leader_of<'a>(
+        &'a self,
+        now: Timestamp,
+        name: &str,
+        own: &'a RaftReport,
+    ) -> (Option<&'a str>, &'a RaftReport) {
+        if let Some((leader, raft)) = self.leader_report(now, name) {
+            return (Some(leader), raft);
+        }
+        let leader = own.leader.as_deref().filter(|&host| {
+            let seen = raft_member(own, host).and_then(|member| member.last_message);
+            host != self.own && seen.is_none_or(|age| Duration::from_millis(age) <= MAX_SILENCE)
+        });
+        (leader, own)
+    }
+}

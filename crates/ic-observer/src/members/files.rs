@@ -1,0 +1,43 @@
+//! Database files that another program has deleted or replaced.
+
+use ic_view::finding::Issue;
+use ic_view::text::{Text, text};
+use ic_view::view::{FindingKind, Member, Severity, Timestamp};
+
+use super::Members;
+use super::commands::with_path;
+use super::phrases::issue;
+
+impl Members {
+    /// Returns the hosts that have written deleted files again since the last call.
+    pub fn take_restorations(&mut self) -> Vec<String> {
+        let servers = self.servers.iter_mut();
+        let restored = servers.filter_map(|(host, server)| {
+            let count = server.report.as_ref()?.restorations;
+            let before = server.restorations.replace(count)?;
+            (count > before).then(|| host.clone())
+        });
+        restored.collect()
+    }
+}
+
+/// Returns an issue if another file is in the place of a member's database file.
+pub(super) fn replaced(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host)?;
+    let displacement = report.displacement.as_deref()?;
+    let what = text!(
+        "A database file on {:address} was replaced while in use",
+        host
+    );
+    let remedy = Text::from(
+        "To keep the data being served, move the new file away. To use the new file, restart ovn-ic-db on that node.",
+    );
+    let (kind, severity) = (FindingKind::FileReplaced, Severity::Critical);
+    let mut issue = issue(kind, severity, "replaced", host, what, remedy);
+    issue.effect =
+        Text::from("After a restart, this server has only the data that is in the new file.");
+    issue.evidence = text!("{}.", displacement);
+    issue.commands = vec![with_path(host, "ls -l", &report.directory, "/etc/ovn")];
+    Some(issue)
+}

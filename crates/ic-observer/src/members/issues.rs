@@ -1,0 +1,314 @@
+//! What is wrong with the members of the cluster.
+
+use std::time::Duration;
+
+use ic_view::finding::Issue;
+use ic_view::format;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, Database, FindingKind, Member, Role, Severity, Subject, Timestamp};
+
+use super::commands::with_path;
+use super::differences::{clocks, versions};
+use super::phrases::{ELECTION_TIME, addresses, issue, what_is_left, with_margin};
+use super::{MAX_SILENCE, Members, RESTART_TIME, is_disk_full, membership};
+use crate::reports::member::MemberReport;
+use crate::time::Time;
+
+/// A disk with less free space is almost full, in bytes. Compaction needs room for a second copy of the data.
+pub const MIN_DISK_FREE: u64 = 100 << 20;
+
+/// How long before its end a certificate is a finding.
+pub const CERTIFICATE_WARNING: Duration = Duration::from_secs(30 * 86_400);
+
+/// Returns what is wrong with the members now.
+pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
+    let databases = members.databases(now);
+    if let Some(removed) = membership::removed(members, &databases) {
+        return vec![removed];
+    }
+    let list = members.members(now);
+    let unserved = databases.iter().find(|database| !database.served);
+    let mut issues = Vec::new();
+    if let Some(database) = unserved {
+        let joining = super::joining::own(members, now, database);
+        issues.push(joining.unwrap_or_else(|| no_quorum(members, now, database, &list)));
+    } else {
+        issues.extend(membership::differences(members, now, &databases));
+    }
+    for member in &list {
+        let is_gone = members.is_gone(now, member);
+        if is_gone && unserved.is_none() && !members.cannot_ask(&member.host) {
+            issues.push(gone(members, member, &databases));
+        }
+        issues.extend(super::damage::issues(
+            members,
+            now,
+            member,
+            unserved.is_none(),
+        ));
+        issues.extend(disk(members, now, member, &databases));
+        issues.extend(super::files::replaced(members, now, member));
+        if !is_gone {
+            issues.extend(super::stalls::stalled(members, now, member, &databases));
+            issues.extend(super::impaired::issue_of(members, now, member, &databases));
+        }
+        issues.extend(certificate(members, now, member));
+    }
+    issues.extend(decisions(members, now));
+    issues.extend(super::links::issues(members, now, &list));
+    issues.extend(versions(members, now));
+    issues.extend(super::schemas::issues(members, now));
+    issues.extend(super::settings::issue(members, now));
+    issues.extend(super::standalone::issues(members, &databases));
+    issues.extend(clocks(members, now));
+    issues
+}
+
+impl Members {
+    /// Returns whether a member does not take part in its cluster: it does not report, and no leader hears of it.
+    pub fn is_gone(&self, now: Timestamp, member: &Member) -> bool {
+        let is_heard = member
+            .last_message
+            .is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
+        let is_leader = [member.northbound, member.southbound].contains(&Some(Role::Leader));
+        self.fresh(now, &member.host).is_none() && !is_heard && !is_leader
+    }
+}
+
+fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Member]) -> Issue {
+    let gone: Vec<&str> = list
+        .iter()
+        .filter(|member| member.votes || member.northbound.is_none())
+        .filter(|member| members.is_gone(now, member))
+        .map(|member| member.host.as_str())
+        .collect();
+    let lacking = (database.voters / 2 + 1).saturating_sub(database.connected) as usize;
+    let stalled = list.iter().filter(|member| member.takes_no_entries());
+    let stalled: Vec<&str> = stalled.map(|member| member.host.as_str()).collect();
+    let (what, remedy) = if gone.is_empty() && !stalled.is_empty() && lacking > 0 {
+        let verb = if stalled.len() == 1 { "takes" } else { "take" };
+        let what = format!(
+            "{} of {} members {verb} no new Raft log entries",
+            stalled.len(),
+            list.len()
+        );
+        let remedy = addresses(Text::from("See the findings about "), &stalled, "and");
+        (Text::from(what), text!("{}.", remedy))
+    } else if gone.is_empty() || lacking == 0 {
+        let what = text!("{} has no leader", database.name);
+        let mut reports = members
+            .fresh_reports(now)
+            .flat_map(|report| &report.databases);
+        let remedy = match reports.any(|report| report.damage.is_some()) {
+            true => "Repair the damaged files.".to_owned(),
+            false => format!(
+                "Check that the members can reach each other on ports {}.",
+                members.ports()
+            ),
+        };
+        (what, Text::from(remedy))
+    } else {
+        let verb = if gone.len() == 1 { "does" } else { "do" };
+        let what = format!("{} of {} members {verb} not answer", gone.len(), list.len());
+        let remedy = match gone.len() <= lacking {
+            true => text!(
+                "{}.",
+                addresses(Text::from("Start ovn-ic-db on "), &gone, "and")
+            ),
+            false => {
+                let count = match lacking {
+                    1 => "one of them is enough".to_owned(),
+                    _ => format!("{lacking} of them are enough"),
+                };
+                let hosts = addresses(Text::from("Start ovn-ic-db on "), &gone, "or");
+                text!("{}; {}.", hosts, count)
+            }
+        };
+        (
+            Text::from(what),
+            text!("{} If it is already running, check the network.", remedy),
+        )
+    };
+    let kind = FindingKind::NoQuorum;
+    let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
+    issue.effect = Text::from(
+        "Zones keep their existing routes, and traffic continues. New subnets, gateways and zones \
+         are not propagated until there is a quorum.",
+    );
+    let first = Text::from(
+        "If the other members are lost permanently, you can start a new cluster from this member's data: ",
+    );
+    issue.evidence = text!("{}`ovn-ic-db cluster recover`.", first);
+    issue.commands = gone
+        .iter()
+        .flat_map(|host| members.service_commands(host, "start"))
+        .collect();
+    issue.subjects = gone
+        .iter()
+        .map(|host| Subject::Member((*host).to_owned()))
+        .collect();
+    issue.grace = ELECTION_TIME;
+    issue.since = database.leaderless_since;
+    issue
+}
+
+fn gone(members: &Members, member: &Member, databases: &[Database]) -> Issue {
+    let host = &member.host;
+    let what = text!("Member {:address} does not answer", host);
+    let remedy = Text::from(
+        "Start ovn-ic-db on that node, or remove it from the cluster. If it is already running, check its load and network connectivity.",
+    );
+    let kind = FindingKind::MemberGone;
+    let mut issue = issue(kind, Severity::Warning, "member", host, what, remedy);
+    issue.effect = what_is_left(databases);
+    let failure = members.servers.get(host).and_then(|s| s.failure.as_deref());
+    if let Some(failure) = failure {
+        issue.evidence = text!("Last connection attempt: {}.", failure);
+    }
+    issue.commands = members.service_commands(host, "start");
+    let remove = format!("ovn-ic-db cluster remove {host}");
+    issue.commands.push(Command::new("", remove));
+    if failure.is_some_and(|failure| failure.ends_with("does not resolve")) {
+        issue.remedy =
+            Text::from("Fix name resolution for the member, or remove it from the cluster.");
+        issue.commands.retain(|command| command.at.is_empty());
+    }
+    issue.grace = RESTART_TIME;
+    issue
+}
+
+fn disk(
+    members: &Members,
+    now: Timestamp,
+    member: &Member,
+    databases: &[Database],
+) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host)?;
+    let is_clustered = databases.iter().any(|database| database.clustered);
+    let of_member = |text: &str| match is_clustered {
+        true => text!("{} of member {:address}", text, host),
+        false => Text::from(text),
+    };
+    let has_failed = report.disk_failure.is_some();
+    let (what, remedy) = match (&report.disk_failure, report.disk_free) {
+        (Some(_), _) if report.is_disk_stalled => (
+            text!("{} hangs", of_member("The disk")),
+            "Find out what is blocking its storage, such as a lost storage path or a frozen file \
+             system. The server resumes automatically once that is fixed.",
+        ),
+        (Some(_), _) if is_disk_full(report) => (
+            text!("{} is full", of_member("The disk")),
+            match is_clustered {
+                true => "Free up disk space. The member then catches up automatically.",
+                false => {
+                    "Free up disk space. The server then resumes saving changes automatically."
+                }
+            },
+        ),
+        (Some(_), _) => (
+            text!("{} cannot be written", of_member("A database file")),
+            "Find out why writes to its disk fail.",
+        ),
+        (None, Some(free)) if free < MIN_DISK_FREE => (
+            text!(
+                "{} has only {} free",
+                of_member("The disk"),
+                format::size(free)
+            ),
+            "Free up disk space.",
+        ),
+        _ => return None,
+    };
+    let severity = match has_failed && !is_clustered {
+        true => Severity::Critical,
+        false => Severity::Warning,
+    };
+    let remedy = match has_failed {
+        true => with_margin(remedy, databases),
+        false => Text::from(remedy),
+    };
+    let mut issue = issue(FindingKind::DiskFull, severity, "disk", host, what, remedy);
+    if has_failed {
+        issue.details = vec!["writes fail".to_owned()];
+        issue.effect = match is_clustered {
+            true => what_is_left(databases),
+            false => {
+                Text::from("Traffic continues. New subnets, gateways and zones are not propagated.")
+            }
+        };
+    }
+    let mut evidence = Text::new();
+    if let Some(failure) = &report.disk_failure {
+        evidence = text!("{}{}.", evidence, failure.trim_end_matches('.'));
+    }
+    if let Some(lag) = member.lag.filter(|&lag| lag > 0 && has_failed) {
+        evidence = text!("{} It is {} entries behind.", evidence, format::count(lag));
+    }
+    issue.evidence = evidence;
+    issue.commands = vec![match report.is_disk_stalled {
+        // `df` would hang, too.
+        true => Command::new(host, "dmesg | tail"),
+        false => with_path(host, "df -h", &report.directory, "/etc/ovn"),
+    }];
+    Some(issue)
+}
+
+fn certificate(members: &Members, now: Timestamp, member: &Member) -> Option<Issue> {
+    let host = &member.host;
+    let report = members.fresh(now, host)?;
+    let end = report.certificate_end?;
+    let now = members.step.apply(now);
+    if end > now.plus(CERTIFICATE_WARNING) {
+        return None;
+    }
+    let what = text!("The certificate of member {:address}", host);
+    let (severity, what) = match end.checked_sub(now) {
+        Some(left) => (
+            Severity::Warning,
+            text!("{} expires in {}", what, format::age(left, 0)),
+        ),
+        None => (Severity::Critical, text!("{} has expired", what)),
+    };
+    let remedy = text!("Install a new `key` and `cert`. No restart is needed.");
+    let kind = FindingKind::CertificateEnds;
+    let mut issue = issue(kind, severity, "certificate", host, what, remedy);
+    let time = format::utc(end).strftime("%-d %B %Y, %H:%M UTC");
+    issue.effect = text!(
+        "After {}, clients and members reject the certificate.",
+        time.to_string()
+    );
+    let (line, file) = ("openssl x509 -noout -enddate -in", &report.certificate_file);
+    issue.commands = vec![with_path(host, line, file, "/var/run/tls/cert")];
+    issue.details = vec![end.to_string()];
+    let since = end.minus(CERTIFICATE_WARNING).min(now);
+    issue.since = Some(members.step.reversed().apply(since));
+    Some(issue)
+}
+
+/// Finds members that wait for an operator's decision, as two clusters have data.
+fn decisions(members: &Members, now: Timestamp) -> Vec<Issue> {
+    let reports = members.fresh_reports(now);
+    let waiting = reports.filter_map(|report| {
+        let mut databases = report.databases.iter();
+        Some((report, databases.find_map(|it| it.decision.as_deref())?))
+    });
+    let issue = |(report, decision): (&MemberReport, &str)| {
+        let host = &report.host;
+        let what = text!("Member {:address} is waiting for a decision", host);
+        let remedy = Text::from("On that host, choose which data to keep.");
+        let (kind, severity) = (FindingKind::DecisionNeeded, Severity::Critical);
+        let mut issue = issue(kind, severity, "decision", host, what, remedy);
+        issue.effect = Text::from("The member serves no clients until you decide.");
+        issue.evidence = Text::from(decision);
+        issue.commands = vec![
+            Command::new(host, "ovn-ic-db cluster keep-this   # its own data"),
+            Command::new(
+                host,
+                "ovn-ic-db cluster join-other  # the other cluster's data",
+            ),
+        ];
+        issue
+    };
+    waiting.map(issue).collect()
+}

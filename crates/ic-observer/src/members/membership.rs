@@ -1,0 +1,167 @@
+//! Nodes that are not members of their cluster, and lists of nodes that are outdated.
+
+use std::collections::BTreeSet;
+
+use ic_view::finding::{Issue, shell_argument};
+use ic_view::name_order::compare_names;
+use ic_view::text::{Text, text};
+use ic_view::view::{Database, FindingKind, Severity, Subject, Timestamp};
+
+use super::phrases::{addresses, issue, what_is_left};
+use super::{Members, RESTART_TIME};
+use crate::reports::member::{MemberReport, RaftReport};
+
+impl Members {
+    /// Returns the nodes that either database allows to join, and that are not its members.
+    pub fn not_joined(&self) -> Vec<String> {
+        let hosts = self.own_clusters().flat_map(|raft| &raft.not_joined);
+        BTreeSet::from_iter(hosts).into_iter().cloned().collect()
+    }
+
+    pub(super) fn has_both_votes(&self, host: &str) -> bool {
+        self.own_clusters().all(|raft| has_vote(raft, host))
+    }
+
+    pub(super) fn own_clusters(&self) -> impl Iterator<Item = &RaftReport> {
+        let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
+        databases.filter_map(|database| database.raft.as_ref())
+    }
+}
+
+fn has_vote(raft: &RaftReport, host: &str) -> bool {
+    super::raft_member(raft, host).is_some_and(|member| member.votes)
+}
+
+/// Returns an issue if this node was removed from its cluster.
+pub fn removed(members: &Members, databases: &[Database]) -> Option<Issue> {
+    let mut removed = databases.iter().filter(|database| database.removed);
+    let cluster = match (removed.next()?, removed.next()) {
+        (database, None) => format!("the cluster of {}", database.name),
+        _ => "its cluster".to_owned(),
+    };
+    let host = &members.own;
+    let what = text!("Node {:address} was removed from {}", host, cluster);
+    let remedy = Text::from("Stop ovn-ic-db on that node, or restart it to rejoin the cluster.");
+    let (kind, severity) = (FindingKind::MemberRemoved, Severity::Critical);
+    let mut issue = issue(kind, severity, "removed", host, what, remedy);
+    issue.effect =
+        Text::from("The node serves no zones, and does not know the state of the members.");
+    issue.commands = members.service_commands(host, "restart");
+    Some(issue)
+}
+
+/// Number of members from which a cluster survives a failure.
+const MIN_TOLERANT: usize = 3;
+
+/// Returns the issues about members that are not the nodes of `NODE_IPS`.
+pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
+    let reports = members.fresh_reports(now);
+    let reports: Vec<&MemberReport> = reports.filter(|it| !it.nodes.is_empty()).collect();
+    let lists: BTreeSet<_> = (reports.iter().map(|it| BTreeSet::from_iter(&it.nodes))).collect();
+    let hosts = common_hosts(members);
+    // Different lists show that hosts have changed. A node that only a list still has was then removed on purpose.
+    let have_changed = lists.len() > 1 && hosts.len() >= MIN_TOLERANT;
+    let missing = missing(members, now, databases);
+    // A node that is still receiving its data is not missing, and must stay in the lists.
+    let is_adding = (members.joining.keys()).any(|host| !hosts.contains(host));
+    match have_changed || (missing.is_empty() && !is_adding) {
+        true => outdated(members, &reports, &hosts).into_iter().collect(),
+        false => missing,
+    }
+}
+
+/// Returns the hosts of the members, or none while the two clusters differ: a node that has joined only one of them must
+/// keep the list that it was started with.
+fn common_hosts(members: &Members) -> BTreeSet<&String> {
+    let databases = members
+        .own_report()
+        .into_iter()
+        .flat_map(|it| &it.databases);
+    let mut clusters = databases.map(|database| {
+        let members = database.raft.iter().flat_map(|raft| &raft.members);
+        BTreeSet::from_iter(members.map(|member| &member.host))
+    });
+    let first = clusters.next().unwrap_or_default();
+    match clusters.all(|other| other == first) {
+        true => first,
+        false => BTreeSet::new(),
+    }
+}
+
+/// Returns an issue with the new `NODE_IPS`, if that of a member differs from `hosts`.
+fn outdated(
+    members: &Members,
+    reports: &[&MemberReport],
+    hosts: &BTreeSet<&String>,
+) -> Option<Issue> {
+    let outdated = reports
+        .iter()
+        .filter(|it| hosts.contains(&it.host) && BTreeSet::from_iter(&it.nodes) != *hosts);
+    let outdated: Vec<&str> = outdated.map(|it| it.host.as_str()).collect();
+    if outdated.is_empty() {
+        return None;
+    }
+    let mut hosts = Vec::from_iter(hosts.iter().map(|host| host.as_str()));
+    hosts.sort_by(|a, b| compare_names(a, b));
+    let what = Text::from("The list of nodes is outdated on ");
+    let what = addresses(what, &outdated, "and");
+    let assignment = format!("NODE_IPS={}", hosts.join(","));
+    let remedy = text!(
+        "Set {:code} there. It takes effect at the next restart; you do not need to restart now.",
+        assignment
+    );
+    let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
+    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    issue.effect = Text::from(
+        "The cluster works, but a node that loses its disk relies on this list to find the cluster again.",
+    );
+    issue.evidence = text!(
+        "If one of these nodes is not meant to be a member, use `ovn-ic-db cluster remove` \
+         instead."
+    );
+    let set =
+        |host: &&str| members.script_command(host, &format!("set {}", shell_argument(&assignment)));
+    issue.commands = outdated.iter().filter_map(set).collect();
+    let subjects = outdated.iter().map(|host| (*host).to_owned());
+    issue.subjects = subjects.map(Subject::Member).collect();
+    Some(issue)
+}
+
+/// Returns an issue for each node of `NODE_IPS` that is not a member, while there are fewer members than nodes.
+fn missing(members: &Members, now: Timestamp, databases: &[Database]) -> Vec<Issue> {
+    let lists = members.fresh_reports(now).map(|report| &report.nodes);
+    let (Some(nodes), Some(own)) = (lists.max_by_key(|nodes| nodes.len()), members.own_report())
+    else {
+        return Vec::new();
+    };
+    let clusters = own
+        .databases
+        .iter()
+        .filter_map(|it| Some((&it.name, it.raft.as_ref()?)));
+    let voters = |raft: &RaftReport| raft.members.iter().filter(|it| it.votes).count();
+    // A member that joins knows no members yet.
+    let small =
+        Vec::from_iter(clusters.filter(|(_, raft)| (1..nodes.len()).contains(&voters(raft))));
+    let missing = nodes.iter().filter_map(|host| {
+        // The leader also lists the nodes that it is adding, however long that takes.
+        let (_, raft) = small.iter().find(|(name, raft)| {
+            let seen = members.seen_by_leader(now, name, host);
+            !has_vote(raft, host) && seen.is_none_or(|it| it.is_busy != Some(true))
+        })?;
+        let what = text!("Node {:address} is not a member: the cluster has {} of {} nodes", host, voters(raft), nodes.len());
+        let remedy = Text::from("Start or restart ovn-ic-db on it. If it still does not join, check its log. If it is gone permanently, add another node, or remove it from ");
+        let remedy = text!("{}`NODE_IPS`.", remedy);
+        let (kind, severity) = (FindingKind::MemberMissing, Severity::Warning);
+        let mut issue = issue(kind, severity, "missing", host, what, remedy);
+        issue.effect = what_is_left(databases);
+        issue.evidence = text!("The node is listed in `NODE_IPS`.");
+        issue.commands = members.service_commands(host, "restart");
+        if let Some(wait) = members.wait_of_node(now, host) {
+            members.advise_joining(now, host, wait, &mut issue);
+            issue.evidence = super::joining::evidence(wait);
+        }
+        issue.grace = RESTART_TIME;
+        Some(issue)
+    });
+    missing.take(super::MAX_MEMBERS).collect()
+}

@@ -1,0 +1,66 @@
+//! Parts that the findings about members share.
+
+use std::time::Duration;
+
+use ic_view::finding::{Issue, key, key_name};
+use ic_view::text::{Text, text};
+use ic_view::view::{Database, FindingKind, Severity, Subject};
+
+use crate::wording;
+
+/// How long an election or a restart may take.
+pub(super) const ELECTION_TIME: Duration = Duration::from_secs(10);
+
+pub(super) fn issue(
+    kind: FindingKind,
+    severity: Severity,
+    about: &str,
+    host: &str,
+    what: Text,
+    remedy: Text,
+) -> Issue {
+    // Addresses of IPv6 have colons.
+    let host_key = key_name(&host.replace(':', "."), 0);
+    let key = key(about, &[host_key]);
+    let mut issue = Issue::new(kind, severity, key, what, remedy);
+    issue.subjects = vec![Subject::Member(host.to_owned())];
+    issue
+}
+
+pub(super) fn addresses(text: Text, hosts: &[&str], conjunction: &str) -> Text {
+    let hosts = hosts.iter().map(|host| text!("{:address}", host));
+    wording::list(text, hosts, conjunction)
+}
+
+/// Returns how many members still write, and what follows from it. Empty for a standalone server.
+pub(super) fn what_is_left(databases: &[Database]) -> Text {
+    let clustered = databases.iter().filter(|database| database.clustered);
+    let Some(database) = clustered.min_by_key(|database| database.connected) else {
+        return Text::new();
+    };
+    let needed = database.voters / 2 + 1;
+    let spare = database.connected.saturating_sub(needed);
+    let end = match spare {
+        0 if database.connected < needed => "there is no quorum".to_owned(),
+        0 => "if one more fails, there is no quorum".to_owned(),
+        1 => "the cluster can tolerate one more failure".to_owned(),
+        _ => format!("the cluster can tolerate {spare} more failures"),
+    };
+    text!(
+        "{} of {} members are connected: {}.",
+        database.connected,
+        database.voters,
+        end
+    )
+}
+
+/// Appends to a remedy that no further member may fail, if that is so. Short screens show no effect.
+pub(super) fn with_margin(remedy: &str, databases: &[Database]) -> Text {
+    let clustered = databases.iter().filter(|database| database.clustered);
+    match clustered.min_by_key(|database| database.connected) {
+        Some(worst) if worst.has_no_margin() => {
+            text!("{} The cluster cannot tolerate another failure.", remedy)
+        }
+        _ => Text::from(remedy),
+    }
+}

@@ -1,0 +1,179 @@
+//! Decides whether a member counts for the quorum: whether writes would continue if they came to depend on it now.
+//!
+//! `health`, `status`, `doctor` and `cluster members` all show the result of [`Members::impairment`].
+
+use std::time::Duration;
+
+use ic_view::view::{Impairment, Role, Timestamp};
+
+use super::delay::{Delay, LogSample};
+use super::leader_contact::ContactSample;
+use super::{FollowerHistories, MAX_MEMBERS, MAX_SILENCE, Members, raft_member, raft_of};
+use crate::reports::member::{DatabaseReport, RaftMember, RaftReport};
+
+impl Members {
+    /// Returns why a member does not count for the quorum of one of this server's databases. `None` if it does, or if
+    /// the database is standalone.
+    pub(super) fn impairment(
+        &self,
+        now: Timestamp,
+        database: &DatabaseReport,
+        host: &str,
+    ) -> Option<Impairment> {
+        let name = &database.name;
+        let (leader, seen) = self.leader_of(now, name, database.raft.as_ref()?);
+        let report = self.fresh(now, host);
+        let own = report.and_then(|report| raft_of(report, name));
+        if report.is_some_and(|report| report.disk_failure.is_some()) {
+            return Some(Impairment::Disk);
+        }
+        let Some(member) = raft_member(seen, host).filter(|member| member.votes) else {
+            return Some(Impairment::Joining);
+        };
+        let history = leader.and(self.followers.get(&(name.clone(), host.to_owned())));
+        let is_lost = history.is_some_and(|it| it.contact.is_lost(now));
+        let is_joining = own.is_some_and(|own| own.role == Role::Joining);
+        let is_absent = !self.is_connected(now, leader, seen, host)
+            || (leader.is_none() && self.is_apart(now, name, host));
+        if is_joining && (is_lost || leader.is_none()) {
+            Some(match member.is_busy {
+                Some(true) => Impairment::CatchingUp,
+                _ => Impairment::Joining,
+            })
+        } else if self.has_stalled(name, host) {
+            Some(Impairment::Stalled)
+        } else if is_absent && own.is_none() {
+            Some(Impairment::Absent)
+        } else if is_lost || history.is_some_and(|it| it.contact.is_unsteady(now)) {
+            Some(Impairment::LosesLeader)
+        } else {
+            let delay = history.and_then(|it| it.delay?.impairment());
+            delay.or(is_absent.then_some(Impairment::Absent))
+        }
+    }
+
+    /// Adds what the reports show now to the history of each follower.
+    pub(super) fn update_followers(&mut self, now: Timestamp) {
+        let mut before = std::mem::take(&mut self.followers);
+        let mut followers = FollowerHistories::new();
+        for database in self.own_report().into_iter().flat_map(|it| &it.databases) {
+            let Some(raft) = &database.raft else { continue };
+            let name = &database.name;
+            let (leader, seen) = self.leader_of(now, name, raft);
+            let voters = seen.members.iter().take(MAX_MEMBERS).filter(|it| it.votes);
+            let voters = Vec::from_iter(voters.filter(|it| leader != Some(&it.host)));
+            let index_of =
+                |member: &RaftMember| self.last_index(now, name, (leader?, seen), member);
+            let indexes = voters
+                .iter()
+                .map(|it| index_of(it).map_or(0, |(_, index)| index));
+            let committed = committed_index(indexes.collect());
+            for member in voters {
+                let key = (name.clone(), member.host.clone());
+                let mut history = before.remove(&key).unwrap_or_default();
+                let own = self
+                    .fresh(now, &member.host)
+                    .and_then(|it| raft_of(it, name));
+                let is_connected = self.is_connected(now, leader, seen, &member.host);
+                // Silence alone can be the pause between the heartbeats of a long election timer.
+                let is_cut_off = !is_connected && member.disconnected;
+                let contact = ContactSample {
+                    term: seen.term,
+                    has_leader: leader.is_some(),
+                    since_campaign: member.last_campaign.map(Duration::from_millis),
+                    is_candidate: own.is_some_and(|own| own.role == Role::Candidate),
+                    is_outside: own.is_some_and(|own| own.role == Role::Joining || is_cut_off),
+                };
+                history.contact.update(now, contact);
+                if let Some((reported, index)) = index_of(member) {
+                    // A follower on a congested link gets no reports, but does get heartbeats.
+                    let announced = own.filter(|own| own.missing_entries > 0);
+                    let announced =
+                        announced.map(|it| it.last_index.saturating_add(it.missing_entries));
+                    let sample = LogSample {
+                        reported,
+                        index,
+                        committed: committed.max(announced.unwrap_or(0)),
+                        // A member names no leader until it has caught up, and its leader knows no index before a snapshot ends.
+                        is_returning: !is_connected
+                            || index == 0
+                            || own.is_some_and(|own| own.leader.is_none()),
+                    };
+                    history.delay = Delay::next(history.delay, now, sample);
+                }
+                followers.insert(key, history);
+            }
+        }
+        self.followers = followers;
+    }
+
+    /// Returns the time of a report with the index of a follower's last entry, and that index. The leader's report is
+    /// preferred, as it counts only entries that are on the follower's disk.
+    fn last_index(
+        &self,
+        now: Timestamp,
+        name: &str,
+        (leader, seen): (&str, &RaftReport),
+        member: &RaftMember,
+    ) -> Option<(Timestamp, u64)> {
+        let (source, index) = match member.matched.filter(|_| seen.role == Role::Leader) {
+            Some(matched) => (leader, matched),
+            None => {
+                let own = raft_of(self.fresh(now, &member.host)?, name);
+                let own = own.filter(|own| own.term == seen.term)?;
+                (member.host.as_str(), own.last_index)
+            }
+        };
+        Some((self.servers.get(source)?.reported, index))
+    }
+
+    /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has
+    /// begun to remove this member.
+    fn is_apart(&self, now: Timestamp, name: &str, host: &str) -> bool {
+        let mut databases = self
+            .fresh(now, host)
+            .into_iter()
+            .flat_map(|report| &report.databases);
+        databases
+            .find(|database| database.name == name)
+            .is_some_and(|database| {
+                let own = database
+                    .raft
+                    .as_ref()
+                    .and_then(|raft| raft_member(raft, &self.own));
+                database.damage.is_some() || (host != self.own && own.is_some_and(|own| !own.votes))
+            })
+    }
+
+    /// Returns whether a voter is connected: the leader hears of it. Without a leader, or if only a follower reports,
+    /// those are connected that report or are not known to have failed.
+    fn is_connected(
+        &self,
+        now: Timestamp,
+        leader: Option<&str>,
+        seen: &RaftReport,
+        host: &str,
+    ) -> bool {
+        if leader == Some(host) || (leader.is_none() && host == self.own) {
+            return true;
+        }
+        // A process that has ended needs no timeout: both its Raft port and its client port are closed.
+        let has_failed = self.servers.get(host).is_some_and(|s| s.failure.is_some());
+        if has_failed && raft_member(seen, host).is_some_and(|member| member.disconnected) {
+            return false;
+        }
+        let heard = raft_member(seen, host).and_then(|member| member.last_message);
+        if seen.role == Role::Leader {
+            return heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
+        }
+        self.fresh(now, host).is_some()
+            || heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE)
+            || (leader.is_some() && !has_failed)
+    }
+}
+
+/// Returns the highest index that a majority has, given those of all followers. The leader has all entries.
+fn committed_index(mut followers: Vec<u64>) -> u64 {
+    followers.sort_unstable();
+    followers.get(followers.len() / 2).copied().unwrap_or(0)
+}

@@ -1,0 +1,201 @@
+//! Client ports that serve other TLS than the rows `SSL` and `Connection` ask for.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ic_view::finding::Issue;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject, Timestamp};
+
+use super::{Members, closed_ports};
+use crate::findings::disconnected_zones::listed;
+use crate::reports::clients::Side;
+use crate::reports::tls::TlsMismatch;
+use crate::reports::tls::TlsMismatch::*;
+use crate::reports::tls::TlsReport;
+
+/// Rows and key files are changed one after the other. They may disagree for this long.
+const GRACE: Duration = Duration::from_secs(4);
+
+/// The reports about one database, each with its member's host.
+type Reports<'a> = [(&'a String, &'a TlsReport)];
+
+/// Returns one issue for each closed member, and one for each database and difference, with all members that have it.
+pub fn issues(members: &Members, now: Timestamp) -> Vec<Issue> {
+    let hosts = members.servers.keys();
+    let mut issues = Vec::from_iter(hosts.filter_map(|it| closed_ports::closed(members, now, it)));
+    for side in Side::BOTH {
+        let all = Vec::from_iter(members.fresh_reports(now).filter_map(|report| {
+            let database = report.databases.iter().find(|it| side.is_named(&it.name))?;
+            Some((&report.host, &database.tls))
+        }));
+        let mut groups: BTreeMap<TlsMismatch, Vec<_>> = BTreeMap::new();
+        for &(host, tls) in &all {
+            if let Some(mismatch) = tls.mismatch {
+                groups.entry(mismatch).or_default().push((host, tls));
+            }
+        }
+        issues.extend(
+            groups
+                .iter()
+                .filter_map(|(it, group)| issue(side, *it, group, &all)),
+        );
+    }
+    issues
+}
+
+/// Returns the name of a difference in keys, what it says of the port, and the remedy. `None` if it is not reported here.
+fn wording(mismatch: TlsMismatch) -> Option<(&'static str, &'static str, Text)> {
+    const OPEN: &str = "accepts clients without TLS, although the Connection rows require TLS";
+    const OFF: &str = "does not serve TLS, although a Connection row asks for it";
+    let decide = || {
+        text!(
+            "To refuse such clients, provide the keys and set `ENABLE_SSL=true` and \
+               `OVN_IC_DB_PLAINTEXT=refuse`. To allow them, set `OVN_IC_DB_PLAINTEXT=allow`."
+        )
+    };
+    let restart = || {
+        text!(
+            "To keep clients without TLS, add a `ptcp:` row or set `OVN_IC_DB_PLAINTEXT=allow`. \
+               Otherwise move all clients to TLS, and restart one node at a time."
+        )
+    };
+    Some(match mismatch {
+        OpenBySetting => (
+            "overridden",
+            OPEN,
+            text!("`ENABLE_SSL` overrides the rows. {}", decide()),
+        ),
+        OpenWithoutKeys => (
+            "keyless",
+            OPEN,
+            text!("There is no SSL row that names the keys. {}", decide()),
+        ),
+        OpenUntilRestart => (
+            "open",
+            "accepts clients without TLS until the next start, although the Connection rows require TLS",
+            restart(),
+        ),
+        ClosesAtRestart => (
+            "pending",
+            "will require TLS after the next start, because all Connection rows specify TLS",
+            restart(),
+        ),
+        EndsAtRestart => (
+            "ending",
+            "will stop serving TLS after the next start, and accept any client",
+            text!(
+                "To keep TLS, recreate the rows with `set-ssl` and `set-connection`. Otherwise \
+                 add a `ptcp:` row, move all clients to it, and restart one node at a time."
+            ),
+        ),
+        KeysUnusable => (
+            "keys",
+            "is configured for TLS with keys that cannot be loaded",
+            text!(
+                "Install the key files before any restart, or specify different files with `set-ssl`."
+            ),
+        ),
+        OffBySetting => (
+            "disabled",
+            OFF,
+            text!("Provide the keys and set `ENABLE_SSL=true`, or remove the `pssl:` row."),
+        ),
+        OffUntilRestart => ("off", OFF, text!("Restart one node at a time.")),
+        OtherKeys => (
+            "certificates",
+            "serves TLS with certificates that differ from those in the SSL row",
+            text!(
+                "The node's settings take precedence over the row. Use the same files in both, or remove the row with `del-ssl`."
+            ),
+        ),
+        UnknownProtocols => (
+            "protocols",
+            "accepts TLS 1.2 and 1.3, because the versions in the SSL row are not recognized",
+            text!("Set `ssl_protocols` to `TLSv1.2`, `TLSv1.3` or both."),
+        ),
+        Closed | Unknown => return None,
+    })
+}
+
+/// Returns the issue of the members in `group`. The zones may be connected to any of `all`.
+fn issue(side: Side, mismatch: TlsMismatch, group: &Reports, all: &Reports) -> Option<Issue> {
+    let (name, state, mut remedy) = wording(mismatch)?;
+    let port = group.first()?.1.port;
+    let addresses = |hosts: &[String]| listed(hosts, |it| text!("{:address}", it), "and");
+    let hosts = Vec::from_iter(group.iter().map(|(host, _)| (*host).clone()));
+    let what = match mismatch {
+        // The rows may be those of another port.
+        KeysUnusable => text!(
+            "The {} database on {} {}",
+            side.word(),
+            addresses(&hosts),
+            state
+        ),
+        _ => text!("Port {} on {} {}", port, addresses(&hosts), state),
+    };
+    let begins = matches!(mismatch, OpenUntilRestart | ClosesAtRestart);
+    let key_error = group
+        .iter()
+        .find_map(|(host, it)| Some((host, it.key_error.as_ref()?)));
+    let key_error = key_error.filter(|_| begins || mismatch == KeysUnusable);
+    if let Some((host, error)) = key_error {
+        remedy = text!(
+            "{} On {:address}, the keys cannot be loaded: {}.",
+            remedy,
+            host,
+            error
+        );
+    }
+    let ends = mismatch == EndsAtRestart || key_error.is_some();
+    let plain = all
+        .iter()
+        .filter(|_| begins)
+        .flat_map(|(_, it)| &it.plain_hosts);
+    let secure = all
+        .iter()
+        .filter(|_| ends)
+        .flat_map(|(_, it)| &it.tls_hosts);
+    let at_risk = Vec::from_iter(BTreeSet::from_iter(plain.chain(secure).cloned()));
+    let is_open = matches!(mismatch, OpenBySetting | OpenWithoutKeys | OpenUntilRestart);
+    let severity = match is_open || !at_risk.is_empty() {
+        true => Severity::Critical,
+        false => Severity::Warning,
+    };
+    if !at_risk.is_empty() {
+        // A session does not show which row admits it, and that row may stay in force.
+        let verb = if mismatch == ClosesAtRestart {
+            "would"
+        } else {
+            "can"
+        };
+        remedy = text!(
+            "A restart {} cut off the ovn-ic at {}. {}",
+            verb,
+            addresses(&at_risk),
+            remedy
+        );
+    }
+    let key = format!("tls-{name}-{}", side.word());
+    let mut issue = Issue::new(FindingKind::TlsMismatch, severity, key, what, remedy);
+    if is_open {
+        issue.effect = Text::from("Hosts can connect without a certificate.");
+    }
+    let (tool, table) = match side {
+        Side::Northbound => (IC_NBCTL, "IC_NB_Global"),
+        Side::Southbound => (IC_SBCTL, "IC_SB_Global"),
+    };
+    issue.commands = vec![Command::new(
+        "",
+        format!("{tool} get-connection -- get-ssl"),
+    )];
+    if begins {
+        let row = format!("--id=@c create Connection 'target=\"ptcp:{port}\"'");
+        let line =
+            format!("{tool} -- {row} -- add {table} . connections @c  # keeps clients without TLS");
+        issue.commands.push(Command::new("", line));
+    }
+    issue.subjects = hosts.into_iter().map(Subject::Member).collect();
+    issue.grace = GRACE;
+    Some(issue)
+}

@@ -1,0 +1,176 @@
+//! Updates the hold from the sessions of all members, and decides when it ends.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use ic_view::finding::Issue;
+use ic_view::text::text;
+use ic_view::view::{FindingKind, Subject, Timestamp};
+
+use super::Observer;
+use crate::hold::decision::{HoldEvidence, HostEvidence, RECONNECT_TIME};
+use crate::hold::{HoldEnd, HoldWatch, UnfilledDatabase, issue};
+use crate::reports::clients::{HeldHost, Side};
+use crate::reports::member::Sighting;
+use crate::time::Time;
+
+/// Time after the last switch that a client has added, from which the database counts as filled.
+const FILL_TIME: Duration = Duration::from_secs(60);
+
+/// Time for which nothing must be missing. A zone that has just connected needs it to write its rows.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
+
+/// Time without an attempt after which a host without a southbound session is no longer shown.
+const MAX_PAUSE: Duration = Duration::from_secs(45);
+
+impl Observer {
+    /// Takes the state of the northbound database: `None` unless it was created empty and has not been filled.
+    pub fn set_unfilled(&mut self, unfilled: Option<UnfilledDatabase>) {
+        self.hold.own = unfilled;
+    }
+
+    /// Returns why the hold is to end, as of the last tick. `None` if it continues, or if there is none.
+    pub fn hold_end(&self) -> Option<HoldEnd> {
+        let has_lasted = |start: Option<Timestamp>, time| {
+            start.is_some_and(|start| self.hold.last_tick.since(start) >= time)
+        };
+        if has_lasted(self.hold.own.as_ref()?.last_addition, FILL_TIME) {
+            return Some(HoldEnd::Filled);
+        }
+        has_lasted(self.hold.complete_since, SETTLE_TIME).then_some(HoldEnd::NothingMissing)
+    }
+
+    /// Brings the hold up to date, and returns its issue.
+    pub(super) fn update_hold(&mut self, now: Timestamp, sightings: &[Sighting]) -> Option<Issue> {
+        if self.hold.own.is_none() {
+            return self.after_hold(now);
+        }
+        (self.hold.last_tick, self.hold.hosts) = (now, self.held_hosts(now));
+        if self.hold.hosts.is_empty() {
+            (self.hold.watched_since, self.hold.complete_since) = (None, None);
+            return None;
+        }
+        let is_visible = Side::BOTH.iter().all(|it| self.sees_clients(now, *it));
+        self.hold.watched_since = is_visible.then(|| self.hold.watched_since.unwrap_or(now));
+        self.hold.missing.retain(|it| !self.contents.has_switch(it));
+        let mut missing = self.hold.missing.clone();
+        missing.extend(self.contents.missing_switches().map(|it| it.0.to_owned()));
+        let evidence = self.hold_evidence(now, sightings, missing.is_empty());
+        let is_complete = is_visible && evidence.is_nothing_missing();
+        self.hold.complete_since = is_complete.then(|| self.hold.complete_since.unwrap_or(now));
+
+        let hosts = self.hold.hosts.values().zip(&evidence.hosts);
+        let hosts = hosts
+            .filter(|((it, _), known)| now.since(it.last) <= MAX_PAUSE || known.southbound > 0);
+        let hosts = Vec::from_iter(hosts.map(|((it, _), _)| it.host.clone()));
+        let issue = || issue::held(&hosts, &Vec::from_iter(missing), &self.contents);
+        (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue()))
+    }
+
+    /// Adds a warning to the issue about stale data. The zones of a lost cluster can leave a new one before they name a
+    /// transaction, so they cannot be told from clients with swapped ports.
+    pub(super) fn warn_against_restart(&self, issues: &mut [Issue]) {
+        if self.hold.own.is_some()
+            && let Some(issue) = issues
+                .iter_mut()
+                .find(|it| it.kind == FindingKind::StaleData)
+            && issue.commands.iter().any(|it| it.line.contains("restart"))
+        {
+            issue.remedy = text!(
+                "The northbound database was created empty. Do not restart `ovn-ic` until all transit switches \
+                 exist, or its zone loses its ports. {}",
+                issue.remedy.clone()
+            );
+            // Without a datapath, no zone has shown which switches it needs.
+            if !self.contents.has_datapaths() || self.contents.lacks_used_switch() {
+                issue.commands = vec![issue::restore(), issue::release()];
+            }
+        }
+    }
+
+    fn after_hold(&mut self, now: Timestamp) -> Option<Issue> {
+        if self.hold.hosts.is_empty() || now.since(self.hold.last_tick) > RECONNECT_TIME {
+            self.hold = HoldWatch::default();
+            return None;
+        }
+        let served = self.northbound_sessions();
+        let hosts = self.hold.hosts.keys();
+        let hosts = Vec::from_iter(
+            hosts
+                .filter(|it| !served.contains_key(it.as_str()))
+                .cloned(),
+        );
+        (!hosts.is_empty()).then(|| self.with_zones_at(&hosts, issue::released(&hosts)))
+    }
+
+    /// Returns the hosts that any member holds back.
+    fn held_hosts(&self, now: Timestamp) -> BTreeMap<String, (HeldHost, usize)> {
+        let own = self.hold.own.iter().flat_map(|it| &it.held);
+        let others = self.peers.clients().flat_map(|it| &it.held);
+        let mut hosts = BTreeMap::new();
+        for held in own.chain(others) {
+            let entry = hosts.entry(held.host.clone());
+            entry.or_insert_with(|| (held.clone(), 0)).0.merge(held);
+        }
+        let sessions = std::cell::LazyCell::new(|| self.northbound_sessions());
+        hosts.retain(|host, (held, served)| {
+            let present = sessions.get(host.as_str()).copied().unwrap_or(0);
+            *served = present.max(self.hold.hosts.get(host).map_or(0, |it| it.1));
+            // Otherwise its `ovn-ic` was restarted.
+            present == 0 || now.since(held.last) <= RECONNECT_TIME
+        });
+        hosts
+    }
+
+    fn hold_evidence(
+        &self,
+        now: Timestamp,
+        sightings: &[Sighting],
+        lacks_none: bool,
+    ) -> HoldEvidence {
+        let zones = count(self.zones.iter().filter_map(|it| self.host_of(&it.name)));
+        let open = sightings.iter().filter(|it| it.connected_since.is_some());
+        let mut southbound = count(open.map(|it| it.host.as_str()));
+        for session in self.rejected_sessions() {
+            southbound.remove(session.host.as_str());
+        }
+        let hosts = self.hold.hosts.values().map(|(held, served)| HostEvidence {
+            transaction: held.transaction,
+            is_silent: held.is_silent,
+            zones: zones.get(held.host.as_str()).copied().unwrap_or(0),
+            southbound: southbound.get(held.host.as_str()).copied().unwrap_or(0),
+            served: *served,
+        });
+        HoldEvidence {
+            hosts: hosts.collect(),
+            duration: now.since(self.hold.watched_since.unwrap_or(now)),
+            lacks_used_switch: self.contents.lacks_used_switch(),
+            has_all_switches: lacks_none && self.contents.has_datapaths(),
+            has_only_older_rows: zones.is_empty()
+                && self.zones.iter().next().is_some()
+                && self.northbound_sessions().is_empty(),
+        }
+    }
+
+    fn host_of(&self, zone: &str) -> Option<&str> {
+        self.presence.get(zone)?.host()
+    }
+
+    /// Makes the zones that may run at some hosts the first subjects of an issue. The hosts are sorted.
+    fn with_zones_at(&self, hosts: &[String], mut issue: Issue) -> Issue {
+        let is_listed = |host: &str| hosts.binary_search_by(|it| it.as_str().cmp(host)).is_ok();
+        let zones = self.zones.iter();
+        let zones = zones.filter(|it| self.host_of(&it.name).is_none_or(is_listed));
+        let zones = zones.map(|it| Subject::Zone(it.name.clone()));
+        issue.subjects = zones.chain(issue.subjects).collect();
+        issue
+    }
+}
+
+fn count<'a>(hosts: impl Iterator<Item = &'a str>) -> HashMap<&'a str, usize> {
+    let mut counts = HashMap::new();
+    for host in hosts {
+        *counts.entry(host).or_default() += 1;
+    }
+    counts
+}

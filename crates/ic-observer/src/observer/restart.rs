@@ -1,0 +1,98 @@
+//! Saves and restores what the observer keeps across a restart.
+
+use ic_view::view::Timestamp;
+
+use super::Observer;
+use crate::clock_step::HasTimes;
+use crate::events::finding_events::FindingEvents;
+use crate::events::history::{History, HistoryChange};
+use crate::events::log::EventLog;
+use crate::remembered::{MAX_ZONES, Remembered, VERSION};
+use crate::sessions::presence::RememberedZone;
+
+impl Observer {
+    /// Returns what is to be kept over a restart.
+    pub fn remembered(&self) -> Remembered {
+        let zones = self.presence.iter().filter(|(_, presence)| {
+            presence.since.is_some() || presence.host().is_some() || presence.is_reported()
+        });
+        let mut zones: Vec<RememberedZone> = zones
+            .map(|(name, presence)| RememberedZone {
+                name: name.clone(),
+                host: presence.host().unwrap_or_default().to_owned(),
+                former_hosts: presence.hosts.iter().skip(1).cloned().collect(),
+                counted_hosts: presence.counted_hosts.clone(),
+                last_write: self.last_changes.get(name).copied().unwrap_or(0),
+                connected_since: presence.since,
+                gone_since: presence.gone_since(),
+            })
+            .collect();
+        if zones.len() > MAX_ZONES {
+            zones.sort_by_key(|zone| std::cmp::Reverse(zone.last_write));
+            zones.truncate(MAX_ZONES);
+        }
+        let findings = self.tracker.starts();
+        self.step.applied(Remembered {
+            zones,
+            findings,
+            deleted_switches: self.deleted_switches.switches.clone(),
+            withdrawals: self.withdrawals.all.clone(),
+            ..Remembered::default()
+        })
+    }
+
+    /// Takes what was kept over a restart, before the first tick. Other versions of the format are ignored.
+    pub fn remember(&mut self, now: Timestamp, remembered: Remembered) {
+        if remembered.version != VERSION {
+            return;
+        }
+        let mut remembered = self.step.reversed().applied(remembered);
+        // The clock may have been set back since. A finding would wait until it has reached that time again.
+        remembered.for_each_time(&mut |time| *time = now.min(*time));
+        for zone in remembered.zones.into_iter().take(MAX_ZONES) {
+            if zone.last_write > 0 {
+                self.last_changes.insert(zone.name.clone(), zone.last_write);
+            }
+            self.presence.restore(zone);
+        }
+        self.former_findings = remembered.findings;
+        self.deleted_switches.restore(remembered.deleted_switches);
+        self.withdrawals.replace(remembered.withdrawals);
+    }
+
+    /// Takes the history of before a restart, before the first event.
+    pub fn restore_history(&mut self, history: &History) {
+        self.events = EventLog::with_history(history);
+        self.finding_events = FindingEvents::with_open(&history.findings);
+    }
+
+    /// Takes the history from an observer that this one replaces.
+    pub fn take_history_of(&mut self, former: &mut Observer) {
+        self.events = std::mem::take(&mut former.events);
+        self.events.start_again();
+        self.set_clock_step(self.events.step);
+        self.finding_events = std::mem::take(&mut former.finding_events);
+        self.finding_events.start_again();
+    }
+
+    /// Returns what was added to the history since the last call.
+    pub fn take_history_change(&mut self) -> HistoryChange {
+        let (unsaved, changes) = (
+            self.events.take_unsaved(),
+            self.finding_events.take_changes(),
+        );
+        let has_moved = self.events.take_has_moved();
+        match changes.filter(|_| !has_moved) {
+            Some(findings) => HistoryChange {
+                events: unsaved,
+                findings,
+                is_whole: false,
+            },
+            None => HistoryChange {
+                events: self.events.after(0),
+                findings: self.finding_events.all_open(),
+                is_whole: true,
+            },
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Adds to a trace what only time shows: since when a link is missing, and which zones are gone.
+
+use ic_view::text::{Text, text};
+use ic_view::view::{Connection, Finding, FindingKind, Timestamp, Trace};
+
+use super::Observer;
+
+impl Observer {
+    /// Returns the paths between two addresses, subnets or zones, as of the last commit.
+    ///
+    /// # Errors
+    /// A sentence that says why the two cannot be traced.
+    pub fn trace(&mut self, now: Timestamp, from: &str, to: &str) -> Result<Trace, Text> {
+        if self.members.databases(now).iter().any(|it| it.removed) {
+            let text = Text::from(
+                "This node was removed from its cluster, so its data is stale: query a member with ",
+            );
+            return Err(text!("{}`--host`.", text));
+        }
+        let mut trace = self.contents.trace(now, from, to)?;
+        let finding = self.finding_of(&trace);
+        if let Some(finding) = finding {
+            trace.finding = Some(finding.key.clone());
+            trace.remedy = finding.remedy.clone();
+            trace.commands.clone_from(&finding.commands);
+        }
+        let mut accepted = self.tracker.accepted().iter();
+        let accepted = accepted.find(|it| Some(&it.key) == trace.finding.as_ref());
+        // A zone that advertises nothing on purpose is reached by other means, if at all.
+        if let Some(finding) = accepted.filter(|it| it.kind == FindingKind::NoSubnet) {
+            trace.conclude_unknown(&text!("{} (an accepted finding)", finding.what));
+            (trace.remedy, trace.commands) = Default::default();
+        }
+        self.guard.explain_trace(&self.contents, &mut trace);
+        trace.check_against(self.tracker.findings());
+        let legs = trace.ways.iter_mut().flat_map(|way| &mut way.legs);
+        if let Some(link) = legs.flat_map(|leg| &mut leg.links).find(|it| it.is_missing) {
+            link.since = finding.map(|finding| finding.since);
+        }
+        let gone = self.zones.iter();
+        for zone in gone.filter(|zone| matches!(zone.connection, Connection::Gone { .. })) {
+            let mut ways = trace.ways.iter_mut();
+            if let Some(way) = ways
+                .find(|way| way.from == zone.name || way.legs.iter().any(|leg| leg.to == zone.name))
+            {
+                let note = " is not connected: its rows may be stale, and it learns no changes.";
+                way.notes.push(text!("{:name}{}", zone.name, note));
+            }
+        }
+        Ok(self.step.applied(trace))
+    }
+
+    /// Returns the finding about the missing link of a trace, or about the cause that hides it.
+    fn finding_of(&self, trace: &Trace) -> Option<&Finding> {
+        let (key, findings) = (trace.finding.as_ref()?, self.tracker.findings());
+        let own = findings.iter().find(|finding| finding.key == *key);
+        let is_about_switch = |finding: &&Finding| {
+            let mut zones = trace.ways.iter().flat_map(|way| [&way.from, &way.to]);
+            matches!(
+                finding.kind,
+                FindingKind::SwitchDeleted | FindingKind::LockOwnerStalls
+            ) && zones.any(|zone| finding.is_about(zone))
+        };
+        own.or_else(|| trace.unreliable_rows(findings))
+            .or_else(|| findings.iter().find(is_about_switch))
+    }
+}

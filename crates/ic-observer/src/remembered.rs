@@ -1,0 +1,75 @@
+//! What is kept over a restart.
+
+use ic_view::view::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::clock_step::HasTimes;
+use crate::findings::deleted_switches::DeletedSwitch;
+use crate::reports::clients::Withdrawal;
+use crate::reports::member::FindingStart;
+use crate::sessions::presence::RememberedZone;
+
+/// The version of the format. Readers of a version ignore members that they do not know.
+pub const VERSION: u32 = 1;
+
+/// Maximum number of zones that are kept. Those that wrote last are kept.
+pub const MAX_ZONES: usize = 10_000;
+
+/// What is kept in a file, so that zones that are quiet after a restart are known, and findings keep their age.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Remembered {
+    /// The version of the format.
+    pub version: u32,
+    /// The zones that were seen to be connected or gone.
+    pub zones: Vec<RememberedZone>,
+    /// When the findings began.
+    pub findings: Vec<FindingStart>,
+    /// The deleted transit switches on which zones miss their ports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub deleted_switches: Vec<DeletedSwitch>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub withdrawals: Vec<Withdrawal>,
+    /// `None` unless the northbound database was created empty and has not been filled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<KnownTransactions>,
+}
+
+/// The transactions of a northbound database, by which it recognizes its own zones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct KnownTransactions {
+    /// The value that identifies the database.
+    pub mark: String,
+    /// The last 64 bits of each ID, oldest first.
+    pub ids: Vec<u64>,
+}
+
+impl Default for Remembered {
+    fn default() -> Remembered {
+        Remembered {
+            version: VERSION,
+            zones: Vec::new(),
+            findings: Vec::new(),
+            deleted_switches: Vec::new(),
+            withdrawals: Vec::new(),
+            transactions: None,
+        }
+    }
+}
+
+impl HasTimes for Remembered {
+    fn for_each_time(&mut self, change: &mut impl FnMut(&mut Timestamp)) {
+        for zone in &mut self.zones {
+            change(&mut zone.last_write);
+            let times = [&mut zone.connected_since, &mut zone.gone_since];
+            times.into_iter().flatten().for_each(&mut *change);
+        }
+        for switch in &mut self.deleted_switches {
+            change(&mut switch.time);
+        }
+        for finding in &mut self.findings {
+            change(&mut finding.since);
+        }
+    }
+}

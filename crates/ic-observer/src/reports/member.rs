@@ -1,0 +1,274 @@
+//! What the view is made from. The program's I/O turns commits, sessions and the reports of members into these types.
+
+use std::collections::BTreeMap;
+
+use ic_rows::row::RowChange;
+use ic_view::view::{Role, Timestamp, Writer};
+use serde::{Deserialize, Serialize};
+
+use super::clients::ClientReport;
+use super::guard::GuardReport;
+use super::tls::TlsReport;
+
+/// The client that has made a commit, if it is a client of this server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Origin {
+    pub session: u64,
+    /// The client's address without port; `local socket` for a Unix socket.
+    pub host: String,
+}
+
+/// The changes of a transaction.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Commit {
+    /// When it was committed.
+    pub time: Timestamp,
+    /// The client. `None` for clients of other members, and for rows that were there at the start.
+    pub origin: Option<Origin>,
+    pub rows: Vec<RowChange>,
+}
+
+/// What a server knows of itself, and what it has seen of the zones. Members of a cluster exchange their reports, so
+/// that each has the same view.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct MemberReport {
+    /// The server's address, or host name if it is standalone.
+    pub host: String,
+    /// `ovn-ic-db 0.1.0`.
+    pub program: String,
+    /// Its clock.
+    pub time: Timestamp,
+    /// Northbound, then southbound.
+    pub databases: Vec<DatabaseReport>,
+    /// Free bytes on the disk of its databases.
+    pub disk_free: Option<u64>,
+    /// Why a database file cannot be written.
+    pub disk_failure: Option<String>,
+    /// Whether the reason is that its disk hangs.
+    pub is_disk_stalled: bool,
+    /// Which database file was replaced by another one, and where the data in use is. `None` if none was.
+    pub displacement: Option<String>,
+    /// Number of times that it has written a deleted file again, since its start.
+    pub restorations: u64,
+    /// 99 of 100 disk syncs of the last minutes took no longer, in milliseconds.
+    pub sync: Option<f64>,
+    /// 99 of 100 transactions of the last minutes took no longer, in milliseconds.
+    pub latency: Option<f64>,
+    /// Transactions of its clients per second, in the last minute.
+    pub transactions: f64,
+    /// Number of southbound transactions of its clients that have violated a constraint, since its start.
+    pub violations: u64,
+    /// Its schema settings and conversions. `None` from earlier versions.
+    pub schemas: Option<SchemaReport>,
+    /// Its ports for clients and for members. Empty if they are unknown.
+    pub ports: Vec<u16>,
+    /// The addresses in `NODE_IPS`. Empty if it has none.
+    pub nodes: Vec<String>,
+    /// The loopback address that its own name resolves to, if other nodes have real addresses.
+    pub loopback_address: Option<String>,
+    pub deployment: Deployment,
+    /// Whether `ovn-ic-db-node` manages it.
+    pub uses_node_script: bool,
+    /// The effective values of the settings that members must share, by variable. Empty from earlier versions.
+    pub settings: BTreeMap<String, String>,
+    /// Whether it makes no reports of its own, and its `_Server` shows a standalone database.
+    #[serde(skip)]
+    pub is_standalone_ovsdb: bool,
+    /// The directory of its databases. Empty if it is unknown.
+    pub directory: String,
+    /// The file of its certificate. Empty if it has none, or if that is unknown.
+    pub certificate_file: String,
+    /// Open files and their limit.
+    pub open_files: Option<(u64, u64)>,
+    /// When the certificate in use ends.
+    pub certificate_end: Option<Timestamp>,
+    /// Ports of other members that it cannot reach, as `192.168.65.4:6645 (connection refused)`.
+    pub unreachable: Vec<String>,
+    /// The zones' writers that it has seen.
+    pub sightings: Vec<Sighting>,
+    /// What else its clients show. `None` from earlier versions.
+    pub clients: Option<ClientReport>,
+    /// Since when it knows of its findings.
+    pub findings: Vec<FindingStart>,
+    /// What its guard has refused, and its clients.
+    pub guard: GuardReport,
+    /// The recent elections that it knows of.
+    pub elections: Vec<Election>,
+}
+
+/// An election that has replaced a leader that was lost. Transfers of the leadership are not among them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Election {
+    /// See [`DatabaseReport::name`].
+    pub database: String,
+    pub term: u64,
+    /// When it was won.
+    pub time: Timestamp,
+}
+
+/// What runs a server.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Deployment {
+    /// systemd.
+    Service,
+    /// Docker or the like.
+    Container,
+    /// Kubernetes.
+    Pod,
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+/// What a server knows of one of its databases.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct DatabaseReport {
+    /// `OVN_IC_Northbound` or `OVN_IC_Southbound`.
+    pub name: String,
+    /// The schema's version. Empty before it has joined its cluster.
+    pub schema_version: String,
+    /// Transactions with changes, per second, in the last minute.
+    pub changes: f64,
+    pub tls: TlsReport,
+    /// Its part in the cluster. `None` if it is standalone.
+    pub raft: Option<RaftReport>,
+    /// What an operator has to decide, with the commands. `None` if there is nothing.
+    pub decision: Option<String>,
+    /// Why its file cannot be read, with the file's name. `None` if it can.
+    pub damage: Option<String>,
+    /// The command that lets it continue with the readable part of a damaged file. `None` if there is none.
+    pub repair: Option<String>,
+    /// Why it has not joined its cluster. `None` if it has, or if its file is damaged.
+    pub waiting: Option<JoinWait>,
+}
+
+/// What a server waits for before it is a member.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct JoinWait {
+    /// For whom it waits and why, as a part of a sentence.
+    pub reason: String,
+    /// Whether its own name does not resolve to it, so that it neither listens nor connects.
+    pub lacks_address: bool,
+    /// The nodes whose Raft port it cannot connect to.
+    pub unreachable: Vec<String>,
+    /// The nodes whose names do not resolve.
+    pub unresolved: Vec<String>,
+    /// The nodes that close each of its connections at once.
+    pub closing: Vec<String>,
+    /// The nodes with which the TLS handshake fails.
+    pub untrusted: Vec<String>,
+}
+
+/// What a server knows of the schemas of its databases.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct SchemaReport {
+    /// Its settings as flags, such as `--schema=25.03`. Empty if it has none.
+    pub settings: String,
+    /// Whether Incus can open the southbound schema. `None` if no transit switch is one of Incus.
+    pub incus_opens: Option<bool>,
+    pub failures: Vec<ConversionFailure>,
+}
+
+/// A conversion to another schema that has failed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ConversionFailure {
+    /// See [`DatabaseReport::name`].
+    pub database: String,
+    /// The version of the schema that the database has kept.
+    pub from: String,
+    /// The version of the selected schema, followed by ` (incus)` if it is that one.
+    pub to: String,
+    /// Whether `to` is the older schema.
+    pub is_downwards: bool,
+    pub reason: String,
+}
+
+/// What a member knows of its cluster.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RaftReport {
+    pub role: Role,
+    /// Whether it has left the cluster, or was removed from it.
+    pub has_left: bool,
+    /// Whether its Raft address uses TLS. `None` from earlier versions.
+    pub uses_tls: Option<bool>,
+    pub term: u64,
+    /// The leader's host.
+    pub leader: Option<String>,
+    /// The index of the last log entry that it has.
+    pub last_index: u64,
+    /// All members that it knows, itself included.
+    pub members: Vec<RaftMember>,
+    /// Number of entries that its leader has announced as committed, and that it lacks. 0 from earlier versions.
+    pub missing_entries: u64,
+    /// Why it cannot hand sessions over to its leader. `None` if nothing shows that.
+    pub hand_over_failure: Option<String>,
+    /// The nodes that `cluster add` has allowed to join, and that are not members.
+    pub not_joined: Vec<String>,
+}
+
+/// A member as another one sees it.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RaftMember {
+    pub host: String,
+    /// Whether it has a vote.
+    pub votes: bool,
+    /// At the leader: the index of the last log entry that the member has.
+    pub matched: Option<u64>,
+    /// Milliseconds since its last message.
+    pub last_message: Option<u64>,
+    /// Milliseconds since it last started an election. `None` if none is known.
+    pub last_campaign: Option<u64>,
+    /// Whether there is no Raft connection with it.
+    pub disconnected: bool,
+    /// Whether a long message to it makes progress, or it waits for a slow disk. Only the leader and the member itself
+    /// know that; `None` from others, and from earlier versions.
+    pub is_busy: Option<bool>,
+}
+
+/// Since when a server knows of a finding.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FindingStart {
+    /// See [`ic_view::view::Finding::key`].
+    pub key: String,
+    pub since: Timestamp,
+}
+
+/// A host that has written rows of a zone, as one server has seen it. One session has one sighting for each zone that
+/// it has written.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Sighting {
+    /// The zone's name. Empty for an open session of an `ovn-ic` that has not written for any zone.
+    pub zone: String,
+    pub host: String,
+    /// The host of the follower that has handed its open session over, if any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub via: Option<String>,
+    /// For a session without a zone: the zones whose rules of the guard name it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rule_zones: Vec<String>,
+    /// When its open session began. `None` if it has none at this server.
+    pub connected_since: Option<Timestamp>,
+    /// See [`super::clients::Session::knows_roll_call`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub knows_roll_call: bool,
+    /// When its last session at this server ended, as far as known.
+    pub disconnected: Option<Timestamp>,
+    /// Since when the zone has been connected, without regard to short interruptions. `None` if it is not connected.
+    pub zone_since: Option<Timestamp>,
+    pub last_write: Timestamp,
+    /// In which of the last 64 seconds it wrote: bit N is the Nth second before the one of `last_write`.
+    pub busy_seconds: u64,
+    /// What it has written, if several clusters overwrite the zone's rows.
+    pub written: Option<Box<Writer>>,
+}

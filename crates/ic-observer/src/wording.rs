@@ -1,0 +1,60 @@
+//! Times and lists in texts.
+
+use ic_view::format::{count, utc};
+use ic_view::text::{Text, text};
+use ic_view::view::Timestamp;
+
+use crate::reports::clients::ClientChange;
+
+/// Returns the time of day, with the day if it is another one than that of `now`: `13:58`, `18 Dec, 09:03`.
+pub fn clock_time(now: Timestamp, time: Timestamp) -> String {
+    let day = 86_400_000;
+    let format = if now / day == time / day {
+        "%H:%M"
+    } else {
+        "%-d %b, %H:%M"
+    };
+    utc(time).strftime(format).to_string()
+}
+
+/// Returns `1 entry` or `5,000 entries`.
+pub fn entries(number: u64) -> String {
+    match number {
+        1 => "1 entry".to_owned(),
+        _ => format!("{} entries", count(number)),
+    }
+}
+
+/// Appends texts as a list, such as `a, b and c`.
+pub fn list(mut text: Text, items: impl IntoIterator<Item = Text>, conjunction: &str) -> Text {
+    let items: Vec<Text> = items.into_iter().collect();
+    let count = items.len();
+    for (i, item) in items.into_iter().enumerate() {
+        text = match i {
+            0 => text,
+            _ if i + 1 == count => text!("{} {} ", text, conjunction),
+            _ => text!("{}, ", text),
+        };
+        text.0.extend(item.0);
+    }
+    text
+}
+
+/// Cuts a text after a number of characters, with `…` in place of the rest.
+pub fn shorten(text: &mut String, max: usize) {
+    if let Some((end, _)) = text.char_indices().nth(max) {
+        text.truncate(end);
+        text.push('…');
+    }
+}
+
+/// Returns what follows a change in a sentence: the client's certificate and command line, as far as it has them.
+pub fn means(change: &ClientChange) -> Text {
+    let (certificate, command) = (&change.certificate, &change.command);
+    match (certificate.is_empty(), command.is_empty()) {
+        (true, true) => Text::new(),
+        (true, false) => text!(": {:code}", command),
+        (false, true) => text!(" (certificate {:name})", certificate),
+        (false, false) => text!(" (certificate {:name}): {:code}", certificate, command),
+    }
+}

@@ -1,0 +1,97 @@
+//! The list of findings: what is wrong, what to do, and on request how it is known and which commands help.
+
+use ic_view::view::{Finding, Severity, View};
+use ic_view::{format, kube_ovn};
+use maud::{Markup, html};
+
+use crate::commands::{code, command};
+use crate::elements::{age, text};
+use crate::marks::{self, MAX_LISTED};
+use crate::overlap;
+
+/// Returns the list. Nothing without findings.
+pub fn findings(view: &View) -> Markup {
+    let left_out = view.findings.len().saturating_sub(MAX_LISTED);
+    html! {
+        @if !view.findings.is_empty() {
+            section.findings #findings aria-labelledby="findings-heading" {
+                h2 #findings-heading { (counts(&view.findings)) }
+                ol {
+                    @for (index, finding) in view.findings.iter().take(MAX_LISTED).enumerate() {
+                        (item(view, finding, index == 0))
+                    }
+                }
+                @if let Some(note) = kube_ovn::note(&view.findings) { p.soft { (note) } }
+                @if left_out > 0 {
+                    p.soft { (format::count(left_out as u64)) " more: " (code("ovn-ic-db doctor")) }
+                }
+            }
+        }
+    }
+}
+
+/// Returns the list of pending findings. Nothing if there are none.
+pub fn pending(view: &View) -> Markup {
+    html! {
+        @if !view.pending.is_empty() {
+            section.accepted #pending aria-labelledby="pending-heading" {
+                h2 #pending-heading { (format::count(view.pending.len() as u64)) " pending" }
+                p.soft { (Finding::PENDING) }
+                ul {
+                    @for finding in view.pending.iter().take(MAX_LISTED) {
+                        li {
+                            h3 { (text(&finding.what)) " " span.soft { (age(view, finding.since)) } }
+                            p.soft { (text(&finding.remedy)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Returns how many findings of each severity there are: `5 critical, 1 warning`.
+fn counts(findings: &[Finding]) -> String {
+    let count = |severity| {
+        findings
+            .iter()
+            .filter(|one| one.severity == severity)
+            .count()
+    };
+    let warnings = count(Severity::Warning);
+    let word = if warnings == 1 { "warning" } else { "warnings" };
+    match (count(Severity::Critical), warnings) {
+        (critical, 0) => format!("{critical} critical"),
+        (0, _) => format!("{warnings} {word}"),
+        (critical, _) => format!("{critical} critical, {warnings} {word}"),
+    }
+}
+
+fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
+    let class = marks::class(finding.severity);
+    html! {
+        li id=(marks::anchor(&finding.key)) {
+            details open[is_open] {
+                summary {
+                    span.no.(class) {
+                        span.vh { (finding.severity.name()) " " }
+                        (finding.number)
+                    }
+                    " " h3 { (text(&finding.what)) }
+                    " " (age(view, finding.since))
+                    p {
+                        (text(&finding.remedy))
+                        " " span.how aria-hidden="true" { "How" }
+                    }
+                }
+                div.more {
+                    (overlap::picture(finding))
+                    @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
+                    @for line in &finding.commands { (command(&line.at, &line.line)) }
+                    p { "If it is intended:" }
+                    (command("", &format!("ovn-ic-db doctor accept {}", finding.key)))
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,393 @@
+//! Pages of the example views, and of views with all that users can write.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use ic_view::examples::{findings, healthy, many, no_quorum};
+use ic_view::text::text;
+use ic_view::view::{Event, FindingKind, Gateway, Port, Severity, Subject, Subnet, Switch, Zone};
+use sha2::{Digest, Sha256};
+
+use super::*;
+
+/// Returns the texts between a start and the next end after it.
+fn between<'a>(html: &'a str, start: &'a str, end: &'a str) -> Vec<&'a str> {
+    let parts = html.split(start).skip(1);
+    parts
+        .map(|part| part.split(end).next().unwrap_or_default())
+        .collect()
+}
+
+/// Returns the values of an attribute.
+fn attribute<'a>(html: &'a str, name: &str) -> Vec<&'a str> {
+    let start = format!(" {name}=\"");
+    let parts = html.split(start.as_str()).skip(1);
+    parts
+        .map(|part| part.split('"').next().unwrap_or_default())
+        .collect()
+}
+
+/// Returns what a reader sees of a part of the page: one line for each block.
+fn seen(html: &str) -> String {
+    let mut text = String::new();
+    for part in html.split('<').skip(1) {
+        let (tag, words) = part.split_once('>').unwrap_or_default();
+        let name = tag.split(' ').next().unwrap_or_default();
+        if ["li", "p", "h2", "h3", "tr", "tbody"].contains(&name) {
+            text.push('\n');
+        }
+        if ["td", "dd"].contains(&name) {
+            text.push_str(" | ");
+        }
+        text.push_str(words);
+    }
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.map(|line| format!("{line}\n")).collect()
+}
+
+/// Checks what holds for every page.
+fn check(view: &View) -> String {
+    let html = render(view);
+    let body = between(&html, "<body>", "<script>").concat();
+    let ids = attribute(&body, "id");
+    let targets: HashSet<&str> = ids.iter().copied().collect();
+    assert_eq!(targets.len(), ids.len(), "an id is there twice: {ids:?}");
+    for target in attribute(&body, "href") {
+        let target = target.strip_prefix('#').expect("links stay on the page");
+        assert!(targets.contains(target), "{target} is nowhere");
+    }
+    for tag in between(&body, "<", ">") {
+        let attributes = tag.split('"').step_by(2);
+        let mut names = attributes.flat_map(|part| part.split(' '));
+        let forbidden = |name: &str| name.starts_with("style=") || name.starts_with("on");
+        assert!(!names.any(forbidden), "the policy forbids this: {tag}");
+    }
+    for (tag, count) in [("<style", 1), ("<script", 1), ("<img", 0), ("<main", 1)] {
+        assert_eq!(html.matches(tag).count(), count, "{tag}");
+    }
+    html
+}
+
+#[test]
+fn trace_takes_the_place_of_the_form_and_stays_text() {
+    let typed = "\"><script>x";
+    let mut analysis = ic_paths::analysis::Analysis::default();
+    let query = crate::TraceQuery {
+        from: typed.to_owned(),
+        to: "az2".to_owned(),
+        result: analysis.trace(0, typed, "az2"),
+    };
+    for view in [ic_view::examples::healthy(), View::default()] {
+        let page = crate::with_trace(&crate::render(&view), &query);
+        assert_eq!(page.matches("id=\"trace\"").count(), 1);
+        assert!(page.contains("value=\"az2\"") && page.contains("is not an address"));
+        assert!(!page.contains(typed));
+    }
+}
+
+#[test]
+fn what_is_pending_or_unknown_is_neither_green_nor_red() {
+    let mut view = healthy();
+    view.pending = findings().findings;
+    let html = check(&view);
+    let listed = seen(&between(&html, "id=\"pending\"", "</section>").concat());
+    assert!(
+        listed.contains(&view.pending[0].what.to_string()),
+        "{listed}"
+    );
+    assert!(!html.contains("<svg class=\"ok\"") && check(&healthy()).contains("<svg class=\"ok\""));
+
+    let query = TraceQuery {
+        from: "az1".to_owned(),
+        to: "az2".to_owned(),
+        result: Ok(ic_view::view::Trace::default()),
+    };
+    assert!(with_trace(&html, &query).contains("warn\"></h3>"));
+}
+
+#[test]
+fn title_is_the_verdict_and_findings_are_in_order() {
+    for view in [healthy(), findings(), many(), no_quorum(), View::default()] {
+        let html = check(&view);
+        let verdict = view.verdict.text.to_string().replace('\'', "&#39;");
+        let title = between(&html, "<title>", "</title>")
+            .concat()
+            .replace('\'', "&#39;");
+        assert_eq!(title, verdict);
+        let keys: Vec<&str> = view
+            .findings
+            .iter()
+            .map(|finding| finding.key.as_str())
+            .collect();
+        let listed = between(&html, "<ol><li id=", "</ol>").concat();
+        let listed = format!(" id={listed}");
+        assert_eq!(attribute(&listed, "id"), keys);
+    }
+}
+
+#[test]
+fn numbers_stand_at_what_findings_are_about() {
+    let html = check(&findings());
+    let picture = between(&html, "<figure", "</figure>").concat();
+    assert_lines(
+        &seen(&picture),
+        "
+        Who learns from whom
+        Each zone is offered the subnets of all others.
+        ts 169.254.100.0/24
+        ts1 169.254.101.0/24
+        az1
+        10.16.0.0/16 1
+        10.20.0.0/24
+        az1-worker1 +1
+        2ts .41
+        ts1 .41
+        az2 3
+        10.17.0.0/16
+        10.21.0.0/24
+        two clusters
+        ts .42
+        ts1 .42
+        az3 4
+        10.18.0.0/16
+        not connected for 11 min
+        ts .43
+        az4
+        10.16.128.0/17 1
+        10.24.0.0/24
+        az4-worker1
+        2ts .41
+        az5
+        10.19.0.0/16
+        az5-worker1
+        ts .45
+        ts1 .45
+        az6 5
+        10.26.0.0/16
+        no gateway
+        ts .46
+        1
+        Traffic to 10.16.128.0/17 is sent to az4, even from az1's own subnets.
+        2
+        az1 and az4 cannot reach each other; other zones can reach only one of them over ts.
+        3
+        Traffic to az2 alternates between two clusters.
+        4
+        az3 neither advertises nor learns changes. The others keep its routes, so traffic may still flow.
+        5
+        No zone can reach az6, although all zones learn its subnet.
+        ",
+    );
+    let members = between(&html, "<table class=\"members\">", "</table>").concat();
+    assert!(seen(&members).contains("192.168.65.5 6 disk full | follower | follower | 53,200"));
+}
+
+/// Compares texts without the indentation of the expected one.
+fn assert_lines(found: &str, expected: &str) {
+    let lines = expected
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty());
+    let expected: String = lines.map(|line| format!("{line}\n")).collect();
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn zones_of_a_large_interconnection_share_boxes() {
+    let html = check(&many());
+    let picture = seen(&between(&html, "<figure", "</figure>").concat());
+    for line in [
+        "12 zones on ts and ts1",
+        "28 zones on ts",
+        "az8 1 same subnet as az31",
+        "az17 2 not connected for 3 h",
+        "ts: 12 ports",
+    ] {
+        assert!(
+            picture.lines().any(|other| other == line),
+            "{line}\n{picture}"
+        );
+    }
+    let details = between(&html, "id=\"zone-az8\"", "</tbody>").concat();
+    let details = seen(&format!("<tr>{details}"));
+    assert!(
+        details.contains("70 subnets from 39 zones, among them\naz17 2\naz31 1\n"),
+        "{details}"
+    );
+}
+
+#[test]
+fn policy_has_the_hashes_of_style_and_script() {
+    let html = render(&healthy());
+    for (tag, directive) in [("style", "style-src"), ("script", "script-src")] {
+        let text = between(&html, &format!("<{tag}>"), &format!("</{tag}>")).concat();
+        let hash = STANDARD.encode(Sha256::digest(&text));
+        let rule = format!("{directive} 'sha256-{hash}';");
+        assert!(
+            text.len() > 1000 && content_policy().contains(&rule),
+            "{rule}"
+        );
+    }
+    assert!(content_policy().is_ascii() && !content_policy().contains("unsafe"));
+}
+
+/// Returns a view in which a text is the name of all that users can name.
+fn named(name: &str) -> View {
+    let owned = name.to_owned();
+    let mut view = findings();
+    let port = Port {
+        switch: owned.clone(),
+        name: owned.clone(),
+        addresses: vec![owned.clone()],
+        gateway: Some(owned.clone()),
+    };
+    let gateway = Gateway {
+        tunnel_types: vec![owned.clone()],
+        host: owned.clone(),
+        chassis: owned.clone(),
+        addresses: vec![owned.clone()],
+    };
+    view.zones.push(Arc::new(Zone {
+        id: "5e3c91d7-5ae1-4c0f-9a57-3f0d6a1c2b44".to_owned(),
+        name: owned.clone(),
+        gateways: vec![gateway],
+        ports: vec![port],
+        subnets: vec![Subnet {
+            network: owned.clone(),
+            switches: vec![owned.clone()],
+        }],
+        subnet_count: 1,
+        ..Zone::default()
+    }));
+    view.switches.push(Switch {
+        name: owned.clone(),
+        kind: owned.clone(),
+        subnets: vec![owned.clone()],
+    });
+    view.events.push(Event {
+        number: 99,
+        time: 0,
+        subject: owned.clone(),
+        what: text!("{}{:name}", name, name),
+    });
+    let mut finding = view.findings[0].clone();
+    finding.key = format!("gone-{name}");
+    finding.number = view.findings.len() + 1;
+    finding.what = text!("{}{:name}{:code}{:address}", name, name, name, name);
+    finding.subjects = vec![Subject::Zone(owned.clone()), Subject::Member(owned.clone())];
+    for command in &mut finding.commands {
+        (command.at, command.line) = (owned.clone(), owned.clone());
+    }
+    view.findings.push(finding);
+    view.members[0].host = owned.clone();
+    view.members[0].note = owned.clone();
+    view.load[0].name = owned.clone();
+    view.load[0].unit = owned;
+    view
+}
+
+#[test]
+fn texts_of_users_stay_text() {
+    let long = "x".repeat(5000);
+    for name in [
+        "<script>alert(1)</script>",
+        "\"><img src=x onerror=alert(1)>",
+        "' onclick='alert(1)",
+        "</style></title></script><main>",
+        "&lt;main&gt;&#0;",
+        "a\u{202e}b\u{2066}c\u{0}d\r\ne",
+        "אזור-12",
+        "",
+        " ",
+        long.as_str(),
+    ] {
+        let html = check(&named(name));
+        assert!(
+            !html.contains(['\u{202e}', '\u{2066}', '\u{0}', '\r']),
+            "{name:?}"
+        );
+        assert!(
+            !html.contains(&"x".repeat(301)) || name.len() == 5000,
+            "{name:?}"
+        );
+    }
+    let html = render(&named("a\u{202e}b"));
+    assert!(html.contains("a\\u{202e}b"), "the character is visible");
+    assert!(render(&named("אזור-12")).contains("<bdi>אזור-12</bdi>"));
+}
+
+#[test]
+fn odd_views_are_shown() {
+    let mut view = findings();
+    view.time = u64::MAX;
+    view.load[0].values = vec![f64::NAN, f64::INFINITY, -1.0, f64::NAN];
+    view.load[1].values = vec![];
+    view.databases.clear();
+    assert!(check(&view).contains("standalone"));
+    // Many switches: no lines, and no wrong class.
+    for number in 0..200 {
+        view.switches.push(Switch {
+            name: format!("ts{number}"),
+            ..Switch::default()
+        });
+    }
+    let html = check(&view);
+    assert!(html.contains("<ul class=\"plain\"") && !html.contains("class=\"wires"));
+}
+
+/// Returns a large interconnection: each zone advertises 200 subnets, of which the view has 20.
+fn large(zones: usize) -> View {
+    let template = many();
+    let mut view = View {
+        zones: Vec::new(),
+        ..template.clone()
+    };
+    for number in 0..zones {
+        let mut zone = Zone::clone(&template.zones[number % template.zones.len()]);
+        zone.name = format!("zone-{number}");
+        zone.subnets = (0..20)
+            .map(|subnet| Subnet {
+                network: format!("10.{}.{subnet}.0/24", number % 256),
+                switches: vec!["ts".to_owned()],
+            })
+            .collect();
+        zone.subnet_count = 200;
+        view.zones.push(Arc::new(zone));
+    }
+    for number in 0..500 {
+        let mut finding = template.findings[1].clone();
+        finding.key = format!("gone-zone-{number}");
+        finding.number = 4 + number;
+        finding.kind = FindingKind::ZoneGone;
+        finding.severity = Severity::Critical;
+        finding.subjects = vec![Subject::Zone(format!("zone-{number}"))];
+        view.findings.push(finding);
+    }
+    view
+}
+
+#[test]
+fn page_of_a_large_interconnection_is_bounded() {
+    let html = check(&large(1000));
+    assert!(html.contains("403 more: "), "findings are bounded");
+    assert!(html.len() < 2 << 20, "{} bytes", html.len());
+}
+
+#[test]
+fn names_are_whole_unless_they_are_very_long() {
+    let name = "staging-eu-central-cluster-07";
+    let html = check(&named(name));
+    assert!(html.contains(&format!(">{name}</a>")));
+    let bars = between(&html, "<ul class=\"switches\"", "</ul>").concat();
+    assert!(bars.contains(">staging-eu-cent…uster-07<"), "{bars}");
+    assert_eq!(html.matches("…uster-07").count(), 1, "only a bar is short");
+
+    let mut view = healthy();
+    view.verdict.text = text!("{:name}", "x".repeat(300));
+    assert_eq!(
+        between(&render(&view), "<title>", "</title>"),
+        ["x".repeat(42) + "…" + &"x".repeat(21)]
+    );
+}

@@ -1,0 +1,87 @@
+//! The rows together with what follows from them: topology, overlaps and issues.
+//!
+//! These are computed on demand from what has changed, and cached until the next change. So a changed route does not cause a
+//! scan of other zones' routes.
+
+use std::collections::BTreeSet;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use ic_rows::contents::{Change, Contents};
+use ic_rows::routes::{Entrance, HopFault};
+use ic_rows::row::{RowChange, RowId};
+use ic_view::finding::Issue;
+use ic_view::view::Zone;
+
+use crate::overlaps::Overlaps;
+use crate::reach::Reach;
+use crate::survey::Survey;
+use crate::topology::Topology;
+
+/// Gives only read access to its [`Contents`], so that no change can bypass the caches.
+#[derive(Debug, Default)]
+pub struct Analysis {
+    pub(crate) contents: Contents,
+    pub(crate) overlaps: Overlaps,
+    /// The link-local next hops of deleted routes, with their zones. `ovn-ic` deletes and inserts such a route without
+    /// end, so half of all looks would miss it.
+    pub(crate) fleeting: BTreeSet<(RowId, Arc<Entrance>)>,
+    pub(crate) topology: Topology,
+    pub(crate) survey: Survey,
+    /// The issues of ports and gateways. They, `topology` and `survey` hold until a row changes that is no route, or a
+    /// zone's entrances do. `None` after that.
+    pub(crate) link_issues: Option<Vec<Issue>>,
+    /// The issues, until a row changes.
+    pub(crate) issues: Option<Arc<[Issue]>>,
+    /// What held for all paths when the issues were last found.
+    pub(crate) reach: Reach,
+}
+
+impl Deref for Analysis {
+    type Target = Contents;
+
+    fn deref(&self) -> &Contents {
+        &self.contents
+    }
+}
+
+impl Analysis {
+    /// Records that the northbound database could not be read, so that its switches are not reported as missing.
+    pub fn set_northbound_unknown(&mut self) {
+        self.contents.is_northbound_unknown = true;
+        (self.link_issues, self.issues) = (None, None);
+    }
+
+    /// See [`Contents::apply`].
+    pub fn apply(&mut self, changes: impl IntoIterator<Item = RowChange>) {
+        self.contents.apply(changes, &mut |change| {
+            self.issues = None;
+            match change {
+                Change::Links => self.link_issues = None,
+                Change::Route { route, is_present } => {
+                    self.overlaps.note_change(route);
+                    if !is_present && route.entrance.learnable_hop() == Err(HopFault::LinkLocal) {
+                        self.fleeting.insert((route.zone, route.entrance.clone()));
+                    }
+                }
+            }
+        });
+    }
+
+    /// See [`Contents::zones`].
+    pub fn zones(&mut self) -> Vec<Arc<Zone>> {
+        self.contents.zones()
+    }
+
+    /// Forgets the deleted routes that [`Analysis::issues`] still counts, as they are expected back at once.
+    pub fn forget_fleeting_routes(&mut self) {
+        if !std::mem::take(&mut self.fleeting).is_empty() {
+            (self.link_issues, self.issues) = (None, None);
+        }
+    }
+
+    /// Returns what held for the paths between all zones at the last call of [`Analysis::issues`].
+    pub fn reach(&self) -> Reach {
+        self.reach
+    }
+}

@@ -1,0 +1,129 @@
+//! Ports that no tunnel leads to.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use ic_rows::row::RowId;
+use ic_view::finding::Issue;
+use ic_view::kube_ovn;
+use ic_view::text::text;
+use ic_view::view::{Command, FindingKind, Platform, Severity};
+use ovsdb_util::text::shell_word;
+
+use super::MISSING_GRACE;
+use super::named_zones::NamedZone;
+use super::remedies::{self, MAX_MENDED};
+use crate::analysis::Analysis;
+use crate::links::GatewayFault;
+use crate::topology::TransitPort;
+
+/// How long a port may be bound to a chassis that is no gateway. Its `ovn-ic` has seen the chassis
+/// already, so only the mark can still be on its way.
+const UNKNOWN_GATEWAY_GRACE: Duration = Duration::from_secs(20);
+
+/// The highest priority of a gateway chassis, so that it wins against the chassis that is no gateway.
+const TOP_PRIORITY: u16 = 32767;
+
+/// Returns an issue for each zone with such a port. A zone without any gateway has an issue of its own.
+pub fn ports_without_gateway(analysis: &Analysis) -> Vec<Issue> {
+    let issues = analysis.zone_names.iter().filter_map(|(_, id)| {
+        let gateway = analysis.zones.get(id)?.gateways.iter();
+        let ports = lacking_ports(analysis, *id);
+        let first = ports
+            .iter()
+            .find(|port| port.chassis.is_some())
+            .or(ports.first())?;
+        let gateway = gateway.filter_map(|id| analysis.gateway(*id)).min()?;
+        let zone = NamedZone::new(analysis, *id);
+        let mut issue = issue(&zone, first, &gateway.host);
+        let routed = ports.iter().filter(|port| port.is_routed).take(MAX_MENDED);
+        let bind = |port: &&TransitPort| bind(&zone, port, &gateway.chassis);
+        issue.commands = routed.flat_map(bind).collect();
+        Some(issue)
+    });
+    issues.collect()
+}
+
+/// Returns the commands that bind a port to a chassis. If the router's port has an HA chassis group, as with Incus,
+/// `ovn-northd` ignores its gateway chassis.
+fn bind(zone: &NamedZone, port: &TransitPort, chassis: &str) -> Vec<Command> {
+    let chassis = format!("{} {TOP_PRIORITY}", shell_word(chassis));
+    zone.nbctl(|nbctl| {
+        let port = remedies::router_port(nbctl, port);
+        let group = format!("\"$({nbctl} get Logical_Router_Port {port} ha_chassis_group)\"");
+        let to_group = format!("{nbctl} ha-chassis-group-add-chassis {group} {chassis}");
+        let to_port = format!("{nbctl} lrp-set-gateway-chassis {port} {chassis}");
+        match zone.platform {
+            Platform::Incus => to_group,
+            _ if nbctl == kube_ovn::NBCTL => to_port,
+            _ => format!("{to_group} 2>/dev/null || {to_port}"),
+        }
+    })
+}
+
+/// Returns the ports of a zone that need a gateway and have none.
+fn lacking_ports(analysis: &Analysis, zone: RowId) -> Vec<&TransitPort> {
+    let topology = &analysis.topology;
+    let hops = analysis.entrances(zone);
+    let hops = hops.filter_map(|entrance| topology.next_hop(zone, entrance).ok());
+    let hops: HashSet<RowId> = hops.map(|(port, _)| port.id).collect();
+    // Without routes, the rows do not show which port is the next hop of those that were set by hand.
+    let needs_any = hops.is_empty()
+        && topology
+            .routed(zone)
+            .all(|it| topology.gateway(it).is_err());
+    let has_neighbor = topology.has_neighbor(zone);
+    let ports = topology.ports(zone).iter().filter(|port| {
+        // It has no router port that could be bound, and its own issue says so.
+        let mut strays = analysis.survey.strays.iter();
+        if port.addresses.ips().next().is_none() && strays.any(|it| it.port.id == port.id) {
+            return false;
+        }
+        let is_needed = port.is_routed
+            && (needs_any || hops.contains(&port.id))
+            && (topology.is_shared(&port.switch) || !has_neighbor);
+        let is_known = |chassis: &String| topology.gateways.contains_key(chassis);
+        match topology.gateway(port) {
+            Ok(_) => false,
+            Err(GatewayFault::Unbound) => is_needed,
+            Err(GatewayFault::Unknown) => is_needed || !port.chassis.as_ref().is_some_and(is_known),
+        }
+    });
+    ports.map(AsRef::as_ref).collect()
+}
+
+fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
+    let what = text!("Port {:name} of {:name} is ", port.name, zone.name);
+    let (about, what) = match &port.chassis {
+        Some(chassis) => (
+            "unknown-gateway",
+            text!(
+                "{}bound to {:name}, which is not one of its gateways",
+                what,
+                chassis
+            ),
+        ),
+        None => ("unbound", text!("{}not bound to a gateway", what)),
+    };
+    let remedy = text!(
+        "Bind the port to its gateway {:name}, and check that `ovn-controller` is running there.",
+        gateway
+    );
+    let mut issue = zone.issue(
+        FindingKind::NoGateway,
+        Severity::Critical,
+        about,
+        what,
+        remedy,
+    );
+    issue.effect = "Other zones have no tunnel to this port.".into();
+    issue.evidence = match port.chassis {
+        Some(_) => "The zone has no Gateway row for that chassis.".into(),
+        None => "Its Port_Binding row names no gateway. Reinstalling a node changes the node's chassis name.".into(),
+    };
+    issue.grace = match port.chassis {
+        Some(_) => UNKNOWN_GATEWAY_GRACE,
+        None => MISSING_GRACE,
+    };
+    issue
+}

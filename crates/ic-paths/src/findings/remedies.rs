@@ -1,0 +1,136 @@
+//! Remedies and commands that several issues share. They have the values of the rows, so they work as printed.
+
+use std::collections::HashMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use ic_view::finding::column_argument;
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, IC_NBCTL};
+use ipnet::IpNet;
+use ovsdb_util::text::shell_word;
+
+use crate::links::Clash;
+use crate::topology::{Topology, TransitPort};
+
+/// Maximum number of zones or ports that an issue has commands for.
+pub const MAX_MENDED: usize = 8;
+
+/// Returns shell text for the name of the router's port behind a port. Only the zone's own database has it.
+pub fn router_port(nbctl: &str, port: &TransitPort) -> String {
+    let name = shell_word(&port.name);
+    format!("\"$({nbctl} get Logical_Switch_Port {name} options:router-port | xargs)\"")
+}
+
+/// Returns shell text for the router behind a port. Without one, it works in a zone that has a single router.
+pub fn router(nbctl: &str, port: Option<&TransitPort>) -> String {
+    match port.filter(|port| !port.router.is_empty()) {
+        Some(port) => shell_word(&port.router),
+        None => format!("$({nbctl} --bare --columns=_uuid list Logical_Router)"),
+    }
+}
+
+/// Returns the command that gives a port these addresses, in the place of those of the same families.
+pub fn set_addresses(nbctl: &str, port: &TransitPort, addresses: &[IpNet]) -> String {
+    let is_replaced = |old: &IpNet| {
+        let mut new = addresses.iter();
+        new.any(|new| new.addr().is_ipv6() == old.addr().is_ipv6())
+    };
+    let kept = port.addresses.networks.iter().filter(|it| !is_replaced(it));
+    let all: Vec<String> = addresses.iter().chain(kept).map(quoted).collect();
+    let networks = shell_word(format!("networks={}", all.join(",")));
+    let port = router_port(nbctl, port);
+    format!("{nbctl} set Logical_Router_Port {port} {networks}")
+}
+
+/// Returns the command that sets the networks from which Kube-OVN draws the addresses of new ports.
+pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
+    let subnets = Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",");
+    let column = column_argument("external_ids:subnet", &subnets);
+    let name = shell_word(switch);
+    Command::new("", format!("{IC_NBCTL} set Transit_Switch {name} {column}"))
+}
+
+/// Returns the command that makes a switch. Kube-OVN ignores one without its mark, and cannot join one without subnets.
+pub fn create_switch(name: &str, subnets: &str, is_marked: bool) -> Command {
+    let name = shell_word(name);
+    let mut line = format!("{IC_NBCTL} -- --may-exist ts-add {name}");
+    let subnets = (!subnets.is_empty()).then(|| column_argument("external_ids:subnet", subnets));
+    let mark = is_marked.then(|| "external_ids:vendor=kube-ovn".to_owned());
+    let columns = Vec::from_iter(subnets.into_iter().chain(mark)).join(" ");
+    if !columns.is_empty() {
+        line += &format!(" -- set Transit_Switch {name} {columns}");
+    }
+    Command::new("", line)
+}
+
+/// Returns the command that creates a transit router.
+pub fn create_router(name: &str) -> Command {
+    let name = shell_word(name);
+    Command::new("", format!("{IC_NBCTL} -- --may-exist tr-add {name}"))
+}
+
+/// Returns an address as a member of a set for `ovn-nbctl`, which takes a colon for a separator.
+pub fn quoted(address: &IpNet) -> String {
+    match address {
+        IpNet::V4(_) => address.to_string(),
+        IpNet::V6(_) => format!("\"{address}\""),
+    }
+}
+
+/// Returns how Kube-OVN makes the ports of a zone again. It removes the zone's rows by itself.
+pub fn rejoin_remedy(who: Text, purpose: impl Into<Text>) -> Text {
+    text!(
+        "Make {} rejoin {}: turn `enable-ic` off there, then on again.",
+        who,
+        purpose.into()
+    )
+}
+
+/// Addresses that no port has. None is drawn twice, so the remedies of all issues can be followed at once.
+pub struct FreeAddresses<'a> {
+    topology: &'a Topology,
+    /// The number of addresses that were tried, by switch and network.
+    tried: HashMap<(String, IpNet), u32>,
+}
+
+impl<'a> FreeAddresses<'a> {
+    pub fn new(topology: &'a Topology) -> FreeAddresses<'a> {
+        let tried = HashMap::new();
+        FreeAddresses { topology, tried }
+    }
+
+    /// Returns a free address with the length of its network. `None` if the network is full.
+    pub fn draw(&mut self, switch: &str, network: IpNet) -> Option<IpNet> {
+        let host_bits = u32::from(network.max_prefix_len() - network.prefix_len());
+        let hosts = (1_u32 << host_bits.min(24)).saturating_sub(2);
+        // People number their zones upwards from 1, so the first candidates go downwards from 254.
+        let first = hosts.min(254);
+        let tried = self.tried.entry((switch.to_owned(), network)).or_default();
+        while *tried < hosts {
+            let host = if *tried < first {
+                first - *tried
+            } else {
+                *tried + 1
+            };
+            *tried += 1;
+            let address: IpAddr = match network.network() {
+                IpAddr::V4(base) => Ipv4Addr::from_bits(base.to_bits() | host).into(),
+                IpAddr::V6(base) => Ipv6Addr::from_bits(base.to_bits() | u128::from(host)).into(),
+            };
+            if self
+                .topology
+                .claimants(switch, Clash::Address(address))
+                .is_empty()
+            {
+                return IpNet::new(address, network.prefix_len()).ok();
+            }
+        }
+        None
+    }
+}
+
+/// Returns a locally administered MAC address that depends on a port's name alone.
+pub fn mac_for(port: &str) -> Clash {
+    let [a, b, c, d] = ic_view::hashes::fnv(port.bytes()).to_be_bytes();
+    Clash::Mac([0x02, 0x1c, a, b, c, d])
+}

@@ -1,0 +1,144 @@
+//! Transit switches on which the two databases disagree.
+
+use ic_rows::contents::zone_rows::uuid;
+use ic_view::finding::{Issue, column_argument, key};
+use ic_view::text::{Text, text};
+use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
+
+use super::MISSING_GRACE;
+use super::named_zones::{NamedZone, text_key};
+use super::remedies::{MAX_MENDED, create_switch};
+use crate::analysis::Analysis;
+
+/// Returns an issue for each transit switch that one database lacks, or that the southbound one has twice.
+pub fn switch_mismatches(analysis: &Analysis) -> Vec<Issue> {
+    let switches = &analysis.switches;
+    let mut issues: Vec<Issue> = Vec::new();
+    // The zones create the datapaths, so there are none before the first zone.
+    if !analysis.zone_names.is_empty() {
+        issues.extend(switches.without_datapath().map(without_datapath));
+        issues.extend(
+            switches
+                .routers_without_datapath()
+                .map(router_without_datapath),
+        );
+    }
+    if !analysis.is_northbound_unknown {
+        let missing = switches.without_switch();
+        issues.extend(missing.map(|(name, ports)| without_switch(analysis, name, ports)));
+    }
+    issues.extend(
+        switches
+            .with_several_datapaths()
+            .map(|name| several_datapaths(analysis, name)),
+    );
+    issues
+}
+
+fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
+    let mut issue = Issue::new(
+        FindingKind::SwitchMismatch,
+        Severity::Critical,
+        key("datapaths", &[text_key(name)]),
+        text!("Transit switch {:name} has several tunnel keys", name),
+        Text::from("Remove all but one of its datapaths."),
+    );
+    issue.evidence = "The switch has several Datapath_Binding rows.".into();
+    issue.effect = "Zones that use different keys cannot reach each other over this switch.".into();
+    let others = analysis.switches.datapaths(name).skip(1).take(MAX_MENDED);
+    let remove = |id| command(format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(id)));
+    issue.commands = others.map(remove).collect();
+    issue.subjects = vec![Subject::Switch(name.to_owned())];
+    issue.grace = MISSING_GRACE;
+    issue
+}
+
+fn without_datapath(name: &str) -> Issue {
+    let remedy = text!(
+        "Check that at least one zone's `ovn-ic` is connected. Any of them can create the switch there."
+    );
+    let mut issue = issue("switch", name, "southbound", Severity::Critical, remedy);
+    issue.evidence = "The switch has no Datapath_Binding row.".into();
+    issue.effect = "No zone can use the switch.".into();
+    issue.commands = vec![command("ovn-ic-db zone list".to_owned())];
+    issue
+}
+
+fn router_without_datapath(name: &str) -> Issue {
+    let remedy = text!(
+        "Check that an `ovn-ic` is connected, and check each zone's OVN version. Older versions \
+         do not support transit routers, and remove them."
+    );
+    let mut issue = issue("router", name, "southbound", Severity::Critical, remedy);
+    issue.evidence = "The router has no Datapath_Binding row.".into();
+    issue.effect = "No zone can use the router.".into();
+    issue
+}
+
+fn without_switch(analysis: &Analysis, name: &str, ports: usize) -> Issue {
+    if ports == 0 {
+        let remedy = text!(
+            "Check that at least one zone's `ovn-ic` is connected. Any of them can remove the \
+             leftover datapath."
+        );
+        let mut issue = issue("switch", name, "northbound", Severity::Warning, remedy);
+        issue.evidence = "The switch still has a Datapath_Binding row.".into();
+        issue.commands = vec![command("ovn-ic-db zone list".to_owned())];
+        return issue;
+    }
+    let remedy = "Recreate the switch, or remove its leftover ports.";
+    let mut issue = issue(
+        "switch",
+        name,
+        "northbound",
+        Severity::Warning,
+        remedy.into(),
+    );
+    issue.evidence = match ports {
+        1 => "The switch still has 1 Port_Binding row.".into(),
+        _ => text!("The switch still has {} Port_Binding rows.", ports),
+    };
+    issue.effect = "Zones no longer use the switch.".into();
+    let condition = column_argument("transit_switch", name);
+    issue.commands = vec![
+        recreate_switch(analysis, name),
+        command(format!(
+            "{IC_SBCTL} --columns=_uuid find Port_Binding {condition}"
+        )),
+    ];
+    issue
+}
+
+/// Returns the command that makes a switch again, as its remaining ports show it.
+pub fn recreate_switch(analysis: &Analysis, name: &str) -> Command {
+    if analysis.switches.has_router_ports(name) {
+        return super::remedies::create_router(name);
+    }
+    let ports = analysis.topology.switches.get(name).into_iter();
+    let ports = ports.flat_map(|it| it.routed.values()).flatten();
+    let network = |is_ipv6| ports.clone().find_map(|it| it.networks(is_ipv6).next());
+    let networks = [false, true].into_iter().filter_map(network);
+    let subnets = Vec::from_iter(networks.map(|it| it.trunc().to_string()));
+    // Incus names its ports as Kube-OVN does.
+    let mut zones = ports.clone().map(|it| NamedZone::new(analysis, it.zone));
+    let is_marked = !name.starts_with("ts-incus-") && zones.any(|it| it.platform.may_be_kube_ovn());
+    create_switch(name, &subnets.join(","), is_marked)
+}
+
+fn issue(kind: &str, name: &str, database: &str, severity: Severity, remedy: Text) -> Issue {
+    let what = text!(
+        "Transit {} {:name} is missing from the {} database",
+        kind,
+        name,
+        database
+    );
+    let key = key(kind, &[text_key(name)]);
+    let mut issue = Issue::new(FindingKind::SwitchMismatch, severity, key, what, remedy);
+    issue.subjects = vec![Subject::Switch(name.to_owned())];
+    issue.grace = MISSING_GRACE;
+    issue
+}
+
+fn command(line: String) -> Command {
+    Command::new("", line)
+}

@@ -1,0 +1,185 @@
+//! The routes of all zones, by row and by prefix.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ic_addresses::is_link_local_hop;
+use ipnet::IpNet;
+
+use crate::claims::count_key;
+use crate::network::{Address, Network};
+use crate::row::RowId;
+
+/// Where a zone has a route from. Of routes with the same prefix, a router prefers connected ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// A subnet of the zone itself.
+    Connected,
+    Static,
+    /// Learned by a routing protocol.
+    Dynamic,
+    /// The address of a load balancer.
+    LoadBalancer,
+}
+
+impl Origin {
+    /// Reads `Route.origin`. The oldest schemas lack the column.
+    pub fn new(text: &str) -> Origin {
+        match text {
+            "" | "connected" => Origin::Connected,
+            "connected-dynamic" => Origin::Dynamic,
+            "loadbalancer" => Origin::LoadBalancer,
+            _ => Origin::Static,
+        }
+    }
+
+    /// Returns whether such a route takes packets from another zone's subnet that contains it or is the same.
+    /// `has_same_prefix` tells whether that zone also advertises the very prefix.
+    pub fn takes_packets(self, has_same_prefix: impl FnOnce() -> bool) -> bool {
+        match self {
+            Origin::Connected => true,
+            // A static route that repeats a subnet loses against it. One for a part of it wins, and sends even the
+            // owner's packets away, unless the owner has such a route itself.
+            Origin::Static => !has_same_prefix(),
+            // Anycast, and hosts that move between zones.
+            Origin::Dynamic | Origin::LoadBalancer => false,
+        }
+    }
+
+    /// Returns the text of `Route.origin`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Origin::Connected => "connected",
+            Origin::Static => "static",
+            Origin::Dynamic => "connected-dynamic",
+            Origin::LoadBalancer => "loadbalancer",
+        }
+    }
+}
+
+/// The way into a zone that a route names. A zone has few of them, however many routes it has, so most links of a
+/// path are checked once for each entrance and not for each route.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Entrance {
+    pub switch: String,
+    /// The route table. Empty for the main one.
+    pub table: String,
+    pub next_hop: Address,
+}
+
+/// A route, in less memory than its row: there are more routes than other rows.
+#[derive(Debug)]
+pub struct Route {
+    pub zone: RowId,
+    pub entrance: Arc<Entrance>,
+    pub network: Network,
+    /// The prefix with its host bits, as the zones learn it. `None` if it has no length.
+    pub written: Option<IpNet>,
+    pub origin: Origin,
+    pub names_router: Option<bool>,
+}
+
+impl Route {
+    /// Returns the prefix if other zones can learn the route. All others are in no path and in no overlap.
+    pub fn offered_prefix(&self) -> Option<IpNet> {
+        match &self.network {
+            Network::Prefix(prefix) if !self.network.is_link_local() => Some(*prefix),
+            _ => None,
+        }
+    }
+}
+
+/// All routes.
+#[derive(Debug, Default)]
+pub struct Routes {
+    by_id: HashMap<RowId, Route>,
+    /// The routes that are offered. In this order, each prefix is directly followed by those within it.
+    by_prefix: BTreeSet<(IpNet, Origin, RowId)>,
+    /// The number of offered routes by whether they are for IPv6, and by the length of their prefix.
+    lengths: BTreeMap<(bool, u8), usize>,
+}
+
+impl Routes {
+    pub fn insert(&mut self, id: RowId, route: Route) {
+        if let Some(prefix) = route.offered_prefix() {
+            self.by_prefix.insert((prefix, route.origin, id));
+            count_key(&mut self.lengths, length(prefix), true);
+        }
+        self.by_id.insert(id, route);
+    }
+
+    pub fn remove(&mut self, id: RowId) -> Option<Route> {
+        let route = self.by_id.remove(&id)?;
+        if let Some(prefix) = route.offered_prefix() {
+            self.by_prefix.remove(&(prefix, route.origin, id));
+            count_key(&mut self.lengths, length(prefix), false);
+        }
+        Some(route)
+    }
+
+    pub fn get(&self, id: &RowId) -> Option<&Route> {
+        self.by_id.get(id)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.by_id.is_empty()
+    }
+
+    /// Returns the offered routes with this prefix, the connected ones first.
+    pub fn at(&self, prefix: IpNet) -> impl Iterator<Item = &Route> {
+        let range = (prefix, Origin::Connected, 0)..=(prefix, Origin::LoadBalancer, RowId::MAX);
+        let ids = self.by_prefix.range(range);
+        ids.filter_map(|(.., id)| self.by_id.get(id))
+    }
+
+    /// Returns the connected routes with this prefix.
+    pub fn connected_at(&self, prefix: IpNet) -> impl Iterator<Item = &Route> {
+        self.at(prefix)
+            .take_while(|route| route.origin == Origin::Connected)
+    }
+
+    /// Returns the prefixes that contain the given one or are the same, and that a route may have. The shortest one
+    /// comes first.
+    pub fn around(&self, prefix: IpNet) -> impl DoubleEndedIterator<Item = IpNet> {
+        let (is_ipv6, longest) = length(prefix);
+        let lengths = self.lengths.range((is_ipv6, 0)..=(is_ipv6, longest));
+        lengths
+            .filter_map(move |((_, bits), _)| Some(IpNet::new(prefix.addr(), *bits).ok()?.trunc()))
+    }
+
+    /// Returns the prefixes of the offered routes within the given one, in order, once for each route.
+    pub fn within(&self, prefix: IpNet) -> impl Iterator<Item = IpNet> {
+        let rest = self.by_prefix.range((prefix, Origin::Connected, 0)..);
+        rest.map(|(inner, ..)| *inner)
+            .take_while(move |inner| prefix.contains(inner))
+    }
+
+    /// Returns the prefixes of all offered routes, in order, once for each route.
+    pub fn prefixes(&self) -> impl Iterator<Item = IpNet> {
+        self.by_prefix.iter().map(|(prefix, ..)| *prefix)
+    }
+}
+
+fn length(prefix: IpNet) -> (bool, u8) {
+    (prefix.addr().is_ipv6(), prefix.prefix_len())
+}
+
+/// Why a next hop leads to no port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HopFault {
+    /// No port of the zone on the switch has the address.
+    Unknown,
+    /// It lies in fe80::/64, and no `ovn-ic` learns such a route. A port without an IPv6 address causes it.
+    LinkLocal,
+}
+
+impl Entrance {
+    /// Returns the next hop, if other zones learn routes that have it.
+    pub fn learnable_hop(&self) -> Result<IpAddr, HopFault> {
+        match self.next_hop.ip().ok_or(HopFault::Unknown)? {
+            hop if is_link_local_hop(hop) => Err(HopFault::LinkLocal),
+            hop => Ok(hop),
+        }
+    }
+}

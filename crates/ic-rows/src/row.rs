@@ -1,0 +1,105 @@
+//! The rows of both databases, reduced to the columns that matter for diagnostics.
+
+use ic_view::view::Platform;
+
+/// A row's UUID.
+pub type RowId = u128;
+
+/// A row of one of the databases, with the columns that matter here. Columns that a schema lacks have their default.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Row {
+    /// `Transit_Switch` or `Transit_Router` of the northbound database.
+    Switch {
+        name: String,
+        is_router: bool,
+        /// `external_ids:subnet` or `other_config:subnet`, as it stands there, or the subnets that Incus has drawn.
+        subnets: String,
+        /// What has marked it as its own.
+        platform: Platform,
+    },
+    /// `Transit_Switch_Port` or `Transit_Router_Port` of the northbound database.
+    PortRequest {
+        name: String,
+        /// The chassis that the port is to be bound to. Empty if it names none.
+        chassis: String,
+        /// The networks of a router's port, separated by spaces.
+        networks: String,
+    },
+    /// `IC_SB_Global`: the keys of accepted findings, each with its stored value.
+    Acceptances(Vec<(String, String)>),
+    /// `Availability_Zone`.
+    Zone { name: String },
+    /// `Gateway`.
+    Gateway {
+        zone: Option<RowId>,
+        /// The chassis name.
+        chassis: String,
+        host: String,
+        tunnels: Vec<RowId>,
+    },
+    /// `Encap`.
+    Tunnel {
+        /// `geneve`, `vxlan` or `stt`.
+        kind: String,
+        address: String,
+        /// `options:dst_port`, or `None` for the default port of the type.
+        udp_port: Option<u16>,
+    },
+    /// `Datapath_Binding`.
+    Datapath {
+        /// The transit switch's name.
+        switch: String,
+        key: i64,
+        /// Whether it belongs to a router.
+        is_router: bool,
+        /// The northbound row that it belongs to. `None` if it names none.
+        owner: Option<RowId>,
+    },
+    /// `Port_Binding`.
+    Port {
+        zone: Option<RowId>,
+        name: String,
+        /// The transit switch's name.
+        switch: String,
+        /// The column `type`. `None` if it is empty.
+        kind: Option<String>,
+        /// The chassis name of the gateway that it is bound to.
+        gateway: Option<String>,
+        /// MAC and IP addresses, as they stand there.
+        address: String,
+        key: i64,
+        /// `external_ids:router-id`: the zone's router behind it. Empty if it names none.
+        router: String,
+    },
+    /// `Route`.
+    Route {
+        zone: Option<RowId>,
+        /// The transit switch's name.
+        switch: String,
+        /// The route table. Empty for the main one.
+        table: String,
+        /// The prefix, as it stands there.
+        prefix: String,
+        next_hop: String,
+        /// Where the zone has it from, such as `connected` or `static`.
+        origin: String,
+        /// Whether it has `external_ids:lr-id`, which OVN 23.03 does not write yet. `None` if no `ovn-ic` has written it.
+        names_router: Option<bool>,
+    },
+    /// A [`Row::Route`] or [`Row::Port`] that has the guard's mark.
+    Withheld(Box<Row>),
+}
+
+impl Row {
+    /// Returns the zone of a gateway, port or route.
+    pub fn zone(&self) -> Option<RowId> {
+        match self {
+            Row::Gateway { zone, .. } | Row::Port { zone, .. } | Row::Route { zone, .. } => *zone,
+            Row::Withheld(route) => route.zone(),
+            _ => None,
+        }
+    }
+}
+
+/// A changed row. `None` if it was deleted.
+pub type RowChange = (RowId, Option<Row>);

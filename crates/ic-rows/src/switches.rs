@@ -1,0 +1,239 @@
+//! The transit switches of both databases.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ic_addresses::parse_subnet;
+use ic_view::name_order::compare_names;
+use ic_view::view::{Platform, Switch};
+use ipnet::IpNet;
+
+use crate::claims::{count, count_key};
+use crate::contents::platforms::after_switch;
+use crate::network::Network;
+use crate::row::RowId;
+
+/// Transit switches and routers, and what belongs to them in the southbound database.
+#[derive(Debug, Default)]
+pub struct Switches {
+    switches: BTreeMap<String, SwitchRows>,
+    /// The routers of the northbound database.
+    routers: BTreeSet<(String, RowId)>,
+    /// The number of the routers' datapaths, which have no names, by the northbound row that they name.
+    router_datapaths: BTreeMap<Option<RowId>, usize>,
+}
+
+/// The rows that name a switch.
+#[derive(Debug, Default)]
+struct SwitchRows {
+    /// The rows in the northbound database, with their subnets.
+    northbound: BTreeMap<RowId, String>,
+    datapaths: BTreeSet<RowId>,
+    ports: usize,
+    /// The number of ports whose names begin with that of the switch.
+    named_ports: usize,
+    /// The number of ports whose type shows that the name is a transit router's.
+    router_ports: usize,
+    kube_ovn_marks: usize,
+    incus_marks: usize,
+}
+
+impl Switches {
+    /// Adds a switch or router of the northbound database, or removes it.
+    pub fn set_switch(
+        &mut self,
+        id: RowId,
+        name: &str,
+        is_router: bool,
+        subnets: &str,
+        is_present: bool,
+    ) {
+        let router = (name.to_owned(), id);
+        if is_router && is_present {
+            self.routers.insert(router);
+        } else if is_router {
+            self.routers.remove(&router);
+        }
+        self.change(name, |switch| {
+            if is_present {
+                switch.northbound.insert(id, subnets.to_owned());
+            } else {
+                switch.northbound.remove(&id);
+            }
+        });
+    }
+
+    /// Adds the datapath of a switch, or removes it.
+    pub fn set_datapath(&mut self, id: RowId, switch: &str, is_present: bool) {
+        self.change(switch, |switch| {
+            crate::claims::set(&mut switch.datapaths, id, is_present)
+        });
+    }
+
+    /// Adds the datapath of a router, or removes it.
+    pub fn set_router_datapath(&mut self, owner: Option<RowId>, is_present: bool) {
+        count_key(&mut self.router_datapaths, owner, is_present);
+    }
+
+    pub fn datapaths(&self, name: &str) -> impl Iterator<Item = RowId> {
+        let datapaths = self.switches.get(name).map(|switch| &switch.datapaths);
+        datapaths.into_iter().flatten().copied()
+    }
+
+    /// Returns whether the northbound database has a switch or router.
+    pub fn is_wanted(&self, name: &str) -> bool {
+        self.switches
+            .get(name)
+            .is_some_and(|it| !it.northbound.is_empty())
+    }
+
+    /// Returns whether the northbound database has neither a switch nor a router.
+    pub fn is_empty(&self) -> bool {
+        self.switches.values().all(|it| it.northbound.is_empty())
+    }
+
+    /// Returns the switches of the northbound database, without its routers.
+    pub fn wanted(&self) -> impl Iterator<Item = &str> {
+        let switches = self.switches.iter().filter(|(name, switch)| {
+            let mut ids = switch.northbound.keys();
+            ids.any(|id| !self.routers.contains(&((*name).clone(), *id)))
+        });
+        switches.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the subnets that the northbound database gives a switch, as they stand there.
+    pub fn subnets(&self, name: &str) -> impl Iterator<Item = &str> {
+        let rows = self.switches.get(name).map(|it| it.northbound.values());
+        rows.into_iter()
+            .flatten()
+            .flat_map(|subnets| words(subnets))
+    }
+
+    /// Returns those of them that can be read.
+    pub fn networks(&self, name: &str) -> Vec<IpNet> {
+        let subnets = self.subnets(name).filter_map(|it| parse_subnet(it).ok());
+        subnets.map(|subnet| subnet.trunc()).collect()
+    }
+
+    /// Adds a port, or removes it.
+    pub fn set_port(&mut self, switch: &str, port: &str, kind: Option<&str>, is_present: bool) {
+        let is_named = after_switch(port, switch).is_some();
+        self.change(switch, |switch| {
+            count(&mut switch.ports, is_present);
+            if kind == Some(ROUTER_PORT) {
+                count(&mut switch.router_ports, is_present);
+            }
+            if is_named {
+                count(&mut switch.named_ports, is_present);
+            }
+        });
+    }
+
+    /// Adds the mark of a platform to a switch, or removes it.
+    pub fn set_platform(&mut self, name: &str, platform: Platform, is_present: bool) {
+        let switch = self.switches.entry(name.to_owned()).or_default();
+        match platform {
+            Platform::KubeOvn => count(&mut switch.kube_ovn_marks, is_present),
+            Platform::Incus => count(&mut switch.incus_marks, is_present),
+            Platform::Ovn | Platform::Unknown => {}
+        }
+    }
+
+    /// Returns what has marked a switch as its own.
+    pub fn platform(&self, name: &str) -> Platform {
+        match self.switches.get(name) {
+            Some(switch) if switch.incus_marks > 0 => Platform::Incus,
+            Some(switch) if switch.kube_ovn_marks > 0 => Platform::KubeOvn,
+            _ => Platform::Unknown,
+        }
+    }
+
+    /// Returns whether a switch of this platform has a port that is named as the platform does it.
+    pub fn is_used_by(&self, platform: Platform) -> bool {
+        let mut switches = self.switches.iter();
+        switches.any(|(name, switch)| switch.named_ports > 0 && self.platform(name) == platform)
+    }
+
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut SwitchRows)) {
+        if !self.switches.contains_key(name) {
+            self.switches.insert(name.to_owned(), SwitchRows::default());
+        }
+        if let Some(switch) = self.switches.get_mut(name) {
+            change(switch);
+            if switch.northbound.is_empty() && switch.datapaths.is_empty() && switch.ports == 0 {
+                self.switches.remove(name);
+            }
+        }
+    }
+
+    /// Returns the switches and routers of the northbound database, by name.
+    pub fn summaries(&self) -> Vec<Switch> {
+        let rows = self.switches.iter().flat_map(|(name, switch)| {
+            let rows = switch.northbound.iter();
+            rows.map(move |(id, subnets)| (name, *id, subnets))
+        });
+        let mut switches: Vec<Switch> = rows
+            .map(|(name, id, subnets)| Switch {
+                name: name.clone(),
+                kind: if self.routers.contains(&(name.clone(), id)) {
+                    "router".to_owned()
+                } else {
+                    "switch".to_owned()
+                },
+                subnets: words(subnets)
+                    .map(|subnet| Network::new(subnet).to_string())
+                    .collect(),
+            })
+            .collect();
+        switches.sort_by(|a, b| compare_names(&a.name, &b.name).then(a.kind.cmp(&b.kind)));
+        switches
+    }
+
+    /// Returns the switches that have no datapath in the southbound database.
+    pub fn without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
+        self.wanted()
+            .filter(|name| self.datapaths(name).next().is_none())
+    }
+
+    /// Returns the switches that have more than one datapath, and so more than one tunnel key.
+    pub fn with_several_datapaths(&self) -> impl Iterator<Item = &str> + '_ {
+        let switches = self.switches.iter();
+        let several = switches.filter(|(_, switch)| switch.datapaths.len() > 1);
+        several.map(|(name, _)| name.as_str())
+    }
+
+    /// Returns the routers that have no datapath in the southbound database. One that names no router may be any's.
+    pub fn routers_without_datapath(&self) -> impl Iterator<Item = &str> + '_ {
+        let routers = self.routers.iter();
+        let missing = routers.filter(|(_, id)| !self.router_datapaths.contains_key(&Some(*id)));
+        let unnamed = self.router_datapaths.get(&None).copied().unwrap_or(0);
+        let is_certain = missing.clone().count() > unnamed;
+        missing
+            .filter(move |_| is_certain)
+            .map(|(name, _)| name.as_str())
+    }
+
+    /// Returns whether the southbound database has more routers than the northbound one.
+    pub fn lacks_router(&self) -> bool {
+        self.router_datapaths.values().sum::<usize>() > self.routers.len()
+    }
+
+    pub fn has_router_ports(&self, name: &str) -> bool {
+        self.switches
+            .get(name)
+            .is_some_and(|it| it.router_ports > 0)
+    }
+
+    /// Returns the switches that only the southbound database has, with the number of their ports.
+    pub fn without_switch(&self) -> impl Iterator<Item = (&str, usize)> + '_ {
+        let switches = self.switches.iter();
+        let missing = switches.filter(|(_, switch)| switch.northbound.is_empty());
+        missing.map(|(name, switch)| (name.as_str(), switch.ports))
+    }
+}
+
+fn words(subnets: &str) -> impl Iterator<Item = &str> {
+    subnets.split([',', ' ']).filter(|word| !word.is_empty())
+}
+
+/// `Port_Binding.type` of a transit router's port.
+pub const ROUTER_PORT: &str = "transit-router-port";

@@ -1,0 +1,4 @@
+//! Rows and databases for tests.
+
+pub mod databases;
+pub mod rows;

@@ -1,0 +1,145 @@
+//! Rows as text, one a line. A line that begins with `-` deletes the row.
+//!
+//!     switch ts 169.254.100.0/24
+//!     router tr
+//!     datapath ts 5
+//!     zone az1
+//!     gateway az1 az1-worker 192.168.71.11
+//!     port az1 ts 169.254.100.41 az1-worker
+//!     route az1 ts 10.16.0.1/16 169.254.100.41
+//!     join az1 41 10.16.0.1/16
+//!
+//! `port` is named as Kube-OVN does it, `plain-port` is not. Its addresses are separated by commas, and in a /24 unless
+//! they have a length; its router may follow its gateway. A gateway's tunnel type may follow its address. `static` and
+//! `vip` are routes of other origins; a route's table may follow its next hop. `ts` has the mark of Kube-OVN.
+//! `join` is what a zone of Kube-OVN writes: its row, a gateway, a port on `ts`, and a route to each subnet.
+
+use ic_view::view::Platform;
+
+use crate::row::{Row, RowChange, RowId};
+
+/// Returns the UUID of the row with this name.
+pub fn id(name: &str) -> RowId {
+    name.bytes()
+        .fold(0x6c62_272e_07bb_0142_62b8_2175_6295_c58d, |hash, byte| {
+            (hash ^ u128::from(byte)).wrapping_mul(0x0000_0000_0100_0000_0000_0000_0000_013b)
+        })
+}
+
+/// Returns the changes that a text stands for.
+pub fn changes(text: &str) -> Vec<RowChange> {
+    let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
+    lines.flat_map(line_changes).collect()
+}
+
+fn port_address(number: u32, addresses: &str) -> String {
+    let mac = number.to_be_bytes().map(|byte| format!("{byte:02x}"));
+    let addresses = addresses
+        .split(',')
+        .map(|address| match address.contains('/') {
+            true => address.to_owned(),
+            false => format!("{address}/24"),
+        });
+    let addresses: Vec<String> = addresses.collect();
+    format!("02:00:{} {}", mac.join(":"), addresses.join(" "))
+}
+
+fn line_changes(line: &str) -> Vec<RowChange> {
+    if let Some(line) = line.strip_prefix('-') {
+        let rows = line_changes(line.trim());
+        return rows.into_iter().map(|(id, _)| (id, None)).collect();
+    }
+    let words: Vec<&str> = line.split_whitespace().collect();
+    let word = |i: usize| words.get(i).copied().unwrap_or_default().to_owned();
+    let zone = Some(id(&format!("zone {}", word(1))));
+    // Ports of different zones and routers differ in their keys and MAC addresses: az1 has the number 1.
+    let number = match word(1).trim_start_matches("az").parse::<u32>() {
+        Ok(number) if words.len() <= 5 => number,
+        _ => id(&format!("{} {}", word(1), word(5))) as u32,
+    };
+    let row = match words[0] {
+        kind @ ("switch" | "router") => Row::Switch {
+            name: word(1),
+            is_router: kind == "router",
+            subnets: word(2),
+            platform: match (word(1).as_str(), word(3).as_str()) {
+                (_, "incus") => Platform::Incus,
+                ("ts", _) => Platform::KubeOvn,
+                _ => Platform::Unknown,
+            },
+        },
+        "datapath" => Row::Datapath {
+            switch: word(1).replace("router", ""),
+            key: word(2).parse().expect("a number"),
+            is_router: word(1) == "router",
+            owner: None,
+        },
+        "zone" => Row::Zone { name: word(1) },
+        "gateway" => {
+            let tunnel = id(&format!("tunnel {line}"));
+            let gateway = Row::Gateway {
+                zone,
+                chassis: format!("chassis-{}", word(2)),
+                host: word(2),
+                tunnels: vec![tunnel],
+            };
+            let address = word(3);
+            let kind = words.get(4).unwrap_or(&"geneve").to_string();
+            return vec![
+                (id(line), Some(gateway)),
+                (
+                    tunnel,
+                    Some(Row::Tunnel {
+                        kind,
+                        address,
+                        udp_port: None,
+                    }),
+                ),
+            ];
+        }
+        kind @ ("port" | "plain-port") => Row::Port {
+            zone,
+            name: match kind {
+                "port" => format!("{}-{}", word(2), word(1)),
+                _ => format!("lsp-{}-{}{}", word(2), word(1), word(5)),
+            },
+            switch: word(2),
+            kind: None,
+            gateway: Some(format!("chassis-{}", word(4)))
+                .filter(|_| words.len() > 4 && words[4] != "none"),
+            address: port_address(number, &word(3)),
+            key: number.into(),
+            router: word(5),
+        },
+        kind @ ("route" | "static" | "vip") => Row::Route {
+            names_router: None,
+            origin: kind
+                .replace("route", "connected")
+                .replace("vip", "loadbalancer"),
+            zone,
+            switch: word(2),
+            table: word(5),
+            prefix: word(3),
+            next_hop: word(4),
+        },
+        "join" => {
+            let (zone, number) = (word(1), word(2));
+            let number: usize = number.parse().expect("a number");
+            let (network, host) = (number / 256, number % 256);
+            let address = format!("169.254.{}.{host}", 100 + network);
+            let tunnel = format!("192.168.{}.{host}", 71 + network);
+            let mut lines = format!(
+                "zone {zone}
+                gateway {zone} {zone}-worker {tunnel}
+                port {zone} ts {address} {zone}-worker\n"
+            );
+            for subnet in &words[3..] {
+                lines += &format!("route {zone} ts {subnet} {address}\n");
+            }
+            return changes(&lines);
+        }
+        _ => panic!("unknown row: {line}"),
+    };
+    // The UUID of a zone is that of its name, so that other rows can refer to it.
+    vec![(id(line), Some(row))]
+}

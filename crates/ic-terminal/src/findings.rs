@@ -1,0 +1,103 @@
+//! Findings with what to do, and the commands that help.
+
+use std::fmt::Write;
+
+use ic_view::format::age;
+use ic_view::view::{Finding, Timestamp};
+use unicode_width::UnicodeWidthStr;
+
+use crate::names::{name, sentence};
+use crate::style::{DIM, YELLOW, of_severity, paint};
+use crate::width;
+use crate::wrap::{wrap, write_paragraph};
+
+/// Least number of spaces between a finding and its severity.
+const GAP: usize = 2;
+/// Least number of columns beside the severity. With fewer, the severity gets a line of its own.
+const MIN_ROOM: usize = 40;
+
+/// Appends findings, each with what to do. With `commands`, each also has its commands and its key.
+pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
+    let numbers = findings
+        .iter()
+        .map(|finding| finding.number.to_string().len());
+    let digits = numbers.max().unwrap_or(0);
+    // "! 1  "
+    let indent = 2 + digits + 2;
+    for finding in findings {
+        write_what(out, finding, digits, now);
+        for line in wrap(
+            &sentence(&finding.remedy, &finding.subjects),
+            width() - indent,
+        ) {
+            let _ = writeln!(out, "{:indent$}{line}", "");
+        }
+        if !commands {
+            continue;
+        }
+        for command in &finding.commands {
+            write_command(out, indent, &command.at, &command.line);
+        }
+        let key = format!("key: {}", ovsdb_util::text::line(&finding.key));
+        let _ = writeln!(out, "{:indent$}{}", "", paint(&key, DIM));
+    }
+}
+
+/// Appends pending findings after an empty line, as [`write_findings`] does. Nothing if there are none.
+pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, commands: bool) {
+    if !pending.is_empty() {
+        out.push('\n');
+        write_paragraph(out, Finding::PENDING, DIM);
+        write_findings(out, pending, now, commands);
+    }
+}
+
+/// Appends a command after where it is typed. It is not wrapped, so that it can be copied.
+pub fn write_command(out: &mut String, indent: usize, at: &str, line: &str) {
+    let at = format!("{}$ ", name(at));
+    let line = ovsdb_util::text::line(line);
+    let _ = writeln!(out, "{:indent$}{}{line}", "", paint(&at, DIM));
+}
+
+/// Appends the lines that say what is wrong, with the severity and the age.
+fn write_what(out: &mut String, finding: &Finding, digits: usize, now: Timestamp) {
+    let (sign, number, severity, style) = match finding.number {
+        0 => ("?", String::new(), "pending", YELLOW),
+        number => (
+            "!",
+            number.to_string(),
+            finding.severity.name(),
+            of_severity(finding.severity),
+        ),
+    };
+    let age = age(now, finding.since);
+    let start = format!("{} {number:<digits$}  ", paint(sign, style));
+    let end = format!("{}, {}", paint(severity, style), paint(&age, DIM));
+    write_headline(
+        out,
+        (&start, 2 + digits + 2),
+        &sentence(&finding.what, &finding.subjects),
+        (&end, format!("{severity}, {age}").width()),
+    );
+}
+
+/// Appends a text between a start and an end, each with its number of columns. The end stands at the right of the first
+/// line, or below the text in a narrow terminal.
+pub fn write_headline(
+    out: &mut String,
+    (start, indent): (&str, usize),
+    text: &str,
+    (end, end_columns): (&str, usize),
+) {
+    let room = width().saturating_sub(indent + GAP + end_columns);
+    let is_narrow = room < MIN_ROOM;
+    let mut lines = wrap(text, if is_narrow { width() - indent } else { room });
+    match lines.first_mut() {
+        Some(first) if !is_narrow => {
+            let gap = room.saturating_sub(first.width()) + GAP;
+            let _ = write!(first, "{:gap$}{end}", "");
+        }
+        _ => lines.push(end.to_owned()),
+    }
+    let _ = writeln!(out, "{start}{}", lines.join(&format!("\n{:indent$}", "")));
+}

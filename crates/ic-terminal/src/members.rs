@@ -1,0 +1,87 @@
+//! The screen of `cluster members`.
+
+use ic_view::format::{count, counted, cut, duration, size};
+use ic_view::view::{Database, Member, Role, View};
+
+use crate::names::sentence;
+use crate::status::has_quorum;
+use crate::style::{BOLD, DIM};
+use crate::table::{Cell, Table};
+use crate::wrap::{write_item, write_paragraph};
+
+/// Maximum width of a number. All that servers send are shorter.
+const MAX_COLUMNS: usize = 12;
+
+/// Returns the screen of `cluster members`: the quorum, and each member with both databases.
+pub fn members(view: &View) -> String {
+    let mut out = String::new();
+    write_paragraph(&mut out, &quorum(&view.databases), BOLD);
+    if view.members.is_empty() {
+        return out;
+    }
+    let headings = [
+        "MEMBER",
+        "NORTHBOUND",
+        "SOUTHBOUND",
+        "LAG",
+        "HEARD",
+        "DISK FREE",
+        "",
+    ];
+    let mut table = Table::new(&headings);
+    for member in &view.members {
+        table.row(row(member));
+    }
+    out.push('\n');
+    table.write(&mut out);
+    if let Some(note) = view.not_joined_note() {
+        out.push('\n');
+        write_item(&mut out, "", &sentence(&note, &[]));
+    }
+    out
+}
+
+/// Returns the sentence about the quorum. Where the databases differ, the worse one counts.
+fn quorum(databases: &[Database]) -> String {
+    if databases.iter().any(|database| database.removed) {
+        return "This node was removed from its cluster.".to_owned();
+    }
+    let clustered = databases.iter().filter(|database| database.clustered);
+    let Some(worst) = clustered.min_by_key(|database| (has_quorum(database), database.connected))
+    else {
+        return "Standalone: this server is not a member of a cluster.".to_owned();
+    };
+    let members = format!(
+        "{} of {}",
+        worst.connected,
+        counted(worst.voters as usize, "member")
+    );
+    match (worst.voters, has_quorum(worst)) {
+        (0, _) => "This server has not joined its cluster yet.".to_owned(),
+        (_, true) if worst.has_no_margin() => {
+            format!("Quorum: {members}. No further member may fail.")
+        }
+        (_, true) => format!("Quorum: {members}."),
+        (voters, false) => format!("No quorum: {members}. {} are needed.", voters / 2 + 1),
+    }
+}
+
+fn row(member: &Member) -> Vec<Cell> {
+    let cell = |text: Option<String>| {
+        let text = text.unwrap_or_default();
+        match text.as_str() {
+            "" => Cell::new("-"),
+            text => Cell::new(cut(&ovsdb_util::text::line(text), MAX_COLUMNS)),
+        }
+    };
+    let role = |role: Option<Role>| Cell::new(role.map_or("-", Role::name));
+    vec![
+        Cell::new(ovsdb_util::text::line(&member.host)),
+        role(member.northbound),
+        role(member.southbound),
+        cell(member.lag.map(count)),
+        Cell::styled(member.last_message.map_or("-".to_owned(), duration), DIM),
+        cell(member.disk_free.map(size)),
+        Cell::new(ovsdb_util::text::line(&member.note)),
+    ]
+}

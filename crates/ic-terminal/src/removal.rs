@@ -1,0 +1,185 @@
+//! The screens of `zone remove`.
+
+use ic_view::format::{age, counted, sentence_list};
+use ic_view::view::{Connection, Platform, Timestamp, View, Zone};
+
+use crate::names::name;
+use crate::table::{Cell, Table};
+use crate::wrap::paragraph;
+
+/// Maximum number of listed rows of each kind, and of named zones.
+const MAX_ITEMS: usize = 5;
+
+/// What a removal takes beyond the gateways, ports and subnets of the view.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OtherRows {
+    /// Each kind of rows as a noun, with a text for each row.
+    pub removed: Vec<(String, Vec<String>)>,
+    /// The number of other zones' health checks that are set to `offline`, as their backends are in the zone.
+    pub offline_checks: usize,
+}
+
+/// Returns what a removal does, or has done if `done`.
+pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> String {
+    let Some(zone) = view.zones.iter().find(|other| other.name == zone) else {
+        return paragraph(&format!("There is no zone {}.", name(zone)));
+    };
+    let rows = rows(zone, others);
+    let state = state(zone, view.time);
+    let removal = match (done, zone.connection) {
+        (true, _) => "It has been removed",
+        (false, Connection::Gone { .. }) if !zone.may_be_running() => "It would be removed",
+        (false, _) => "--force would remove it",
+    };
+    let mut out = match rows.is_empty() {
+        true => paragraph(&format!("{state}. {removal}. Nothing belongs to it.")),
+        false => paragraph(&format!("{state}. {removal}, with")),
+    };
+    let mut table = Table::new(&["", ""]);
+    for [label, text] in rows {
+        table.row(vec![Cell::new(label), Cell::new(text)]);
+    }
+    table.write(&mut out);
+    let mut end = String::new();
+    if let Some((learners, count)) = learners(view, zone) {
+        let lose = verb("lose", count, done);
+        let their = if count == 1 { "its" } else { "their" };
+        end += &format!("{learners} {lose} {their} routes to it. ");
+    }
+    if others.offline_checks > 0 {
+        let checks = counted(others.offline_checks, "health check");
+        let go = verb("go", others.offline_checks, done);
+        end += &format!("{checks} of other zones on its backends {go} offline. ");
+    }
+    let short = name(&zone.name);
+    end += &match zone.connection {
+        Connection::Connected { .. } => {
+            format!("Its ovn-ic is connected and registers {short} again.")
+        }
+        _ => format!("If its ovn-ic connects again, {short} is registered again."),
+    };
+    if !done {
+        end += " Nothing has been changed.";
+    }
+    out + &paragraph(&end)
+}
+
+/// Returns the form of a verb for `count` things, and for what is `done` or would be.
+fn verb(verb: &str, count: usize, done: bool) -> String {
+    match (done, count) {
+        (false, _) => format!("would {verb}"),
+        (true, 1) => format!("{}es", verb.trim_end_matches('e')),
+        (true, _) => verb.to_owned(),
+    }
+}
+
+/// Returns why a zone is not removed: it is connected, or that is not known.
+pub fn zone_removal_refusal(view: &View, zone: &str) -> String {
+    let found = view.zones.iter().find(|other| other.name == zone);
+    let state = match found {
+        Some(zone) => state(zone, view.time),
+        None => format!("There is no zone {}", name(zone)),
+    };
+    let how = match found.map(|zone| zone.platform).unwrap_or_default() {
+        Platform::KubeOvn => " (enable-ic: \"false\" in its ConfigMap ovn-ic-config)",
+        Platform::Unknown => {
+            " (with Kube-OVN: enable-ic: \"false\" in its ConfigMap ovn-ic-config)"
+        }
+        Platform::Incus | Platform::Ovn => "",
+    };
+    // With twins, that setting would delete the rows of both clusters.
+    let how = match found.is_some_and(|zone| zone.writers.len() > 1) {
+        true => " (several clusters have this name: see ovn-ic-db doctor)",
+        false => how,
+    };
+    paragraph(&format!(
+        "{state}: stop its ovn-ic first{how}, or add --force. Nothing has been changed."
+    ))
+}
+
+fn state(zone: &Zone, now: Timestamp) -> String {
+    let short = name(&zone.name);
+    match zone.connection {
+        Connection::Connected { .. } => format!("{short} is connected"),
+        Connection::Unknown => format!("It is not known whether {short} is connected"),
+        Connection::Gone { .. } if zone.may_be_running() => {
+            let hosts = ovsdb_util::text::line(&zone.possible_hosts.join(" or ")).into_owned();
+            format!("The ovn-ic at {hosts} may belong to {short}")
+        }
+        Connection::Gone { since } => {
+            format!("{short} has not been connected for {}", age(now, since))
+        }
+    }
+}
+
+/// Returns the lines about what belongs to a zone: a number with its noun, and a name.
+fn rows(zone: &Zone, others: &OtherRows) -> Vec<[String; 2]> {
+    let line = |text: &str| ovsdb_util::text::line(text).into_owned();
+    let gateways = zone.gateways.iter();
+    let gateways = gateways.map(|gateway| {
+        format!(
+            "{} {}",
+            line(&gateway.host),
+            line(&gateway.addresses.join(", "))
+        )
+    });
+    let ports = zone.ports.iter();
+    let ports = ports.map(|port| {
+        format!(
+            "{} on {}",
+            line(&port.addresses.join(", ")),
+            name(&port.switch)
+        )
+    });
+    let subnets = zone.subnets.iter().map(|subnet| line(&subnet.network));
+    let kinds: [(&str, usize, Vec<String>); 3] = [
+        (
+            "gateway",
+            zone.gateways.len(),
+            gateways.take(MAX_ITEMS).collect(),
+        ),
+        ("port", zone.ports.len(), ports.take(MAX_ITEMS).collect()),
+        (
+            "subnet",
+            zone.subnet_count.max(zone.subnets.len()),
+            subnets.take(MAX_ITEMS).collect(),
+        ),
+    ];
+    let others = others.removed.iter().map(|(noun, items)| {
+        let shown = items.iter().take(MAX_ITEMS).map(|item| line(item));
+        (noun.as_str(), items.len(), shown.collect())
+    });
+    let mut rows = Vec::new();
+    for (noun, count, mut items) in kinds.into_iter().chain(others) {
+        if count > items.len() {
+            items.push(format!("and {} more", count - items.len()));
+        }
+        for (index, item) in items.into_iter().enumerate() {
+            let label = match index {
+                0 => format!("  {:<10}", counted(count, noun)),
+                _ => String::new(),
+            };
+            rows.push([label, item]);
+        }
+    }
+    rows
+}
+
+/// Returns the zones that learn from a zone, as the beginning of a sentence, and their number. `None` if there are none.
+fn learners(view: &View, zone: &Zone) -> Option<(String, usize)> {
+    let others = view.zones.iter().filter(|other| other.name != zone.name);
+    let is_learner = |other: &Zone| {
+        let mut subnets = zone.subnets.iter().flat_map(|subnet| &subnet.switches);
+        subnets.any(|switch| other.ports.iter().any(|port| port.switch == *switch))
+    };
+    let names: Vec<String> = others
+        .filter(|other| is_learner(other))
+        .map(|other| name(&other.name))
+        .collect();
+    let count = names.len();
+    let mut names: Vec<String> = names.into_iter().take(MAX_ITEMS).collect();
+    if count > names.len() {
+        names.push(counted(count - names.len(), "other zone"));
+    }
+    (count > 0).then(|| (sentence_list(&names), count))
+}

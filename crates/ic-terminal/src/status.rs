@@ -1,0 +1,146 @@
+//! The screen of `status`.
+
+use ic_view::format::{counted, quantity};
+use ic_view::view::{Connection, Database, Finding, View};
+use unicode_width::UnicodeWidthStr;
+
+use crate::acceptances::write_acceptances;
+use crate::findings::{write_findings, write_pending};
+use crate::names::{name, sentence};
+use crate::style::{BOLD, DIM, PLAIN};
+use crate::wrap::{write_item, write_paragraph};
+use crate::zones::{finding_numbers, with_findings_first, write_zones};
+
+/// Up to this number, all zones are listed. Of more, those with findings are.
+const MAX_ZONES: usize = 8;
+/// Maximum number of listed findings, and of listed zones with findings.
+const MAX_FINDINGS: usize = 20;
+/// Maximum number of listed findings that are pending.
+const MAX_PENDING: usize = 5;
+/// Maximum number of listed findings that are accepted.
+const MAX_ACCEPTED: usize = 5;
+/// What to do with a server that works and has no zones.
+const FIRST_STEP: &str = "Next, give each zone the address of this server, or those of all nodes of its cluster. \
+    With Kube-OVN, set ic-db-host in the ConfigMap ovn-ic-config. With OVN alone, start ovn-ic with \
+    --ic-nb-db=tcp:ADDRESS:6645 and --ic-sb-db=tcp:ADDRESS:6646, if the ports are the default ones.";
+
+/// Returns the screen of `status`: the most important sentence, findings, zones and databases.
+pub fn status(view: &View) -> String {
+    let mut out = String::new();
+    write_verdict(&mut out, view);
+    if !view.findings.is_empty() {
+        out.push('\n');
+        let findings: Vec<&Finding> = view.findings.iter().take(MAX_FINDINGS).collect();
+        write_findings(&mut out, &findings, view.time, false);
+        let hidden = view.findings.len() - findings.len();
+        if hidden > 0 {
+            write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
+        }
+    }
+    let pending = Vec::from_iter(view.pending.iter().take(MAX_PENDING));
+    write_pending(&mut out, &pending, view.time, false);
+    if let hidden @ 1.. = view.pending.len() - pending.len() {
+        write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
+    }
+    let accepted = view.accepted.iter().filter(|it| it.finding.is_some());
+    write_acceptances(&mut out, view, accepted.clone().take(MAX_ACCEPTED));
+    if let hidden @ 1.. = accepted.count().saturating_sub(MAX_ACCEPTED) {
+        write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), DIM);
+    }
+    if !view.zones.is_empty() {
+        out.push('\n');
+        write_some_zones(&mut out, view);
+    }
+    if !view.databases.is_empty() {
+        out.push('\n');
+        write_databases(&mut out, &view.databases);
+        if view.zones.is_empty() && view.databases.iter().all(|database| database.served) {
+            out.push('\n');
+            write_paragraph(&mut out, FIRST_STEP, PLAIN);
+        }
+    }
+    out
+}
+
+pub(super) fn write_verdict(out: &mut String, view: &View) {
+    let subjects = view.findings.iter().flat_map(|finding| &finding.subjects);
+    write_paragraph(out, &sentence(&view.verdict.text, subjects), BOLD);
+}
+
+/// Appends the zones: all of them if they are few, or else those with findings.
+fn write_some_zones(out: &mut String, view: &View) {
+    let numbers = finding_numbers(view);
+    let mut zones = with_findings_first(view, &numbers);
+    let mut others = Vec::new();
+    if zones.len() > MAX_ZONES {
+        let flagged = zones
+            .iter()
+            .take_while(|zone| numbers.contains_key(zone.name.as_str()));
+        others = zones.split_off(flagged.count().min(MAX_FINDINGS));
+    }
+    if !zones.is_empty() {
+        write_zones(out, &zones, &numbers, view.time);
+    }
+    if others.is_empty() {
+        return;
+    }
+    let is_connected = |connection: &Connection| matches!(connection, Connection::Connected { .. });
+    let connected = others.iter().all(|zone| is_connected(&zone.connection));
+    let more = if zones.is_empty() { "" } else { "more " };
+    let text = match (others.len(), connected) {
+        (1, true) => format!("1 {more}zone is connected"),
+        (count, true) => format!("{count} {more}zones are connected"),
+        (count, false) => counted(count, &format!("{more}zone")),
+    };
+    write_paragraph(out, &format!("{text}: ovn-ic-db zone list"), PLAIN);
+}
+
+fn write_databases(out: &mut String, databases: &[Database]) {
+    let label = |database: &Database| match database.name.as_str() {
+        "OVN_IC_Northbound" => "Northbound".to_owned(),
+        "OVN_IC_Southbound" => "Southbound".to_owned(),
+        other => name(other),
+    };
+    let width = databases
+        .iter()
+        .map(|database| label(database).width())
+        .max();
+    for database in databases {
+        let label = label(database);
+        let gap = width.unwrap_or(0).saturating_sub(label.width()) + 2;
+        write_item(out, &format!("{label}{:gap$}", ""), &state(database));
+    }
+}
+
+fn state(database: &Database) -> String {
+    let changes = format!("{} changes/s", quantity(database.changes));
+    let leader = match &database.leader {
+        Some(leader) => format!("leader {}", ovsdb_util::text::line(leader)),
+        None => "no leader".to_owned(),
+    };
+    let members = format!(
+        "{} of {}",
+        database.connected,
+        counted(database.voters as usize, "member")
+    );
+    match database {
+        Database {
+            clustered: false,
+            served: true,
+            ..
+        } => format!("standalone, {changes}"),
+        Database {
+            clustered: false, ..
+        } => "standalone, not served".to_owned(),
+        Database { removed: true, .. } => "not served here: not a member".to_owned(),
+        Database { voters: 0, .. } => "joining its cluster".to_owned(),
+        database if !has_quorum(database) => format!("quorum lost, {members}, {leader}"),
+        Database { leader: None, .. } => format!("quorum {members}, no leader"),
+        _ => format!("quorum {members}, {leader}, {changes}"),
+    }
+}
+
+/// Returns whether a majority of the members with a vote is connected.
+pub fn has_quorum(database: &Database) -> bool {
+    database.connected > database.voters / 2
+}
