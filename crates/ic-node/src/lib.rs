@@ -1,27 +1,22 @@
 //! A node of the interconnection: what `ovn-ic-db run` does.
 //!
-//! [`run`] serves both databases, as [`settings`] and [`directories`] configure it. In a cluster, [`member`] is the life
+//! [`run`] serves both databases, as `ic-settings` configures it. In a cluster, [`member`] is the life
 //! of each database's Raft member. [`view`] follows the databases and the other members, and [`http`] serves the page,
 //! the API, metrics and probes.
 
-pub mod backup;
-pub mod directories;
 pub mod guard;
 pub mod hints;
 pub mod hold;
 pub mod http;
-pub mod inspection;
 pub mod log_rotation;
 pub mod member;
 mod observed_server;
 mod open_files;
 mod pod_labels;
 pub mod preflight;
-pub mod repair;
 pub mod run;
 pub mod schemas;
 mod service_manager;
-pub mod settings;
 mod standalone;
 mod start_screen;
 pub mod tls_rows;

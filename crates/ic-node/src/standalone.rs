@@ -4,15 +4,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
+use ic_files::backup::before_conversion;
+use ic_files::conversion::{Conversion, selected_schema};
+use ic_files::empty_mark;
+use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_file::Disk;
 use ovsdb_server::standalone::{BadRecordPolicy, DatabaseFile, TransactionIds};
 
-use crate::backup::before_conversion;
-use crate::hold::mark;
 use crate::schemas::Schemas;
-use crate::schemas::conversion::{Conversion, selected_schema};
-use ic_schemas::IcDatabase;
 
 /// Without IDs, each zone would fetch all rows after each lost connection.
 const IDS: TransactionIds = TransactionIds::Derived;
@@ -63,7 +63,7 @@ pub fn prepare(
     let schema = selected_schema(policy, database)?;
     let mut file = match found {
         ExistingFile::Missing => {
-            let version = mark::new_database(Arc::clone(&schema), protects_zones)?;
+            let version = empty_mark::new_database(Arc::clone(&schema), protects_zones)?;
             let file = match version.row_count() {
                 0 => DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?,
                 _ => DatabaseFile::create_from(path, version.with_sequence(0))?,

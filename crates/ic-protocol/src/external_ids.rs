@@ -33,3 +33,6 @@ pub fn write_operations(
         "rows": row.as_slice(), "timeout": 0});
     vec![wait, write, json!({"op": "comment", "comment": comment})]
 }
+
+/// The key in `external_ids` of `IC_NB_Global` with the counter that the last roll call has asked for.
+pub const ROLL_CALL_KEY: &str = "ovn-ic-db-roll-call";

@@ -1,3 +1,7 @@
 //! What the server and the commands agree on beyond OVSDB: method names, replies, and keys in the global rows.
 
+pub mod added_nodes;
+pub mod control;
 pub mod external_ids;
+pub mod membership_query;
+pub mod methods;

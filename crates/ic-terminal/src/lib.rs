@@ -37,3 +37,8 @@ pub use width::{WIDTH, set_width, width};
 pub use wrap::{paragraph, wrap, write_styled_item};
 pub use zone::zone_show;
 pub use zones::zone_list;
+
+/// Returns a text without its colours.
+pub fn plain(text: &str) -> String {
+    anstream::adapter::strip_str(text).to_string()
+}

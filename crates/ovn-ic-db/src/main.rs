@@ -4,7 +4,6 @@
 //! are clients of a running server, or work on database files.
 
 mod allocator;
-mod client;
 mod command_line;
 mod commands;
 mod lock_file;
@@ -16,7 +15,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ic_node::settings::SettingError;
+use ic_settings::SettingError;
 use ovsdb_daemon::program;
 
 /// Name of the command, and of a link to this program, that takes the options of `ovsdb-server`.

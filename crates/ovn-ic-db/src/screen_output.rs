@@ -3,7 +3,7 @@
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
-use ic_node::settings::Environment;
+use ic_settings::Environment;
 use ovsdb_daemon::program;
 use serde::Serialize;
 
@@ -40,9 +40,4 @@ pub fn fit_screens() {
 pub fn has_colours() -> bool {
     let no_color = Environment::of_process().get("NO_COLOR").is_some();
     std::io::stdout().is_terminal() && !no_color
-}
-
-/// Returns a text without its colours.
-pub fn plain(text: &str) -> String {
-    anstream::adapter::strip_str(text).to_string()
 }

@@ -6,10 +6,11 @@ use std::time::SystemTime;
 
 use anyhow::{Context, Result};
 use ic_bootstrap::LocalFileState;
-use ic_node::member::file::{self, FileBuilder, LocalFile};
+use ic_files::local_file::{self, LocalFile};
+use ic_node::member::file::{self, FileBuilder};
 use ic_node::schemas::Schemas;
-use ic_node::settings::{Environment, RunFlags, Settings};
 use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_settings::{Environment, RunFlags, Settings};
 use ovsdb::Uuid;
 use ovsdb_file::Disk;
 use ovsdb_net::address::Host;
@@ -36,7 +37,7 @@ fn open(path: &Path) -> Result<(FileBuilder, LocalFile)> {
         schemas: Schemas::new(SchemaPolicy::Newest).into(),
         now: SystemTime::now(),
     };
-    let found = file::open(Arc::new(Disk), DATABASE, path, Some(&builder.cluster))?;
+    let found = local_file::open(Arc::new(Disk), DATABASE, path, Some(&builder.cluster))?;
     Ok((builder, found))
 }
 

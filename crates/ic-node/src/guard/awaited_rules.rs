@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use ic_files::inspection;
+use ic_files::local_file::LocalFile;
 use ic_guard::judge::{RulesCache, has_never_had_rules};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
 use ovsdb_engine::Version;
@@ -9,8 +11,6 @@ use ovsdb_server::database_handles::DatabaseHandle;
 use ovsdb_util::blocking::run_blocking;
 
 use super::Guard;
-use crate::inspection;
-use crate::member::file::LocalFile;
 
 /// Tells the guards of both databases which rules their files have, if only one has any. The database without rules
 /// may be served first, and must not be open to all until the other one is loaded.

@@ -1,31 +1,14 @@
 //! Who may call the program's JSON-RPC methods, and the method that tells a client what it is.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use ic_guard::rules::Mode;
+use ic_protocol::methods::{ACCESS, AccessReport, RECORD};
 use ovsdb_raft::wire::extension::GUARD_2;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler};
-use serde::{Deserialize, Serialize};
 
-use super::{Caller, Guard};
-use crate::view::{RECORD, json};
-
-/// Returns an [`AccessReport`] about the database of the port.
-pub const ACCESS: &str = "ovn_ic_db.access";
-
-/// What a command has to know before it relies on its connection, or enforces the rules.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct AccessReport {
-    pub caller: Caller,
-    /// See [`Guard::members_without_guard`].
-    pub members_without_guard: Vec<String>,
-    /// Whether all members read the rules of [`ic_guard::rules::Rules::later_keys`].
-    pub knows_later_rules: bool,
-    /// See [`Guard::unlisted_member_sources`].
-    pub unlisted_member_sources: Vec<IpAddr>,
-}
+use super::Guard;
+use crate::view::json;
 
 impl Guard {
     /// Returns a handler that answers [`ACCESS`], and passes other calls on if the client may make them.

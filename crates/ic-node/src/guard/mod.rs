@@ -17,6 +17,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use ic_guard::judge::{Judge, RulesCache};
 use ic_guard::rules::{Mode, Rules};
+use ic_protocol::methods::Caller;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
@@ -30,32 +31,10 @@ use ovsdb_server::policy::Peer;
 use ovsdb_server::service::Service;
 use ovsdb_util::LogRateLimiter;
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
 pub(crate) use self::awaited_rules::expect_rules;
-pub use self::methods::{ACCESS, AccessReport};
 use self::refusals::Refusals;
 pub use self::refusals::{Refusal, RefusalKind};
-
-/// What a client is by the stored rules, in any mode.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Caller {
-    /// Its address, or `None` on the Unix socket.
-    pub address: Option<IpAddr>,
-    /// The common name of its certificate.
-    pub certificate: Option<String>,
-    /// Whether it may do everything.
-    pub operator: bool,
-    /// Whether it may read everything, and change nothing.
-    pub reader: bool,
-    /// Whether it is on a node of the cluster, and so may read.
-    pub member: bool,
-    /// The zones whose rights it has.
-    pub zones: Vec<String>,
-    /// Whether the withheld routes of other zones are hidden from it.
-    pub filtered: bool,
-}
 
 pub struct Guard {
     /// The name of the database.

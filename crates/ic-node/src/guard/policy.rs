@@ -126,7 +126,7 @@ impl Policy for Guard {
 
     fn placeholder(&self) -> Option<Placeholder> {
         (self.database == ic_schemas::IcDatabase::Northbound.database())
-            .then_some(crate::hold::mark::PLACEHOLDER)
+            .then_some(ic_files::empty_mark::PLACEHOLDER)
     }
 
     fn is_enforced(&self, version: &Version) -> bool {

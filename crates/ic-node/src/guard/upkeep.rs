@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use ic_guard::judge::CHECK_MARKS;
 use ic_guard::rules::{Mode, Rules};
+use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_raft::wire::extension::{GUARD, GUARD_2};
@@ -18,7 +19,6 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{Guard, RefusalKind};
-use crate::member::added_nodes::AddedNodes;
 
 /// Time between two looks at the rules and the members. A session whose access has changed is closed that late at most.
 /// Its requests go by the new rules at once.

@@ -10,6 +10,7 @@ use std::error::Error;
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
+use ic_files::repair;
 use ovsdb_daemon::pid_file::PidFileError;
 use ovsdb_file::{Holder, LogError};
 use ovsdb_raft::node::StartError;
@@ -17,7 +18,6 @@ use ovsdb_server::standalone::OpenError;
 use ovsdb_util::text::shell_word;
 use rustix::io::Errno;
 
-use crate::repair;
 use ownership::ownership_hint;
 
 pub use addresses::{with_http_hint, with_port_hint, with_socket_hint};

@@ -6,13 +6,13 @@
 //!
 //! [`mark`] is the stored state. The observer decides when the hold ends.
 
-pub mod mark;
 mod unfilled;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use ic_files::empty_mark;
 use ic_observer::hold::{HoldEnd, UnfilledDatabase};
 use ic_observer::remembered::KnownTransactions;
 use ic_observer::reports::clients::HeldHost;
@@ -78,7 +78,7 @@ impl Hold {
     ) -> Option<T> {
         let mut unfilled = self.unfilled.lock();
         let version = &database.committed().version;
-        let mark = mark::value(version);
+        let mark = empty_mark::value(version);
         if unfilled.known.mark != mark.unwrap_or_default() {
             *unfilled = Unfilled::new(KnownTransactions {
                 mark: mark.unwrap_or_default().to_owned(),
@@ -140,7 +140,7 @@ impl Hold {
         };
         let name = NORTHBOUND.database();
         if let Some((server, database)) = self.server.upgrade().zip(self.database())
-            && mark::value(&database.committed().version).is_some()
+            && empty_mark::value(&database.committed().version).is_some()
             && server.databases.get(name).is_some_and(|it| it.leads())
             && !self.is_ending.swap(true, Ordering::AcqRel)
         {
@@ -151,7 +151,7 @@ impl Hold {
     async fn remove_mark(self: Arc<Self>, database: Arc<Database>, why: &str) {
         let text = format!("zones of an earlier database are served from now on: {why}");
         let name = std::iter::once(json!(NORTHBOUND.database()));
-        let params = Value::from_iter(name.chain(mark::removal(&text))).to_string();
+        let params = Value::from_iter(name.chain(empty_mark::removal(&text))).to_string();
         let version = database.committed().version.clone();
         let results = own_transaction::execute(&database, &version, params).await;
         drop((database, version));

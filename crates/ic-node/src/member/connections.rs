@@ -2,15 +2,15 @@
 
 use anyhow::bail;
 use ic_bootstrap::{Discovery, DiscoveryConfig, LocalFileState};
+use ic_files::local_file::LocalFile;
+use ic_settings::ClusterSettings;
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_net::tls::SharedTls;
 use ovsdb_raft::node;
 use ovsdb_raft::wire::transport::{self, ListenAddress};
 
 use super::ClusterMember;
-use super::file::LocalFile;
 use super::transports::transport_of;
-use crate::settings::ClusterSettings;
 
 impl ClusterMember {
     /// Makes later members of this node use the transport in its file, unless `OVN_IC_DB_RAFT_TLS` is true. The file's own

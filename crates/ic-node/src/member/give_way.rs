@@ -9,18 +9,20 @@ use std::sync::Arc;
 
 use anyhow::{Context, bail};
 use ic_bootstrap::ClusterData;
+use ic_files::backup_name;
+use ic_files::inspection::inspect_on;
+use ic_files::local_file::{self, LocalFile};
+use ic_settings::switches::DesiredSwitches;
 use ovsdb::Uuid;
 use ovsdb_file::{FileSystem, Lock};
 use ovsdb_raft::entry::ServerId;
 use ovsdb_raft::file::{ClusterFile, FileMembership};
 use ovsdb_server::clustered::ClusteredDatabase;
 
-use super::file::{self, FileBuilder, LocalFile};
+use super::file::FileBuilder;
 use super::own_contents::cluster_data;
 use super::pending_decisions::RenamedFile;
 use super::{ClusterMember, MemberPhase};
-use crate::inspection::inspect_on;
-use crate::transit_switches::plan::DesiredSwitches;
 
 /// The reason why a file is renamed to a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,7 +92,7 @@ impl ClusterMember {
         let builder = self.file_builder()?;
         let cluster = builder.cluster.clone();
         let replace = move || -> anyhow::Result<ClusterFile> {
-            let local_file = file::open(
+            let local_file = local_file::open(
                 builder.fs.clone(),
                 builder.database,
                 &path,
@@ -148,7 +150,7 @@ pub fn replace_with_joining(
 ) -> anyhow::Result<(ClusterFile, PathBuf)> {
     let contents = builder.new_joining_file(server_id)?;
     let (fs, path) = (&builder.fs, lock.file().to_owned());
-    let backup = file::keep(&**fs, &path, reason.word(), builder.now)
+    let backup = backup_name::keep(&**fs, &path, reason.word(), builder.now)
         .with_context(|| format!("{}: cannot be renamed to a backup", path.display()))?;
     let original = fs.id(&path);
     let replaced = ClusterFile::replace(fs.clone(), lock, &contents);

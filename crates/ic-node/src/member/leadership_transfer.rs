@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
+use ic_protocol::control::TRANSFER_LEADERSHIP;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::Commands;
 use ovsdb_raft::admin::commands;
 use ovsdb_server::local_members::LocalMembers;
-
-/// The control command. Its second argument is the next leader, as for `cluster/kick`.
-pub const TRANSFER_LEADERSHIP: &str = "ovn-ic-db/transfer-leadership";
 
 /// Registers the control command, which is only listed while the server of `database` is a member of a cluster.
 pub fn register(commands: &mut Commands, database: IcDatabase, members: &Arc<LocalMembers>) {

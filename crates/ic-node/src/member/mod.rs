@@ -3,18 +3,18 @@
 //! While the member runs, [`other_clusters`] watches for a second cluster on the nodes. `give_way` renames the file to
 //! `FILE.gave-way-DATE` if that cluster wins.
 
-pub mod added_nodes;
 mod connections;
+mod damaged_member;
 pub mod file;
 mod give_way;
 mod host;
 pub mod leadership_transfer;
 mod member_list;
-pub mod membership_query;
 pub mod other_clusters;
 pub mod own_contents;
 pub(crate) mod own_name;
 pub mod pending_decisions;
+mod repair_turn;
 mod schema_upgrader;
 mod transports;
 mod unjoined;
@@ -26,7 +26,12 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use ic_bootstrap::{Discovery, DiscoveryResult, LocalFileState};
+use ic_files::local_file::LocalFile;
+use ic_files::repair;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::switches::DesiredSwitches;
+use ic_settings::{ClusterSettings, Settings};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::tls::Tls;
 use ovsdb_raft::file::{ClusterFile, FileMembership};
@@ -38,21 +43,17 @@ use ovsdb_util::blocking::spawn_blocking_work;
 use parking_lot::Mutex;
 use tracing::Instrument;
 
-use crate::directories::Directories;
+use self::damaged_member::DamagedMember;
 use crate::hints;
-use crate::member::file::{FileBuilder, LocalFile};
+use crate::member::file::FileBuilder;
 use crate::member::give_way::BackupReason;
 use crate::member::other_clusters::{ConflictContext, MembershipReply};
 use crate::member::pending_decisions::{Decisions, RenamedFile};
 use crate::member::schema_upgrader::SchemaUpgrader;
 use crate::member::unjoined::UnjoinedMember;
-use crate::repair;
-use crate::repair::DamagedMember;
 use crate::schemas::Schemas;
-use crate::settings::{ClusterSettings, Settings};
 use crate::tls_rows::TlsRows;
 use crate::transit_switches::agreement;
-use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::SwitchReconciler;
 
 pub use host::{Connecting, Host, ThisHost};

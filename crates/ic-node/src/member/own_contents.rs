@@ -1,12 +1,12 @@
 //! Determines whether a database contains data that this program would not generate again.
 
 use ic_bootstrap::ClusterData;
+use ic_files::empty_mark;
+use ic_schemas::IcDatabase;
+use ic_settings::switches::DesiredSwitches;
 use ovsdb_engine::{Row, Version};
 
-use crate::hold::mark;
-use crate::transit_switches::plan::DesiredSwitches;
 use crate::transit_switches::reconciler::read_switches;
-use ic_schemas::IcDatabase;
 
 /// Tables whose only row clients create automatically.
 const GLOBAL_TABLES: [&str; 2] = ["IC_NB_Global", "IC_SB_Global"];
@@ -17,7 +17,7 @@ const SWITCH_TABLE: &str = "Transit_Switch";
 /// Generated are transit switches as `wanted` or any `TS_NUM` of another node describes them, and global rows with
 /// default values or the [`mark`] only. Everything else is [`ClusterData::Other`].
 pub fn cluster_data(version: &Version, wanted: &DesiredSwitches) -> ClusterData {
-    let Ok(version) = &mark::removed_from(version) else {
+    let Ok(version) = &empty_mark::removed_from(version) else {
         return ClusterData::Other;
     };
     let schema = version.schema();
@@ -86,12 +86,13 @@ pub fn describe(version: &Version) -> String {
 mod tests {
     use std::sync::Arc;
 
+    use ic_settings::switches::Families;
     use ovsdb::json::Document;
     use ovsdb::{Schema, Uuid};
     use ovsdb_engine::{ExecutionContext, Outcome, Transaction};
 
     use super::*;
-    use crate::transit_switches::plan::{Families, plan};
+    use crate::transit_switches::plan::plan;
 
     fn after(version: &Version, params: String) -> Version {
         let document = Document::parse(params.into_bytes()).expect("JSON");
@@ -140,7 +141,7 @@ mod tests {
         ] {
             let plan = plan(&wanted, &[], 0);
             let schema = Arc::clone(with(IcDatabase::Northbound, &[]).schema());
-            let empty = mark::new_database(schema, true).expect("a database");
+            let empty = empty_mark::new_database(schema, true).expect("a database");
             let version = match plan.operations.is_empty() {
                 true => empty,
                 false => after(&empty, plan.params()),

@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_bootstrap::{ClusterNodes, LocalFileState};
+use ic_files::local_file::LocalFile;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 
 use super::ClusterMember;
-use super::file::LocalFile;
 use super::unjoined::UnjoinedMember;
 
 /// Time for a round of lookups, and pause after it.

@@ -7,22 +7,15 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS};
 use ic_schemas::IcDatabase;
+use ic_settings::key_list;
 use ovsdb_daemon::control::Commands;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::keys;
 use ovsdb_net::tls::{Files, Tls};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
-
-use crate::tls_rows::key_list;
-
-/// The control command that makes the member rename its file to a backup and join the other cluster. It replies with
-/// the path of the backup.
-pub const JOIN_OTHER: &str = "cluster/join-other";
-/// The control command that replies with the path of the local file and the client addresses of the other cluster,
-/// in a line each. With TLS, lines with the paths of the key, the certificate and the CA certificate follow.
-pub const OTHER_SERVERS: &str = "cluster/other-servers";
 
 /// A decision that a member waits for.
 #[derive(Debug, Clone)]

@@ -8,13 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use ic_files::backup::before_conversion;
+use ic_files::conversion::{Conversion, selected_schema};
+use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 
-use crate::backup::before_conversion;
 use crate::schemas::Schemas;
-use crate::schemas::conversion::{Conversion, selected_schema};
-use ic_schemas::IcDatabase;
 
 /// Interval between two checks whether the schema can be converted.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use ic_bootstrap::{Decision, Discovery, Obstacles};
+use ic_schemas::IcDatabase;
+use ic_settings::ClusterSettings;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_raft::admin::{AdminError, MemberAdmin};
 use ovsdb_raft::entry::ServerId;
@@ -11,9 +13,6 @@ use ovsdb_raft::status::{FileDamage, MemberStatus};
 use ovsdb_server::server_database::{Model, Status};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-
-use crate::settings::ClusterSettings;
-use ic_schemas::IcDatabase;
 
 /// Stands in for the Raft member until there is one.
 #[derive(Debug)]

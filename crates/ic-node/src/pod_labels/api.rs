@@ -12,6 +12,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::client::conn::http1;
 use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
+use ic_settings::PodSettings;
 use ovsdb_util::blocking::spawn_blocking_work;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -23,7 +24,6 @@ use tokio_rustls::TlsConnector;
 
 use super::failure::Failure;
 use super::leader_labels::LeaderLabels;
-use crate::settings::PodSettings;
 
 /// Time limit for one request, connecting included.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

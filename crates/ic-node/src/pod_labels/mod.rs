@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ic_schemas::IcDatabase;
+use ic_settings::PodSettings;
 use ovsdb_server::database_handles::{DatabaseHandle, Databases};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -21,7 +22,6 @@ use self::api::PodApi;
 use self::failure::{Failure, FailureKind};
 use self::leader_labels::LeaderLabels;
 use self::plan::{LabelAction, LabelPlan};
-use crate::settings::PodSettings;
 
 /// Interval between two checks for a change of leadership.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);

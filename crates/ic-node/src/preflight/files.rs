@@ -2,15 +2,15 @@
 
 use std::path::{Path, PathBuf};
 
+use ic_files::inspection::{Inspected, Problem, inspect};
+use ic_files::local_file::{check_address, check_name};
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::directories::Directories;
 use ovsdb_raft::file::{FileMembership, Replayed};
 use ovsdb_util::text::shell_word;
 
 use super::Objections;
-use crate::directories::Directories;
-use crate::inspection::{Inspected, Problem, inspect};
-use crate::member::file::{check_address, check_name};
-use crate::settings::Settings;
 use crate::tls_rows;
 
 /// A database file that exists.

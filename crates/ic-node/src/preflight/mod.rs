@@ -3,11 +3,10 @@
 pub mod files;
 mod ports;
 
+use ic_settings::config::has_databases;
+use ic_settings::directories::Directories;
+use ic_settings::{Settings, TlsSettings};
 use ovsdb_daemon::settings::Environment;
-
-use crate::directories::Directories;
-use crate::settings::config::has_databases;
-use crate::settings::{Settings, TlsSettings};
 
 /// The server that the next one replaces.
 #[derive(Debug, Clone, Copy)]

@@ -3,10 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
 use ovsdb_util::text::os_error_text;
 
 use super::Predecessor;
-use crate::settings::Settings;
 
 /// Returns the sockets that a server listens on, each with the variable that sets its port.
 fn sockets(settings: &Settings) -> Vec<(String, SocketAddr)> {

@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::directories::Directories;
 use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::shutdown::ShutdownSignal;
@@ -13,9 +15,7 @@ use ovsdb_net::names;
 use ovsdb_net::tls::Tls;
 
 use super::{RunningServers, serve};
-use crate::directories::Directories;
 use crate::member::own_name::{LOOKUP_TIME, NameWait};
-use crate::settings::Settings;
 
 /// Returns the addresses of the name that this machine has, or `None` if the program is stopped before there are any.
 pub(super) async fn resolve(

@@ -5,22 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_bootstrap::LocalFileState;
+use ic_files::local_file::{self, LocalFile};
+use ic_files::repair;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::{ClusterSettings, Settings};
 use ovsdb_daemon::database_server::DatabaseServer;
 use ovsdb_net::tls::Tls;
 use ovsdb_server::standalone::DatabaseFile;
 use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
-use crate::directories::Directories;
-use crate::member::file::{self, LocalFile};
 use crate::member::pending_decisions::Decisions;
 use crate::member::{ClusterMember, Host, ThisHost};
 use crate::schemas::Schemas;
-use crate::settings::{ClusterSettings, Settings};
 use crate::tls_rows::TlsRows;
 use crate::transit_switches::reconciler::SwitchReconciler;
-use crate::{hints, repair, standalone};
+use crate::{hints, standalone};
 
 /// Time for which clients wait for a server that has yet to join a cluster. Joining can take any time, so they are then
 /// told that the database is not available, and try other servers.
@@ -181,7 +182,7 @@ async fn open_file(
     path: PathBuf,
     cluster: Option<ClusterSettings>,
 ) -> anyhow::Result<LocalFile> {
-    let open = move || file::open(ThisHost.file_system(), database, &path, cluster.as_ref());
+    let open = move || local_file::open(ThisHost.file_system(), database, &path, cluster.as_ref());
     tokio::task::spawn_blocking(move || ovsdb_daemon::logging::of_database(database).in_scope(open))
         .await?
 }

@@ -9,6 +9,9 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::startup::StartupSettings;
+use ic_settings::{ConsoleOutput, Environment, Settings};
 use ovsdb_daemon::database_server::{DatabaseServer, ServerResources, ServingOptions};
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::pid_file::PidFile;
@@ -23,18 +26,14 @@ use ovsdb_server::remotes::{DefaultOptions, TcpAdmission};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
-use crate::directories::Directories;
 use crate::guard::Guard;
 use crate::hints;
 use crate::http::{HttpContext, HttpServer};
 use crate::member::leadership_transfer;
-use crate::member::pending_decisions;
-use crate::member::pending_decisions::Decisions;
+use crate::member::pending_decisions::{self, Decisions};
 use crate::observed_server::ObservedServer;
 use crate::pod_labels::PodLabels;
 use crate::schemas::Schemas;
-use crate::settings::startup::StartupSettings;
-use crate::settings::{self, ConsoleOutput, Environment, Settings};
 use crate::start_screen::StartScreen;
 use crate::tls_rows::TlsCheck;
 use crate::view::{Interconnection, InterconnectionConfig, register_skip_time};
@@ -319,7 +318,7 @@ pub(crate) fn connections_column(database: IcDatabase) -> String {
 }
 
 fn open_http(address: SocketAddr) -> anyhow::Result<HttpServer> {
-    let has_tls = settings::http_has_tls(&Environment::of_process())?;
+    let has_tls = ic_settings::http_has_tls(&Environment::of_process())?;
     HttpServer::open(address, has_tls).map_err(|error| hints::with_http_hint(error, address))
 }
 

@@ -2,20 +2,17 @@
 //!
 //! A standalone database is converted at startup, a clustered one by its leader (`member/schema_upgrader.rs`).
 
-pub mod conversion;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use anyhow::Context;
+use ic_files::conversion::{Conversion, selected_schema};
 use ic_observer::reports::member::{ConversionFailure, SchemaReport};
 use ic_schemas::{Direction, IcDatabase, SchemaPolicy};
 use ovsdb_engine::Version;
 use ovsdb_raft::wire::Announcement;
 use ovsdb_server::service::Service;
 use parking_lot::Mutex;
-
-use self::conversion::{Conversion, selected_schema};
 
 /// Name of the fact by which a member announces its schema settings. A member without settings omits it, so that it
 /// agrees with earlier versions.

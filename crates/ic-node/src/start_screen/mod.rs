@@ -7,14 +7,13 @@ use std::io::{self, Write};
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
+use ic_files::local_file;
 use ic_schemas::IcDatabase;
+use ic_settings::Settings;
+use ic_settings::directories::Directories;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_util::text::shell_word;
-
-use crate::directories::Directories;
-use crate::member::file;
-use crate::settings::Settings;
 
 /// The facts on the screen.
 #[derive(Debug)]
@@ -56,7 +55,7 @@ impl StartScreen {
                 None => vec![host_address::for_clients(listen).into()],
             },
             ports,
-            is_clustered: settings.cluster.is_some() || file::is_clustered(&file),
+            is_clustered: settings.cluster.is_some() || local_file::is_clustered(&file),
             has_tls: settings.tls.is_some(),
             page: http.map(|(scheme, mut address)| {
                 address.set_ip(host_address::for_clients(address.ip()));

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use ic_observer::reports::tls::{TlsMismatch, TlsReport};
 use ic_schemas::IcDatabase;
+use ic_settings::{RowAuthority, Settings};
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::service::{LOCAL_SOCKET, Service};
@@ -14,7 +15,6 @@ use parking_lot::Mutex;
 
 use super::config::TlsConfig;
 use super::mismatch::{self, PortFacts, RowKeys};
-use crate::settings::{RowAuthority, Settings};
 use crate::view::sessions::is_ovn_ic;
 
 /// Pause between two comparisons.

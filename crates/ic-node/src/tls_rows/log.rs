@@ -1,12 +1,11 @@
 //! Finds the rows `SSL` and `Connection` in a member's file. A search of the bytes comes first, so that the file of a
 //! database without such rows is not parsed twice.
 
+use ic_files::inspection;
 use memchr::memmem;
 use ovsdb_engine::Version;
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::Replayed;
-
-use crate::inspection;
 
 /// Returns the data after all entries, or `None` if it can have neither a `pssl:` row nor a TLS version. Blocks.
 pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {

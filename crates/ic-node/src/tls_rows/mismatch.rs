@@ -1,11 +1,11 @@
 //! Decides whether the rows of a database ask for other TLS than its client port serves.
 
 use ic_observer::reports::tls::TlsMismatch;
+use ic_settings::RowAuthority;
 use ovsdb_server::admission::Plaintext;
 use ovsdb_server::remote::Remote;
 
 use super::demand::{self, PlainClients};
-use crate::settings::RowAuthority;
 
 /// The keys that the row `SSL` names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

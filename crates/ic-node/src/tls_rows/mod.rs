@@ -10,7 +10,6 @@
 mod check;
 mod config;
 mod demand;
-pub mod key_list;
 mod leadership;
 mod log;
 mod mismatch;
@@ -21,6 +20,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use ic_schemas::IcDatabase;
+use ic_settings::key_list;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::logging;
 use ovsdb_engine::Version;
@@ -37,11 +37,12 @@ use tokio::sync::watch;
 use tracing::Instrument as _;
 
 pub use self::check::TlsCheck;
+use ic_files::local_file::LocalFile;
+use ic_settings::directories::Directories;
+use ic_settings::{RowAuthority, Settings};
+
 use self::config::TlsConfig;
 use self::demand::PlainClients;
-use crate::directories::Directories;
-use crate::member::file::LocalFile;
-use crate::settings::{RowAuthority, Settings};
 
 /// Interval at which the list of keys is compared with the keys in use.
 const KEY_LIST_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,10 +5,9 @@
 
 use std::time::Duration;
 
+use ic_settings::switches::DesiredSwitches;
 use ovsdb_raft::node::Node;
 use ovsdb_raft::wire::Announcement;
-
-use super::plan::DesiredSwitches;
 
 /// Name of the fact by which a member announces its `TS_NUM`.
 const COUNT_FACT: &str = "switches";
@@ -54,7 +53,8 @@ fn kept_by(announcement: Option<&Announcement>, absence: Duration) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use super::super::plan::Families;
+    use ic_settings::switches::Families;
+
     use super::*;
 
     #[test]

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_schemas::IcDatabase;
+use ic_settings::switches::DesiredSwitches;
 use ovsdb_engine::Version;
 use ovsdb_server::clustered::ClusteredDatabase;
 use ovsdb_server::database::Database;
@@ -10,8 +12,7 @@ use ovsdb_server::own_transaction;
 use tokio::time::Instant;
 
 use crate::transit_switches::agreement::kept_by_others;
-use crate::transit_switches::plan::{DesiredSwitches, SwitchPlan, TransitSwitch, plan, plan_marks};
-use ic_schemas::IcDatabase;
+use crate::transit_switches::plan::{SwitchPlan, TransitSwitch, plan, plan_marks};
 
 /// Maximum number of plans per round. A plan fails if a client changes its rows at the same time.
 const MAX_ATTEMPTS: u32 = 5;
@@ -203,9 +204,10 @@ pub(crate) fn read_switches(version: &Version) -> Result<Vec<TransitSwitch>, Str
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use ovsdb::Schema;
     use ovsdb_server::commit_log::InMemoryLog;
+
+    use super::*;
 
     fn names(database: &Database) -> Vec<String> {
         let rows = read_switches(&database.committed().version).expect("the table");
@@ -222,7 +224,7 @@ mod tests {
         let database = Database::new(version, Box::new(InMemoryLog), Box::new(|| {}));
         let wanted = DesiredSwitches::Number {
             count: 1,
-            families: crate::transit_switches::plan::Families::V4,
+            families: ic_settings::switches::Families::V4,
         };
         let mut reconciler = SwitchReconciler::new(database.clone(), wanted, Duration::ZERO);
         reconciler.start().await;
@@ -246,7 +248,7 @@ mod tests {
         for (count, expected) in [(3, &["ts", "ts1", "ts2"][..]), (1, &["ts"]), (0, &[])] {
             let wanted = DesiredSwitches::Number {
                 count,
-                families: crate::transit_switches::plan::Families::V4,
+                families: ic_settings::switches::Families::V4,
             };
             let mut reconciler = SwitchReconciler::new(database.clone(), wanted, Duration::ZERO);
             reconciler.start().await;

@@ -3,14 +3,12 @@
 use std::sync::Arc;
 
 use ic_observer::reports::clients::Counters;
+use ic_protocol::external_ids::ROLL_CALL_KEY;
 use ic_schemas::IcDatabase;
 use ovsdb::{Atom, Datum};
 use ovsdb_engine::{Row, Version};
 
 use crate::observed_server::ObservedServer;
-
-/// The key in `external_ids` of `IC_NB_Global` with the counter that the last roll call has asked for.
-pub const ROLL_CALL_KEY: &str = "ovn-ic-db-roll-call";
 
 const COUNTER: &str = "nb_ic_cfg";
 

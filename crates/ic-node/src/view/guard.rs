@@ -7,6 +7,7 @@ use ic_guard::rules::Rules;
 use ic_observer::guard::revision;
 use ic_observer::reports::guard::{GuardClient, GuardClients, GuardReport};
 use ic_observer::reports::member::MemberReport;
+use ic_protocol::methods::GUARD;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Refusal, RefusalKind};
 use ovsdb_server::program_methods::MethodHandler;
@@ -16,9 +17,6 @@ use super::clock::{timestamp, timestamp_of};
 use super::{InterconnectionHandle, json};
 use crate::guard;
 use crate::observed_server::ObservedServer;
-
-/// Returns the [`GuardClients`].
-pub const GUARD: &str = "ovn_ic_db.guard";
 
 /// A table that each `ovn-ic` monitors.
 const ZONE_TABLE: &str = "Availability_Zone";

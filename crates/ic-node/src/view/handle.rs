@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::MemberReport;
+use ic_protocol::methods::STOPPED;
 use ic_view::text::Text;
 use ic_view::view::{Event, Trace, View, is_starting};
 use ovsdb_util::blocking;
@@ -14,8 +15,6 @@ use tokio::sync::{Notify, watch};
 
 use super::timestamp;
 
-/// How the error begins that a server replies with in the place of a view that has stopped.
-pub const STOPPED: &str = "the view stopped";
 /// Age from which a view counts as stopped. A new one is made each second.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
@@ -209,7 +208,11 @@ mod tests {
             databases: vec![database],
             ..View::default()
         };
-        for method in [methods::INTERCONNECTION, methods::EVENTS, methods::REPORT] {
+        for method in [
+            ic_protocol::methods::INTERCONNECTION,
+            ic_protocol::methods::EVENTS,
+            ic_protocol::methods::REPORT,
+        ] {
             handle.set_view(view.clone());
             assert!(call(method).is_ok(), "{method}");
             handle.0.current.lock().made -= MAX_AGE;

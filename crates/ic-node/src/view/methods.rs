@@ -4,24 +4,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ic_protocol::methods::{
+    ACCESS, EVENTS, GUARD, INTERCONNECTION, MAX_TEXT, RECORD, REPORT, SETTINGS, TRACE, TraceReply,
+};
+use ic_settings::startup::StartupSettings;
 use ic_view::text::Text;
-use ic_view::view::Trace;
 use ovsdb_server::program_methods::{MethodCall, MethodHandler, MethodResult};
 use ovsdb_util::LogRateLimiter;
 use serde::{Deserialize, Serialize};
 
 use super::handle::InterconnectionHandle;
 
-/// Returns the view, or with `[{"zone": NAME}]` one zone whole.
-pub const INTERCONNECTION: &str = "ovn_ic_db.interconnection";
-/// Returns the events, or with `[{"after": NUMBER}]` those with higher numbers.
-pub const EVENTS: &str = "ovn_ic_db.events";
-/// Returns this server's report, for the other members.
-pub const REPORT: &str = "ovn_ic_db.report";
-/// Adds an event with a text, for commands of operators.
-pub const RECORD: &str = "ovn_ic_db.record";
-/// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
-pub const TRACE: &str = "ovn_ic_db.trace";
 /// All methods.
 pub const NAMES: &[&str] = &[
     INTERCONNECTION,
@@ -29,13 +22,11 @@ pub const NAMES: &[&str] = &[
     EVENTS,
     REPORT,
     RECORD,
-    crate::guard::ACCESS,
-    super::GUARD,
-    crate::settings::startup::SETTINGS,
+    ACCESS,
+    GUARD,
+    SETTINGS,
 ];
 
-/// Maximum length of a recorded text, in characters. A longer one is rejected.
-pub const MAX_TEXT: usize = 200;
 /// Number of texts that clients can record at once. Further ones are rejected.
 const MAX_RECORDS: u32 = 20;
 /// Interval after which one more text can be recorded.
@@ -58,28 +49,6 @@ struct EventsParameter {
 struct TraceParameter {
     from: String,
     to: String,
-}
-
-/// The result of [`TRACE`].
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(untagged)]
-pub enum TraceReply {
-    /// An end is not an address, a subnet or the name of a zone.
-    Invalid {
-        /// A sentence that says so.
-        invalid: Text,
-    },
-    /// The paths, or why there are none.
-    Trace(Box<Trace>),
-}
-
-impl From<Result<Trace, Text>> for TraceReply {
-    fn from(result: Result<Trace, Text>) -> TraceReply {
-        match result {
-            Ok(trace) => TraceReply::Trace(Box::new(trace)),
-            Err(invalid) => TraceReply::Invalid { invalid },
-        }
-    }
 }
 
 /// Returns the function that answers the methods.
@@ -160,6 +129,14 @@ fn parameter<T: for<'a> Deserialize<'a>>(
 pub fn json(value: &impl Serialize) -> MethodResult {
     let text = serde_json::to_vec(value).map_err(|error| error.to_string())?;
     Ok(text.into())
+}
+
+/// Returns a handler that answers [`SETTINGS`], and passes other calls on.
+pub fn with_settings(settings: StartupSettings, others: MethodHandler) -> MethodHandler {
+    Arc::new(move |call| match call.method == SETTINGS {
+        true => json(&settings),
+        false => others(call),
+    })
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ use ic_observer::clock_step::ClockStep;
 use ic_observer::observer::Observer;
 use ic_observer::reports::member::{Commit, MemberReport};
 use ic_schemas::IcDatabase;
+use ic_settings::startup::StartupSettings;
 use ic_view::view::{Event, Timestamp};
 use ovsdb_net::address::Host;
 use ovsdb_net::tls::Tls;
@@ -53,14 +54,11 @@ use crate::hold::Hold;
 use crate::member::own_name;
 use crate::observed_server::ObservedServer;
 use crate::schemas::Schemas;
-use crate::settings::startup::StartupSettings;
 
 pub use self::clock::register_skip_time;
 pub(crate) use self::clock::timestamp;
-pub use self::counters::ROLL_CALL_KEY;
-pub use self::guard::GUARD;
-pub use self::handle::{InterconnectionHandle, STOPPED};
-pub use self::methods::{EVENTS, INTERCONNECTION, MAX_TEXT, RECORD, TRACE, TraceReply, json};
+pub use self::handle::InterconnectionHandle;
+pub use self::methods::json;
 
 /// Time between two reports of this server, in milliseconds.
 const REPORT_INTERVAL: u64 = 2_000;
@@ -74,7 +72,7 @@ const LOGGED_EVENT_INTERVAL: Duration = Duration::from_secs(2);
 pub struct InterconnectionConfig {
     /// Name and version of the program.
     pub program: &'static str,
-    /// See [`crate::settings::Settings::protects_zones`].
+    /// See [`ic_settings::Settings::protects_zones`].
     pub protects_zones: bool,
     /// The settings, for clients that ask for them.
     pub startup: StartupSettings,
@@ -108,7 +106,7 @@ impl Interconnection {
         let startup = config.startup.clone();
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
-        let handler = startup.answer_before(methods::handler(handle.clone()));
+        let handler = methods::with_settings(startup, methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
         for (_, server) in &servers {
             let service = &server.service;

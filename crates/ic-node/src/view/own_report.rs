@@ -9,6 +9,7 @@ use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::{
     DatabaseReport, Deployment, Election, MemberReport, RaftReport,
 };
+use ic_protocol::added_nodes::AddedNodes;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb::Tag;
@@ -21,7 +22,6 @@ use ovsdb_util::counters::HistogramValues;
 
 use super::raft_report::{not_joined, raft_report, unreachable};
 use super::recent_durations::RecentDurations;
-use crate::member::added_nodes::AddedNodes;
 use crate::observed_server::ObservedServer;
 use crate::open_files;
 

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ic_observer::reports::member::MemberReport;
+use ic_protocol::membership_query::{is_unreachable, server_row};
+use ic_protocol::methods::REPORT;
 use ic_schemas::IcDatabase;
 use ic_view::view::Timestamp;
 use ovsdb_net::address::{Address, Transport};
@@ -19,8 +21,6 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
 use super::clock::{time_of_day, timestamp};
-use super::methods::REPORT;
-use crate::member::membership_query::{is_unreachable, server_row};
 
 /// Pause between two questions.
 const INTERVAL: Duration = Duration::from_secs(2);

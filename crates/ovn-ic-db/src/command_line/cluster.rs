@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use ic_addresses::unquoted;
+use ic_client::flags::{OutputFormat, QueryFlags};
 use ovsdb_net::address::Host;
 
-use super::{DatabaseFilter, OutputFormat, QueryFlags};
+use super::DatabaseFilter;
 
 /// The subcommands of `cluster`.
 #[derive(Debug, Subcommand)]

@@ -1,7 +1,7 @@
 //! The subcommands of `config`.
 
 use clap::Subcommand;
-use ic_node::settings::RunFlags;
+use ic_settings::RunFlags;
 
 /// The subcommands of `config`.
 #[derive(Debug, Subcommand)]

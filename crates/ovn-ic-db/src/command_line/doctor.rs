@@ -1,9 +1,8 @@
 //! The flags of `doctor`.
 
 use clap::{Args, Subcommand};
+use ic_client::flags::{QueryFlags, ZoneFlags};
 use ic_view::acceptance::MAX_REASON;
-
-use super::{QueryFlags, ZoneFlags};
 
 /// The flags of `doctor`.
 #[derive(Debug, Clone, Args)]

@@ -4,8 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::Args;
+use ic_client::flags::ServerFlags;
 
-use super::{DatabaseFilter, ServerFlags};
+use super::DatabaseFilter;
 
 /// The flags of `backup`.
 #[derive(Debug, Clone, Args)]

@@ -4,11 +4,10 @@ use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgGroup, Args, Subcommand};
 use ic_addresses::{parse_networks, unquoted};
+use ic_client::flags::QueryFlags;
 use ic_guard::rules::Hosts;
 use ipnet::IpNet;
 use ovsdb_util::text::{is_invisible, is_pem_content};
-
-use super::QueryFlags;
 
 /// The flags of `guard`.
 #[derive(Debug, Args)]

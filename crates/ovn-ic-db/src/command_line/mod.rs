@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Arg, ArgAction, Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
-use ic_node::settings::{KeyFlags, RunFlags};
 use ic_schemas::IcDatabase;
+use ic_settings::RunFlags;
 
 mod cluster;
 mod config;
@@ -14,11 +14,12 @@ mod files;
 mod guard;
 mod help;
 pub mod hints;
+mod ping;
 mod pki;
 mod since;
 mod view;
-mod zones;
 
+pub use self::ping::PingFlags;
 pub use cluster::{
     AddNodeFlags, ClusterCommand, DecisionFlags, LocalMemberFlags, RecoverFlags, RemoveMemberFlags,
     TransferLeaderFlags,
@@ -30,10 +31,9 @@ pub use guard::{ChangeFlags, GuardCommand, GuardFlags, GuardZoneFlags, Networks,
 pub use pki::PkiFlags;
 pub use since::Since;
 pub use view::{
-    EventsFlags, QueryFlags, ReleaseZonesFlags, RemoveZoneFlags, ReportFlags, ShowZoneFlags,
-    StatusFlags, TraceFlags, ZoneCommand,
+    EventsFlags, ReleaseZonesFlags, RemoveZoneFlags, ReportFlags, ShowZoneFlags, StatusFlags,
+    TraceFlags, ZoneCommand,
 };
-pub use zones::{PingFlags, ZoneFlags};
 
 /// An example in the help text of `run`.
 const RUN_EXAMPLE: &str = "\
@@ -188,36 +188,6 @@ pub struct HealthFlags {
     /// Directory containing the local server's sockets [default: /var/run/ovn]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<OsString>,
-}
-
-/// The format of a command's output.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum OutputFormat {
-    /// Human-readable tables
-    Text,
-    /// Machine-readable JSON; see docs/user/reference/json.md
-    Json,
-}
-
-/// The flags that select the servers of a command. Without any of them, the command connects to the Unix sockets of
-/// this machine's server.
-#[derive(Debug, Clone, Default, Args)]
-pub struct ServerFlags {
-    /// Connect to these hosts on ports 6645 and 6646; uses TLS if keys are given or ENABLE_SSL=true
-    #[arg(long, value_name = "HOST,...", conflicts_with_all = ["nb", "sb"])]
-    pub host: Option<String>,
-    /// Northbound database addresses: tcp:HOST:PORT, ssl:HOST:PORT or unix:FILE
-    #[arg(long, value_name = "REMOTE,...", requires = "sb")]
-    pub nb: Option<String>,
-    /// Southbound database addresses, in the same format as --nb
-    #[arg(long, value_name = "REMOTE,...", requires = "nb")]
-    pub sb: Option<String>,
-    /// Directory containing the local server's sockets [default: /var/run/ovn]
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["host", "nb", "sb"])]
-    pub run_dir: Option<OsString>,
-    /// The TLS files, for `ssl:` remotes.
-    #[command(flatten)]
-    pub keys: KeyFlags,
 }
 
 /// The value of `--only`.

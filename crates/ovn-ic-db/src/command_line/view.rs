@@ -4,22 +4,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use ic_client::flags::{QueryFlags, ServerFlags, ZoneFlags};
 
-use super::{OutputFormat, ServerFlags, Since, ZoneFlags};
-
-/// The flags that all commands with a view of the interconnection have.
-#[derive(Debug, Clone, Args)]
-pub struct QueryFlags {
-    /// The servers to query.
-    #[command(flatten)]
-    pub servers: ServerFlags,
-    /// Seconds to wait for each server to reply
-    #[arg(long, value_name = "SECONDS", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=600))]
-    pub timeout: u64,
-    /// Output format
-    #[arg(long, value_name = "FORMAT", default_value = "text")]
-    pub format: OutputFormat,
-}
+use super::Since;
 
 /// The flags of `status`.
 #[derive(Debug, Clone, Args)]

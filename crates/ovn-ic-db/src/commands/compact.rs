@@ -4,16 +4,16 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_node::directories::Directories;
-use ic_node::settings::{Environment, SettingError, Settings};
+use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, SettingError, Settings};
+use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
 use ovsdb_server::report::{self, DatabaseStatus};
 
 use crate::command_line::{CompactFlags, DatabaseFilter};
 use crate::progress::Progress;
-use ic_schemas::IcDatabase;
-use ovsdb_daemon::program;
 
 /// Timeout of the query for the size of a file.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -26,8 +26,8 @@ mod zone;
 
 use std::process::ExitCode;
 
-use ic_node::settings::config::Config;
-use ic_node::settings::{Environment, RunFlags};
+use ic_settings::config::Config;
+use ic_settings::{Environment, RunFlags};
 use ovsdb_daemon::program;
 
 use crate::command_line::{Command, CommandLine};

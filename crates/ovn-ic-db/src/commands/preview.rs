@@ -4,13 +4,15 @@ use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
+use ic_client::view_query::ViewQuery;
+use ic_client::{ServerConnection, fetch};
 use ic_guard::judge::{RulesCache, all_marks, has_never_had_rules, registered_zones};
 use ic_guard::rules::{Mode, Rules};
-use ic_node::guard::AccessReport;
 use ic_observer::guard::{
     Cutoff, Effects, Rows, cutoff, effects, published_from_backup, revision, shared_hosts,
 };
 use ic_observer::reports::guard::GuardClient;
+use ic_protocol::methods::AccessReport;
 use ic_rows::reader::RowReader;
 use ic_view::view::{FindingKind, Subject, View};
 use ovsdb_daemon::program;
@@ -18,8 +20,6 @@ use ovsdb_engine::{Amendments, Version};
 use tokio::time::timeout;
 
 use super::guard::{connected_clients, view_with};
-use crate::client::view_query::ViewQuery;
-use crate::client::{ServerConnection, fetch};
 
 /// Maximum number of obstacles or warnings that a text lists.
 const MAX_LISTED: usize = 20;

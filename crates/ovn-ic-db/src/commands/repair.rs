@@ -5,9 +5,9 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
-use ic_node::inspection::{Problem, readable_log, recover};
-use ic_node::member::file::is_clustered;
-use ic_node::repair::{advice, cut, dropped_entries, request_path};
+use ic_files::inspection::{Problem, readable_log, recover};
+use ic_files::local_file::is_clustered;
+use ic_files::repair::{advice, cut, dropped_entries, request_path};
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_file::Lock;

@@ -3,15 +3,15 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
-use ic_node::directories::Directories;
-use ic_node::member::file::is_clustered;
-use ic_node::settings::config::{Config, Fallback, Selection};
-use ic_node::settings::file::Values;
-use ic_node::settings::startup::{Setting, StartupSettings};
-use ic_node::settings::variables::{self, PROCESS_VARIABLES};
-use ic_node::settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, misspelled};
+use ic_files::local_file::is_clustered;
 use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
+use ic_settings::config::{Config, Fallback, Selection};
+use ic_settings::directories::Directories;
+use ic_settings::file::Values;
+use ic_settings::startup::{Setting, StartupSettings};
+use ic_settings::variables::{self, PROCESS_VARIABLES};
+use ic_settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, misspelled};
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;

@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
-use ic_node::view::TraceReply;
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::ViewQuery;
+use ic_client::zones::ZoneQuery;
+use ic_protocol::methods::TraceReply;
 use ic_view::view::Answer;
 use ovsdb_daemon::program;
 
-use crate::client::view_query::ViewQuery;
-use crate::client::zones::ZoneQuery;
-use crate::command_line::{OutputFormat, TraceFlags};
+use crate::command_line::TraceFlags;
 use crate::screen_output::{print_json, print_screen};
 
 /// Exit status for an end that is no address, subnet or zone. Invalid flags have it too.

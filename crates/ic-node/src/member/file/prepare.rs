@@ -5,6 +5,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use ic_bootstrap::LocalFileState;
+use ic_files::backup::before_conversion;
+use ic_files::conversion::{Conversion, selected_schema};
+use ic_files::empty_mark;
+use ic_files::local_file::LocalFile;
+use ic_schemas::IcDatabase;
+use ic_settings::ClusterSettings;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_file::{FileSystem, Lock};
@@ -13,14 +19,8 @@ use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;
 use ovsdb_raft::file::{ClusterFile, Identity, NewClusterSpec, NewLogFile, Position};
 use ovsdb_server::standalone::DatabaseFile;
 
-use super::local_file::LocalFile;
-use crate::backup::before_conversion;
-use crate::hold::mark;
 use crate::member::give_way::{BackupReason, replace_with_joining};
 use crate::schemas::Schemas;
-use crate::schemas::conversion::{Conversion, selected_schema};
-use crate::settings::ClusterSettings;
-use ic_schemas::IcDatabase;
 
 /// The configuration of a new file.
 #[derive(Clone)]
@@ -135,7 +135,7 @@ impl FileBuilder {
         schema: Arc<Schema>,
         server_id: ServerId,
     ) -> anyhow::Result<NewLogFile> {
-        let version = mark::new_database(schema, self.protects_zones)?;
+        let version = empty_mark::new_database(schema, self.protects_zones)?;
         self.new_cluster(&version, server_id, "new database", Position::default())
     }
 

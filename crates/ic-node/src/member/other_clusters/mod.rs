@@ -23,17 +23,18 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 pub use self::queries::MembershipReply;
+use ic_files::inspection::inspect_on;
+use ic_protocol::added_nodes::AddedNodes;
+use ic_protocol::membership_query::Membership;
+use ic_settings::ClusterSettings;
+use ic_settings::switches::DesiredSwitches;
+
 use self::reports::ReportedState;
-use crate::inspection::inspect_on;
-use crate::member::added_nodes::AddedNodes;
 use crate::member::give_way::BackupReason;
 use crate::member::member_list::MemberList;
-use crate::member::membership_query::Membership;
 use crate::member::own_contents::{cluster_data, describe};
 use crate::member::pending_decisions::{Decisions, RenamedFile};
 use crate::schemas::Schemas;
-use crate::settings::ClusterSettings;
-use crate::transit_switches::plan::DesiredSwitches;
 
 /// Interval between two checks for other clusters.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ic_protocol::membership_query::{Membership, is_unreachable, query_membership};
 use ovsdb_net::address::{Address, Host, Transport};
 use ovsdb_net::client::keys;
 use ovsdb_raft::wire::ClusterId;
 use tokio::task::JoinSet;
 
 use super::ConflictContext;
-use crate::member::membership_query::{Membership, is_unreachable, query_membership};
 
 /// Time limit for the reply to a query. A node that does not reply in time is queried again later.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use ic_schemas::IcDatabase;
+use ic_settings::switches::{DesiredSwitches, Families, MAX_SWITCHES};
 use ovsdb::json::write;
 use uuid::Uuid;
 
@@ -17,54 +18,6 @@ const VENDOR: (&str, &str) = ("vendor", "kube-ovn");
 const SUBNET: &str = "subnet";
 /// Namespace of the UUIDs that are derived from the names of switches. It must never change.
 const UUID_NAMESPACE: Uuid = Uuid::from_u128(0x5d0c_7a3e_91b4_4c57_a2f6_1e8b_6645_6646);
-/// Maximum of `TS_NUM`. The last IPv4 subnet is 169.254.255.0/24.
-pub const MAX_SWITCHES: u32 = 156;
-
-/// Address families of the subnets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Families {
-    /// 169.254.(100+i).0/24
-    V4,
-    /// fe80:a9fe:(100+i in hexadecimal)::/112
-    V6,
-    /// Both, IPv4 first, with a comma.
-    Dual,
-}
-
-impl Families {
-    /// Returns the subnet of switch number `i`. That of number 0 is also the default of `TS_CIDR`.
-    pub fn subnet(self, i: u32) -> String {
-        let third = 100 + i;
-        match self {
-            Families::V4 => format!("169.254.{third}.0/24"),
-            Families::V6 => format!("fe80:a9fe:{third:02x}::/112"),
-            Families::Dual => format!("{},{}", Families::V4.subnet(i), Families::V6.subnet(i)),
-        }
-    }
-}
-
-/// The transit switches that the settings describe.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum DesiredSwitches {
-    /// `TS_NUM`: numbered switches `ts`, `ts1`, ..., which are checked regularly.
-    Number {
-        /// The number of switches.
-        count: u32,
-        /// The address families of their subnets.
-        families: Families,
-    },
-    /// `TS_NAME`: one switch, which is only created at start.
-    One {
-        /// Its name.
-        name: String,
-        /// Its subnet.
-        subnet: String,
-        /// Whether `TS_CIDR` is set, so that an existing switch gets the subnet, too.
-        explicit: bool,
-    },
-    /// `TS_NAME=`: no switch.
-    Nothing,
-}
 
 /// The columns of a `Transit_Switch` row that a plan needs.
 #[derive(Debug, Clone, PartialEq, Eq)]

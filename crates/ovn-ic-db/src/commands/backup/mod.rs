@@ -8,16 +8,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_node::backup::write::OverwritePolicy;
-use ic_node::directories::Directories;
+use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
+use ic_files::backup::write::OverwritePolicy;
+use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 use ovsdb_net::address::Address;
 
-use crate::client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
 use crate::command_line::{BackupFlags, DatabaseFilter};
 use crate::progress::Progress;
-use ic_schemas::IcDatabase;
-use ovsdb_daemon::program;
 pub use write::write_for_user;
 
 /// The data of one database, and the server that it was fetched from.

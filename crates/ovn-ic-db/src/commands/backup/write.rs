@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use ic_node::backup::write::{OverwritePolicy, write};
-use ic_node::hold::mark;
+use ic_files::backup::write::{OverwritePolicy, write};
+use ic_files::empty_mark;
 use ovsdb_daemon::program;
 use ovsdb_engine::Version;
 
@@ -24,7 +24,7 @@ pub fn write_for_user(
     policy: OverwritePolicy,
 ) -> anyhow::Result<u64> {
     // A server that starts from this file has not started empty.
-    let version = &mark::removed_from(version)?;
+    let version = &empty_mark::removed_from(version)?;
     let progress = Progress::wait(format!("writing {}", path.display()));
     let is_new = !path.try_exists().unwrap_or(true);
     let written = write(path, version, comment, policy);

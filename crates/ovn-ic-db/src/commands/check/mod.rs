@@ -5,13 +5,13 @@ mod report;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use ic_node::inspection::{Problem, inspect, recover};
+use ic_files::inspection::{Problem, inspect, recover};
+use ovsdb_daemon::program;
 use ovsdb_file::TornRecord;
 
 use crate::command_line::CheckFlags;
 use crate::lock_file;
 use crate::progress::Progress;
-use ovsdb_daemon::program;
 
 /// The exit status for a damaged file.
 const DAMAGED: u8 = 1;

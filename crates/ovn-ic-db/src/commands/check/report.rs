@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use ic_node::inspection::{Inspected, Recovered};
-use ic_node::repair;
+use ic_files::inspection::{Inspected, Recovered};
+use ic_files::repair;
 use ovsdb_engine::Version;
 use ovsdb_file::Holder;
 use ovsdb_raft::file::{FileMembership, Replayed};

@@ -5,15 +5,14 @@ use std::net::IpAddr;
 use std::process::ExitCode;
 
 use anyhow::{anyhow, bail, ensure};
-use ic_node::member::added_nodes::AddedNodes;
+use ic_protocol::added_nodes::AddedNodes;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, Standalone, find_member};
-use super::permissions;
-use super::{print_step, run_change};
+use super::{permissions, print_step, run_change};
 use crate::command_line::AddNodeFlags;
 
 /// Runs the command. Returns its exit status.

@@ -6,23 +6,22 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ic_node::backup::before_conversion;
-use ic_node::directories::Directories;
-use ic_node::inspection::inspect;
-use ic_node::member::pending_decisions::{JOIN_OTHER, OTHER_SERVERS};
-use ic_node::settings::KeyFlags;
-use ic_node::settings::{Environment, SettingError, Settings};
+use ic_client::ServerAddresses;
+use ic_client::view_query::record;
+use ic_files::backup::before_conversion;
+use ic_files::inspection::inspect;
+use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS};
+use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, KeyFlags, SettingError, Settings};
+use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::ServerAddresses;
-use crate::client::view_query::record;
 use crate::command_line::{DatabaseFilter, DecisionFlags};
 use crate::commands::backup;
 use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one};
-use ic_schemas::IcDatabase;
-use ovsdb_daemon::program;
 
 /// Pause before the server is queried again, as it may have been started just now.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);

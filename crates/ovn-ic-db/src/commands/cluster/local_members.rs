@@ -8,9 +8,12 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use futures_util::future::join_all;
 use ic_addresses::unquoted;
-use ic_node::directories::Directories;
-use ic_node::settings::{Environment, SettingError, Settings};
+use ic_client::ServerAddresses;
+use ic_client::flags::ServerFlags;
+use ic_client::view_query::{ViewQuery, record};
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, SettingError, Settings};
 use ic_view::view::{Member, View, Zone};
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Host};
@@ -21,9 +24,7 @@ use ovsdb_server::report::{self, DatabaseStatus};
 use ovsdb_server::service::client_host;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::client::ServerAddresses;
-use crate::client::view_query::{ViewQuery, record};
-use crate::command_line::{DatabaseFilter, LocalMemberFlags, ServerFlags};
+use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 
 /// Pause between two looks at a member's status.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -2,10 +2,10 @@
 
 use std::process::ExitCode;
 
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::view_query::ViewQuery;
 use serde_json::json;
 
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
 
 /// Shows the members. Returns exit status 0 if both databases are served with a known leader, and 1 if not.

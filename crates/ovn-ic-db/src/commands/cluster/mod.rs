@@ -13,10 +13,11 @@ mod transfer_leader;
 
 use std::process::ExitCode;
 
+use ic_client::flags::OutputFormat;
 use ovsdb_daemon::program;
 use serde_json::Value;
 
-use crate::command_line::{ClusterCommand, LocalMemberFlags, OutputFormat};
+use crate::command_line::{ClusterCommand, LocalMemberFlags};
 use crate::screen_output::print_json;
 use keep_this_or_join_other::Decision;
 use local_members::LocalMembers;

@@ -3,14 +3,14 @@
 use std::net::IpAddr;
 
 use anyhow::Result;
-use ic_node::member::added_nodes::{self, AddedNodes};
+use ic_client::GlobalIds;
+use ic_protocol::added_nodes::{self, AddedNodes};
 use ic_protocol::external_ids::IdChanges;
 use ic_schemas::IcDatabase;
 use ovsdb_net::address::Host;
 use ovsdb_net::names;
 
 use super::local_members::LocalMembers;
-use crate::client::GlobalIds;
 
 const COMMAND: &str = "ovn-ic-db cluster";
 

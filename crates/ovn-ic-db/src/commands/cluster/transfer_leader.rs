@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_node::member::leadership_transfer::TRANSFER_LEADERSHIP;
+use ic_protocol::control::TRANSFER_LEADERSHIP;
 use ic_schemas::IcDatabase;
 use ic_view::view::{Member, View};
 use ovsdb_raft::status::{MemberStatus, Role, ServerStatus};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use ic_node::settings::config::CONFIG;
-use ic_node::settings::file::Values;
+use ic_settings::config::CONFIG;
+use ic_settings::file::Values;
 use ovsdb_daemon::program;
 use ovsdb_util::text;
 

@@ -6,14 +6,14 @@ pub mod running;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use ic_node::directories::Directories;
 use ic_node::preflight::{self, Predecessor};
-use ic_node::settings::config::{Config, Fallback, PRESET, with_values};
-use ic_node::settings::file::Values;
-use ic_node::settings::startup::Setting;
-use ic_node::settings::variables::PROCESS_VARIABLES;
-use ic_node::settings::{Environment, RunFlags, SettingError, Settings, misspelled};
 use ic_schemas::IcDatabase;
+use ic_settings::config::{Config, Fallback, PRESET, with_values};
+use ic_settings::directories::Directories;
+use ic_settings::file::Values;
+use ic_settings::startup::Setting;
+use ic_settings::variables::PROCESS_VARIABLES;
+use ic_settings::{Environment, RunFlags, SettingError, Settings, misspelled};
 use ovsdb_daemon::program;
 use ovsdb_util::text;
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ic_node::directories::Directories;
-use ic_node::settings::startup::StartupSettings;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::startup::StartupSettings;
 use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Host};
 use ovsdb_net::names;

@@ -3,6 +3,9 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
+use ic_client::GlobalIds;
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::{ViewQuery, user_name};
 use ic_schemas::IcDatabase;
 use ic_terminal::paragraph;
 use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
@@ -13,9 +16,7 @@ use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
 use super::{keys, zones};
-use crate::client::GlobalIds;
-use crate::client::view_query::{ViewQuery, user_name};
-use crate::command_line::{AcceptFlags, OutputFormat, RevokeFlags};
+use crate::command_line::{AcceptFlags, RevokeFlags};
 use crate::screen_output::{print_json, print_screen};
 
 /// Accepts a finding. Returns the exit status.

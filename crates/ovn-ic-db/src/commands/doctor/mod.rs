@@ -7,12 +7,13 @@ mod zones;
 
 use std::process::ExitCode;
 
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::ViewQuery;
 use ic_view::view::{Finding, Severity};
 use serde_json::json;
 
 use self::roll_call::RollCall;
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{DoctorCommand, DoctorFlags, OutputFormat};
+use crate::command_line::{DoctorCommand, DoctorFlags};
 use crate::screen_output::{print_json, print_screen};
 
 /// Exit status if there are warnings or a look has failed, but nothing is critical. 2 stands for invalid flags.

@@ -5,7 +5,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use ic_node::view::ROLL_CALL_KEY;
+use ic_client::flags::QueryFlags;
+use ic_client::view_query::{ViewQuery, record};
+use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
+use ic_protocol::external_ids::ROLL_CALL_KEY;
 use ic_schemas::IcDatabase;
 use ic_view::format::{counted, sentence_list, short_name};
 use ic_view::view::{Evidence, View};
@@ -13,10 +16,6 @@ use ovsdb_daemon::program;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-
-use crate::client::view_query::{ViewQuery, record};
-use crate::client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
-use crate::command_line::QueryFlags;
 
 const COUNTER: &str = "nb_ic_cfg";
 

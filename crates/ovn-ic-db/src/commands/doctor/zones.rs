@@ -2,11 +2,10 @@
 
 use std::process::ExitCode;
 
+use ic_client::flags::ZoneFlags;
+use ic_client::view_query::ViewQuery;
+use ic_client::zones::ZoneQuery;
 use ic_view::view::View;
-
-use crate::client::view_query::ViewQuery;
-use crate::client::zones::ZoneQuery;
-use crate::command_line::ZoneFlags;
 
 /// Returns the view with what the zones of the flags show, and whether each look into them has succeeded. Prints an
 /// error and returns the exit status if there is no view.

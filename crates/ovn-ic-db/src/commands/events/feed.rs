@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use ic_node::view::EVENTS;
+use ic_client::view_query::{NoReply, ViewQuery};
+use ic_protocol::methods::EVENTS;
 use ic_view::view::Event;
 use ovsdb_net::client::{CallError, Client};
 use serde_json::json;
 use tokio::time::timeout;
 
-use crate::client::view_query::{NoReply, ViewQuery};
 use crate::command_line::Since;
 
 /// The events of the best server.

@@ -6,15 +6,16 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_terminal::EventLog;
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::{ViewQuery, ViewReply};
+use ic_terminal::{EventLog, plain};
 use ic_view::view::Event;
 use ovsdb_daemon::program;
 use tokio::time::sleep;
 
-use crate::client::view_query::{ViewQuery, ViewReply};
-use crate::command_line::{EventsFlags, OutputFormat};
+use crate::command_line::EventsFlags;
 use crate::commands::zone::find_zone;
-use crate::screen_output::{has_colours, plain, print_json, print_screen};
+use crate::screen_output::{has_colours, print_json, print_screen};
 use crate::stop_signals::StopSignals;
 pub use feed::EventFeed;
 

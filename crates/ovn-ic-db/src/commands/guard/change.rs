@@ -4,6 +4,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{bail, ensure};
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::{ViewQuery, record};
 use ic_guard::rules::{MODE_KEY, Mode, Rules};
 use ic_observer::guard::{RuleChange, revision, rule_changes};
 use ic_schemas::IcDatabase;
@@ -15,8 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::store::{self, RulesCopy, StoredChange, StoredRules};
 use super::{edit, view_with};
-use crate::client::view_query::{ViewQuery, record};
-use crate::command_line::{ChangeFlags, GuardZoneFlags, OutputFormat};
+use crate::command_line::{ChangeFlags, GuardZoneFlags};
 use crate::commands::preview::{Preview, check_known, listed, present_rows};
 use crate::screen_output::{print_json, print_screen};
 

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::ViewQuery;
 use ic_guard::rules;
 use ovsdb_daemon::program;
 
 use super::store::{RulesCopy, StoredRules};
-use crate::client::view_query::ViewQuery;
-use crate::command_line::OutputFormat;
 use crate::screen_output::print_json;
 
 /// Maximum size of a file of rules, in bytes. A larger one is an error.

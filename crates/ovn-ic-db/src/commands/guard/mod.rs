@@ -10,17 +10,18 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::view_query::ViewQuery;
 use ic_guard::rules::{Mode, Role};
-use ic_node::view::GUARD;
 use ic_observer::reports::guard::GuardClients;
+use ic_protocol::methods::GUARD;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 use ovsdb_net::client::{CallError, Client};
 use tokio::time::timeout;
 
 use self::change::Change;
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{GuardCommand, GuardFlags, OutputFormat, QueryFlags};
+use crate::command_line::{GuardCommand, GuardFlags};
 use crate::screen_output::{print_json, print_screen};
 
 const NO_GUARD: &str = "the server has no guard: it is an ovsdb-server or an earlier ovn-ic-db";

@@ -3,16 +3,15 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, bail};
+use ic_client::GlobalIds;
+use ic_client::view_query::ViewQuery;
 use ic_guard::mark::EMPTIED_KEY;
 use ic_guard::rules::Rules;
-use ic_node::guard::AccessReport;
 use ic_observer::guard::rule_changes;
 use ic_observer::reports::guard::GuardClient;
+use ic_protocol::methods::AccessReport;
 use ic_schemas::IcDatabase;
 use serde_json::{Value, json};
-
-use crate::client::GlobalIds;
-use crate::client::view_query::ViewQuery;
 
 const ZONES: &str = "Availability_Zone";
 

@@ -5,6 +5,8 @@ use std::ffi::OsStr;
 use std::process::ExitCode;
 
 use ic_addresses::{network_text, route_prefix};
+use ic_client::flags::{OutputFormat, QueryFlags, ServerFlags};
+use ic_client::view_query::ViewQuery;
 use ic_observer::guard::{Advertised, Suggestion, suggest};
 use ic_rows::reader::RowReader;
 use ic_rows::row::{Row, RowId};
@@ -18,8 +20,6 @@ use serde_json::json;
 
 use super::connected_clients;
 use super::store::RulesCopy;
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, QueryFlags, ServerFlags};
 use crate::commands::preview::present_rows;
 use crate::screen_output::print_json;
 

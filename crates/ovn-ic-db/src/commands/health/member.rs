@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use ic_node::view::INTERCONNECTION;
+use ic_protocol::methods::INTERCONNECTION;
 use ic_view::view::Member;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::Client;

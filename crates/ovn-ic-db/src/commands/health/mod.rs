@@ -6,12 +6,14 @@ mod result;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::client::ServerAddresses;
-use crate::client::server_status::{Summary, query};
-use crate::command_line::{HealthFlags, ServerFlags};
+use ic_client::ServerAddresses;
+use ic_client::flags::ServerFlags;
+use ic_client::server_status::{Summary, query};
 use ic_schemas::IcDatabase;
-use member::MemberView;
 use ovsdb_daemon::program;
+
+use crate::command_line::HealthFlags;
+use member::MemberView;
 use result::{HealthRequirement, HealthResult};
 
 /// Runs the command. Returns exit status 0 if the server is healthy, and 1 if not.

@@ -1,10 +1,9 @@
 //! Judges the health of a server by the status of its two databases.
 
+use ic_client::server_status::Summary;
+use ic_client::server_status::summary::compaction_failure;
 use ic_view::view::Role;
 use ovsdb_raft::status::{CATCHING_UP, MemberState};
-
-use crate::client::server_status::Summary;
-use crate::client::server_status::summary::compaction_failure;
 
 /// The condition for a server to be healthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,9 +106,10 @@ fn describe(database: &Summary) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ic_client::server_status::ServerLine;
+    use ic_client::server_status::examples::{member, report};
+
     use super::*;
-    use crate::client::server_status::ServerLine;
-    use crate::client::server_status::summary::tests::{member, report};
 
     fn database(name: &str, served: bool, role: impl Into<Option<Role>>, state: &str) -> Summary {
         let server = ServerLine {

@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use ic_node::settings::config::{CONFIG, PRESET, with_values};
-use ic_node::settings::file::{SettingsFile, Values};
-use ic_node::settings::startup::Setting;
-use ic_node::settings::{RunFlags, tls_enabled, variables};
+use ic_settings::config::{CONFIG, PRESET, with_values};
+use ic_settings::file::{SettingsFile, Values};
+use ic_settings::startup::Setting;
+use ic_settings::{RunFlags, tls_enabled, variables};
 use ovsdb_util::text::{self, shell_word};
 use serde_json::Value;
 

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use ic_node::settings::config::{CONFIG, Config, with_values};
-use ic_node::settings::file::{Values, assignment, store};
-use ic_node::settings::{RunFlags, SettingError, Settings, http_has_tls, variables};
+use ic_settings::config::{CONFIG, Config, with_values};
+use ic_settings::file::{Values, assignment, store};
+use ic_settings::{RunFlags, SettingError, Settings, http_has_tls, variables};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Sources, hosts};
 use ovsdb_util::text;
@@ -104,7 +104,7 @@ fn parse_argument(argument: &str) -> Result<(String, String)> {
         .filter(|(name, _)| is_name(name))
         .with_context(|| {
             let start = argument.split(['=', ':', ' ']).next().unwrap_or_default();
-            let name = ic_node::settings::misspelled::intended_in_file(start);
+            let name = ic_settings::misspelled::intended_in_file(start);
             let hint = name.map(|it| format!(": {it}=VALUE")).unwrap_or_default();
             format!("each setting must be NAME=VALUE, with the name in capitals{hint}")
         })?;

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use ic_node::settings::TlsSettings;
-use ic_node::settings::file::store::{self, Access};
+use ic_settings::TlsSettings;
+use ic_settings::file::store::{self, Access};
 use ovsdb_file::resolve;
 use serde::{Deserialize, Serialize};
 

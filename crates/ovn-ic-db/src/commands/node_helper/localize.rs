@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use ic_node::settings::file::Values;
+use ic_settings::file::Values;
 use ovsdb_net::address::Host;
 
 /// The settings that say who a node is.
@@ -94,7 +94,7 @@ pub fn translate(
 
 #[cfg(test)]
 mod tests {
-    use ic_node::settings::file::SettingsFile;
+    use ic_settings::file::SettingsFile;
 
     use super::*;
 

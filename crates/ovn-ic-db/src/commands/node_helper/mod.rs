@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail, ensure};
-use ic_node::settings::config::{Config, database_directory};
-use ic_node::settings::file::store;
+use ic_settings::config::{Config, database_directory};
+use ic_settings::file::store;
 use ovsdb_daemon::program;
 
 use container::Container;

@@ -1,8 +1,8 @@
 //! The options of `docker create` that give a new container the mounts, limits and restrictions of the existing one.
 
 use anyhow::{Result, ensure};
-use ic_node::settings::config::CONFIG;
-use ic_node::settings::variables;
+use ic_settings::config::CONFIG;
+use ic_settings::variables;
 use serde_json::Value;
 
 use super::container::Container;

@@ -6,11 +6,11 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use ic_node::directories::Directories;
-use ic_node::settings::config::{Config, PRESET, with_values};
-use ic_node::settings::file::{SettingsFile, Values, store};
-use ic_node::settings::{RunFlags, Settings, variables};
 use ic_schemas::IcDatabase;
+use ic_settings::config::{Config, PRESET, with_values};
+use ic_settings::directories::Directories;
+use ic_settings::file::{SettingsFile, Values, store};
+use ic_settings::{RunFlags, Settings, variables};
 use ovsdb_daemon::program;
 
 use crate::commands::config::{NextStart, running};

@@ -8,14 +8,15 @@ mod vswitch;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::ViewQuery;
 use ic_ping::host::Host;
 use ic_ping::plan::plan;
 use ic_ping::report::Report;
 use ic_terminal::names::sentence;
 use ovsdb_daemon::program;
 
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, PingFlags};
+use crate::command_line::PingFlags;
 use crate::screen_output::{print_json, print_screen};
 use crate::stop_signals::StopSignals;
 

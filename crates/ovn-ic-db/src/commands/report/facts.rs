@@ -5,11 +5,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ic_node::directories::Directories;
-use ic_node::repair::describe_failed_start;
-use ic_node::settings::startup::{SETTINGS, Setting, StartupSettings};
-use ic_node::settings::{Environment, RunFlags, SettingError};
+use ic_client::ServerAddresses;
+use ic_client::server_status::{Summary, query};
+use ic_client::view_query::ViewQuery;
+use ic_files::repair::describe_failed_start;
+use ic_protocol::methods::SETTINGS;
 use ic_schemas::IcDatabase;
+use ic_settings::directories::Directories;
+use ic_settings::startup::{Setting, StartupSettings};
+use ic_settings::{Environment, RunFlags, SettingError};
 use ic_view::view::{Event, View};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::Sources;
@@ -18,9 +22,6 @@ use ovsdb_net::client::{CallError, Client};
 use tokio::time::timeout;
 
 use super::logs::LogEnd;
-use crate::client::ServerAddresses;
-use crate::client::server_status::{Summary, query};
-use crate::client::view_query::ViewQuery;
 use crate::command_line::ReportFlags;
 use crate::commands::events::EventFeed;
 

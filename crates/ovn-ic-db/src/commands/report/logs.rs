@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
-use ic_node::settings::startup::LOG_PREFIX;
+use ic_settings::startup::LOG_PREFIX;
 use ic_view::format::cut;
 use rustix::fs::{Mode, OFlags};
 

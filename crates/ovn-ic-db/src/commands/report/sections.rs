@@ -4,16 +4,15 @@ use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
-use ic_node::settings::startup::Setting;
 use ic_schemas::IcDatabase;
-use ic_terminal::paragraph;
+use ic_settings::startup::Setting;
+use ic_terminal::{paragraph, plain};
 use ic_view::view::{Event, View};
 use ovsdb_util::text;
 
 use super::facts::{Facts, Part};
 use super::redaction::safe_lines;
 use crate::commands::status::all_servers;
-use crate::screen_output::plain;
 
 /// Maximum number of events. Earlier ones are left out.
 const MAX_EVENTS: usize = 200;

@@ -3,12 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::bail;
-use ic_node::inspection::inspect;
+use ic_files::inspection::inspect;
+use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 
 use crate::commands::backup::backup_path;
 use crate::progress::Progress;
-use ic_schemas::IcDatabase;
 
 /// A complete and valid backup of one database.
 #[derive(Debug)]

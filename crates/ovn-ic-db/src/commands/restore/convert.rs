@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, bail};
-use ic_node::schemas::conversion::data_without_room;
+use ic_files::conversion::data_without_room;
 use ovsdb::{Schema, Uuid};
 use ovsdb_engine::Version;
 use ovsdb_engine::convert::convert;

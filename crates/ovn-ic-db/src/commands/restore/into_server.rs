@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_node::hold::mark;
+use ic_client::view_query::ViewQuery;
+use ic_client::{
+    Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
+    fetch_for_update, read_results,
+};
+use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_net::client::CallError;
@@ -16,11 +21,6 @@ use super::live_rules::{self, RulesSource};
 use super::transaction::params;
 use super::tunnel_keys::{self, KeyChange};
 use super::{live_values, size};
-use crate::client::view_query::ViewQuery;
-use crate::client::{
-    Fetched, LeaderRequirement, ServerAddresses, ServerConnection, TransactionOutcome,
-    fetch_for_update, read_results,
-};
 use crate::commands::preview::{Preview, awaited_switches, check_known};
 use crate::progress::Progress;
 
@@ -77,10 +77,10 @@ impl RestoreTarget {
             .and_then(|wanted| live_values::keep(&present.version, wanted))
             .with_context(|| format!("{}: nothing was changed", backup.path.display()))?;
         let wanted = live_rules::keep(&present.version, wanted, rules)?;
-        let wanted = mark::removed_from(&wanted)?;
-        let shown = match mark::value(&present.version) {
+        let wanted = empty_mark::removed_from(&wanted)?;
+        let shown = match empty_mark::value(&present.version) {
             Some(_) => Some(Difference::between(
-                &mark::removed_from(&present.version)?,
+                &empty_mark::removed_from(&present.version)?,
                 &wanted,
             )),
             None => None,
@@ -148,7 +148,7 @@ impl RestoreTarget {
     /// Returns a warning for each switch that held zones have and the backup lacks. A restore ends the hold, and the
     /// newest backup may be one of the empty server.
     pub async fn harms_to_held_zones(&self, query: &ViewQuery) -> Vec<String> {
-        if mark::value(&self.present.version).is_none() {
+        if empty_mark::value(&self.present.version).is_none() {
             return Vec::new();
         }
         let Ok(reply) = query.view(None).await else {

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use ic_guard::mark::{EMPTIED_KEY, MARK_KEY};
 use ic_guard::rules::{KEY_PREFIX, Mode, Rules};
-use ic_node::member::added_nodes;
 use ic_observer::guard::rule_changes;
+use ic_protocol::added_nodes;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
 use ovsdb_engine::Version;

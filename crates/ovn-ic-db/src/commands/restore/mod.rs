@@ -15,17 +15,18 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_node::backup::write::OverwritePolicy;
+use ic_client::ServerAddresses;
+use ic_client::view_query::{ViewQuery, record};
+use ic_files::backup::write::OverwritePolicy;
 
-use crate::client::ServerAddresses;
-use crate::client::view_query::{ViewQuery, record};
 use crate::command_line::{DatabaseFilter, RestoreFlags};
 use crate::commands::backup::{WrittenFiles, backup_path, create_directory, write_for_user};
 pub use backup_file::BackupFile;
 pub use into_server::{RestoreTarget, restore_one};
 pub use live_rules::RulesSource;
-use live_rules::rules_of;
 use ovsdb_daemon::program;
+
+use live_rules::rules_of;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
 pub fn main(flags: &RestoreFlags) -> ExitCode {

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use anyhow::bail;
+use ic_client::ServerConnection;
 use ovsdb::json::Scanner;
 use ovsdb::jsonrpc::limits::MAX_CLIENT_MESSAGE;
 use ovsdb_net::client::{CallError, quoted};
 use ovsdb_server::memory::MIN_LIMIT;
 use ovsdb_server::report::{self, DatabaseStatus};
-
-use crate::client::ServerConnection;
 
 /// A limit that no server goes below, in bytes.
 const LOWEST_MESSAGE_LIMIT: usize = MIN_LIMIT / 4;

@@ -1,12 +1,12 @@
 //! The transaction that restores a backup.
 
+use ic_client::Fetched;
 use ovsdb::datum_print::RealFormat;
 use ovsdb::json::write;
 use ovsdb::{ColumnId, TableSchema, Uuid};
 use ovsdb_engine::Row;
 
 use super::difference::{Change, Difference};
-use crate::client::Fetched;
 
 /// Returns the parameters of `transact`, and the number of `wait` operations at their beginning. There is one for each
 /// table: the transaction fails if another client has changed a row since the data was fetched. A `commit` operation

@@ -4,7 +4,13 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_node::repair::describe_failed_start;
+use ic_client::ServerAddresses;
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::server_status::reply::ServerReply;
+use ic_client::server_status::summary::by_usefulness;
+use ic_client::server_status::{Summary, query};
+use ic_client::view_query::{ViewQuery, rows};
+use ic_files::repair::describe_failed_start;
 use ic_paths::listing::listing_with_issues;
 use ic_rows::listing::Listing;
 use ic_schemas::IcDatabase;
@@ -13,12 +19,6 @@ use ovsdb_daemon::program;
 use serde::Serialize;
 
 use super::all_servers;
-use crate::client::ServerAddresses;
-use crate::client::server_status::reply::ServerReply;
-use crate::client::server_status::summary::by_usefulness;
-use crate::client::server_status::{Summary, query};
-use crate::client::view_query::{ViewQuery, rows};
-use crate::command_line::{OutputFormat, QueryFlags};
 use crate::screen_output::{print_json, print_screen};
 
 struct FullStatus {

@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use ic_client::server_status::summary::{Load, Rates, ServerLine, Summary};
 use ic_terminal::style::{BOLD, GREEN, PLAIN, RED, YELLOW};
 use ic_terminal::table::{Cell, Table};
 use ic_terminal::write_styled_item;
@@ -9,8 +10,6 @@ use ic_view::format::{duration, quantity, size};
 use ic_view::view::Role;
 use ovsdb_raft::status::short_id;
 use ovsdb_server::report::{ProblemReport, SessionReport};
-
-use crate::client::server_status::summary::{Load, Rates, ServerLine, Summary};
 
 /// Indentation of a database's tables.
 const INDENT: usize = 2;
@@ -190,8 +189,9 @@ fn client(at: &str, session: &SessionReport) -> Vec<Cell> {
 
 #[cfg(test)]
 mod tests {
+    use ic_client::server_status::examples::{member, report};
+
     use super::*;
-    use crate::client::server_status::summary::tests::{member, report};
 
     fn line(remote: &str) -> ServerLine {
         ServerLine {

@@ -1,7 +1,7 @@
 //! `ovn-ic-db status`: shows the interconnection. Queries the servers' client ports.
 //!
-//! The layout of the screen is in `terminal/status.rs` of the crate `ic-view`. That of `--all` is in [`all_servers`] for
-//! the servers, and in `terminal/status_all.rs` for the interconnection.
+//! The layout of the screen is in `status.rs` of the crate `ic-terminal`. That of `--all` is in [`all_servers`] for
+//! the servers, and in `status_all.rs` for the interconnection.
 
 mod all;
 pub mod all_servers;
@@ -9,10 +9,11 @@ mod watch;
 
 use std::process::ExitCode;
 
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::view_query::ViewQuery;
 use ovsdb_daemon::program;
 
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, QueryFlags, StatusFlags};
+use crate::command_line::StatusFlags;
 use crate::screen_output::print_screen;
 
 /// Runs the command. Returns exit status 0 if both databases are served with a known leader, and 1 if not.

@@ -5,13 +5,14 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use console::Term;
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::view_query::ViewQuery;
+use ic_terminal::plain;
 use ovsdb_daemon::program;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use crate::client::view_query::ViewQuery;
-use crate::command_line::{OutputFormat, QueryFlags};
-use crate::screen_output::{fit_screens, has_colours, plain, print_screen};
+use crate::screen_output::{fit_screens, has_colours, print_screen};
 use crate::stop_signals::StopSignals;
 
 /// Pause between two queries.

@@ -8,10 +8,11 @@ mod transaction;
 
 use std::process::ExitCode;
 
+use ic_client::flags::{OutputFormat, QueryFlags};
+use ic_client::view_query::{ViewQuery, ViewReply};
 use serde_json::json;
 
-use crate::client::view_query::{ViewQuery, ViewReply};
-use crate::command_line::{OutputFormat, QueryFlags, ShowZoneFlags, ZoneCommand};
+use crate::command_line::{ShowZoneFlags, ZoneCommand};
 use crate::screen_output::{print_json, print_screen};
 pub use lookup::find_zone;
 use ovsdb_daemon::program;

@@ -3,15 +3,16 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, bail};
-use ic_node::hold::mark;
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::{ViewQuery, record};
+use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
+use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
 use ovsdb_daemon::program;
 use serde_json::json;
 
-use crate::client::view_query::{ViewQuery, record};
-use crate::client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
-use crate::command_line::{OutputFormat, ReleaseZonesFlags};
+use crate::command_line::ReleaseZonesFlags;
 use crate::commands::preview::{Preview, awaited_switches};
 use crate::screen_output::{print_json, print_screen};
 
@@ -67,7 +68,7 @@ async fn release(
     }
     // A connection from before the question may have missed an inactivity probe.
     let mut server = connect(query).await.context("nothing was changed")?;
-    let results = server.transact(mark::removal("ovn-ic-db zone release"), query.limit);
+    let results = server.transact(empty_mark::removal("ovn-ic-db zone release"), query.limit);
     let results = results.await.context("outcome unknown: run it again")?;
     if let TransactionOutcome::Rejected(why) = read_results(&results, 0) {
         bail!("nothing was changed: {}: {why}", server.remote);
@@ -77,16 +78,18 @@ async fn release(
 }
 
 async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
-    let select =
-        json!({"op": "select", "table": mark::TABLE, "where": [], "columns": [mark::COLUMN]});
+    let select = json!({"op": "select", "table": empty_mark::TABLE, "where": [], "columns": [empty_mark::COLUMN]});
     let results = connect(query)
         .await?
         .transact(vec![select], query.limit)
         .await?;
     let pairs = results
         .first()
-        .and_then(|it| it["rows"][0][mark::COLUMN][1].as_array());
-    Ok(pairs.into_iter().flatten().any(|pair| pair[0] == mark::KEY))
+        .and_then(|it| it["rows"][0][empty_mark::COLUMN][1].as_array());
+    Ok(pairs
+        .into_iter()
+        .flatten()
+        .any(|pair| pair[0] == empty_mark::KEY))
 }
 
 async fn connect(query: &ViewQuery) -> anyhow::Result<ServerConnection> {

@@ -4,7 +4,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_client::flags::OutputFormat;
+use ic_client::view_query::{ViewQuery, record};
+use ic_client::{
+    LeaderRequirement, ServerConnection, TransactionOutcome, forwarding_operation, read_results,
+};
 use ic_schemas::IcDatabase;
+use ic_terminal::plain;
 use ic_view::format::short_name;
 use ic_view::view::View;
 use ovsdb::Uuid;
@@ -18,13 +24,9 @@ use tokio::time::sleep;
 use super::find_zone;
 use super::inventory::{self, Inventory};
 use super::transaction::{self, RowSelection};
-use crate::client::view_query::{ViewQuery, record};
-use crate::client::{
-    LeaderRequirement, ServerConnection, TransactionOutcome, forwarding_operation, read_results,
-};
-use crate::command_line::{OutputFormat, RemoveZoneFlags};
+use crate::command_line::RemoveZoneFlags;
 use crate::commands::preview::{Preview, present_rows};
-use crate::screen_output::{plain, print_json, print_screen};
+use crate::screen_output::{print_json, print_screen};
 
 /// Maximum number of attempts. An attempt fails if other clients write rows of the zone at the same time.
 const MAX_ATTEMPTS: usize = 20;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ic_node::member::pending_decisions::JOIN_OTHER;
+use ic_protocol::control::JOIN_OTHER;
 use ovsdb::Uuid;
 use ovsdb::json::Document;
 use ovsdb_file::testing::{SimulatedDisk, Writeback};

@@ -5,10 +5,11 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ic_node::directories::Directories;
+use ic_files::local_file;
+use ic_node::member::ClusterMember;
 use ic_node::member::pending_decisions::{self, Decisions};
-use ic_node::member::{ClusterMember, file};
-use ic_node::settings::{Environment, RunFlags, Settings};
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, RunFlags, Settings};
 use ovsdb_daemon::control::Commands;
 use ovsdb_daemon::control::server_commands::ServerContext;
 use ovsdb_daemon::remote_reconciler::RemoteReconciler;
@@ -96,7 +97,7 @@ impl Process {
             host,
         );
         let run = async move {
-            let local_file = file::open(disk, DATABASE, &database_file(), Some(&cluster))?;
+            let local_file = local_file::open(disk, DATABASE, &database_file(), Some(&cluster))?;
             anyhow::Ok(member.start(local_file).await?.await)
         };
         let own_lifetime = lifetime.clone();

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use ic_node::inspection::inspect_on;
+use ic_files::inspection::inspect_on;
 use ovsdb::Uuid;
 use ovsdb_engine::Version;
 use ovsdb_file::FileSystem;

@@ -9,6 +9,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result};
 use ic_bootstrap::LocalFileState;
+use ic_files::local_file::{LocalFile, is_clustered, open};
+use ic_schemas::{IcDatabase, SchemaPolicy};
+use ic_settings::{ClusterSettings, Environment, RunFlags, Settings};
 use ovsdb::json::Document;
 use ovsdb::{Schema, Uuid};
 use ovsdb_file::{Disk, Options};
@@ -18,9 +21,6 @@ use ovsdb_raft::file::{FileMembership, LogStart, Snapshot};
 use super::*;
 use crate::hints::with_file_hint;
 use crate::member::give_way::{BackupReason, replace_with_joining};
-use crate::settings::RunFlags;
-use crate::settings::{ClusterSettings, Environment, Settings};
-use ic_schemas::{IcDatabase, SchemaPolicy};
 
 const DATABASE: IcDatabase = IcDatabase::Northbound;
 const STAMP: &str = "20260726T101112Z";

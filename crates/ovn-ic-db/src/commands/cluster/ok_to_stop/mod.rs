@@ -5,13 +5,14 @@ mod verdict;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ic_client::flags::OutputFormat;
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::local_members::{LocalMembers, Standalone};
-use crate::command_line::{DatabaseFilter, LocalMemberFlags, OutputFormat};
+use crate::command_line::{DatabaseFilter, LocalMemberFlags};
 use crate::screen_output::print_json;
 use verdict::{Answer, Evidence, Verdict};
 

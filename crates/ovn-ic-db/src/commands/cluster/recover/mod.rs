@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
-use ic_node::directories::Directories;
-use ic_node::inspection::{Recovered, recover};
-use ic_node::member::file;
-use ic_node::settings::{Environment, SettingError, Settings};
+use ic_files::backup_name;
+use ic_files::inspection::{Recovered, recover};
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, SettingError, Settings};
+use ovsdb_daemon::program;
 use ovsdb_file::{Disk, FileSystem, Lock, sync_parent_dir};
 use ovsdb_raft::file::ClusterFile;
 
 use crate::command_line::{DatabaseFilter, RecoverFlags};
 use crate::progress::Progress;
-use ovsdb_daemon::program;
 use recovery_plan::RecoveryPlan;
 
 /// The part of a saved file's name that says why the file was saved: `FILE.old-cluster-DATE`.
@@ -109,7 +109,7 @@ fn is_confirmed() -> anyhow::Result<bool> {
 fn replace(lock: Lock, plan: &RecoveryPlan, now: SystemTime) -> anyhow::Result<()> {
     let disk: Arc<dyn FileSystem> = Arc::new(Disk);
     let path = lock.file().to_owned();
-    let saved = file::keep(&Disk, &path, BACKUP_REASON, now)
+    let saved = backup_name::keep(&Disk, &path, BACKUP_REASON, now)
         .with_context(|| format!("{}: the old file cannot be saved", path.display()))?;
     let file = ClusterFile::replace(Arc::clone(&disk), lock, &plan.file)?;
     sync_parent_dir(&path)

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
-use ic_node::inspection::{Recovered, TransactionFacts};
-use ic_node::member::added_nodes::AddedNodes;
+use ic_files::inspection::{Recovered, TransactionFacts};
+use ic_protocol::added_nodes::AddedNodes;
 use ovsdb::Uuid;
 use ovsdb_net::address::Host;
 use ovsdb_raft::file::replay::DEFAULT_ELECTION_TIMER;

@@ -1,0 +1,42 @@
+//! Asks a server what its guard grants to this command.
+
+use std::time::Duration;
+
+use anyhow::Context;
+use ic_protocol::methods::{ACCESS, AccessReport};
+use ovsdb_net::client::CallError;
+use tokio::time::timeout;
+
+use crate::ServerConnection;
+
+impl ServerConnection {
+    /// Returns what the server's guard makes of this connection. `None` if the server has no guard.
+    ///
+    /// # Errors
+    /// If the server does not reply within `limit`.
+    pub async fn guard_access(&mut self, limit: Duration) -> anyhow::Result<Option<AccessReport>> {
+        let reply = timeout(limit, self.client.call(ACCESS, "[]")).await;
+        let remote = &self.remote;
+        match reply.with_context(|| format!("{remote}: no answer within {} s", limit.as_secs()))? {
+            Ok(reply) => Ok(Some(serde_json::from_slice(&reply)?)),
+            Err(CallError::UnknownMethod) => Ok(None),
+            Err(error) => Err(error).with_context(|| remote.to_string()),
+        }
+    }
+
+    /// Checks that the guard hides no rows from this connection.
+    ///
+    /// # Errors
+    /// If it may, or if the server does not reply within `limit`.
+    pub async fn check_unfiltered(&mut self, limit: Duration) -> anyhow::Result<()> {
+        let access = self.guard_access(limit).await?;
+        anyhow::ensure!(
+            !access.is_some_and(|access| access.caller.filtered),
+            "{}: the guard hides withheld routes from this host, which is not an operator or a reader; run the command \
+             on a member without --host, or add this host there with \"ovn-ic-db guard operator\", or for backups \
+             with \"ovn-ic-db guard reader\"",
+            self.remote
+        );
+        Ok(())
+    }
+}

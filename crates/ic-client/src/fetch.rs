@@ -1,0 +1,183 @@
+//! Fetches all rows of a database in one transaction.
+
+use std::sync::Arc;
+
+use anyhow::{Context, bail};
+use ovsdb::json::{Document, Json, write};
+use ovsdb::{Schema, TableSchema, Uuid, atom};
+use ovsdb_engine::Version;
+use ovsdb_engine::record::{self, Strictness};
+use ovsdb_net::client::{Client, quoted};
+use serde_json::json;
+
+use crate::leader::{LeaderAccess, ServerConnection, forwarding_operation, schema_of, server_row};
+
+/// Maximum length of the reply with all rows, in bytes.
+const MAX_REPLY: usize = 1 << 30;
+/// Maximum number of attempts. An attempt fails if the schema is converted in the meantime.
+const MAX_ATTEMPTS: usize = 3;
+
+/// The data of a database, with the versions of its rows.
+#[derive(Debug)]
+pub struct Fetched {
+    /// The schema and the rows.
+    pub version: Version,
+    /// The UUID and the `_version` of each row, by table in the order of the schema. A `_version` is only valid on the
+    /// server that the row was fetched from.
+    pub row_versions: Vec<Vec<(Uuid, Uuid)>>,
+}
+
+/// Fetches all rows in one transaction. Calls `on_progress` with the number of bytes received so far.
+///
+/// # Errors
+/// If the server does not reply, if the schema changes repeatedly, or if the rows do not fit it.
+pub async fn fetch(
+    leader: &mut ServerConnection,
+    on_progress: impl Fn(usize) + Send + 'static,
+) -> anyhow::Result<Fetched> {
+    leader.client.set_max_message(MAX_REPLY);
+    leader.client.on_progress(on_progress);
+    for _ in 0..MAX_ATTEMPTS {
+        let schema = Arc::clone(&leader.schema);
+        let text = select_all(&mut leader.client, &schema).await;
+        // The rows have this schema only if it is the same before and after the transaction.
+        let row = server_row(&mut leader.client, &schema.name).await?;
+        let now = schema_of(&row)?;
+        if now != *schema {
+            leader.schema = Arc::new(now);
+            continue;
+        }
+        return read(text?, &schema)
+            .with_context(|| format!("{}: the rows cannot be read", leader.remote));
+    }
+    bail!(
+        "{}: the schema changed during each of {MAX_ATTEMPTS} attempts",
+        leader.remote
+    )
+}
+
+/// Fetches all rows like [`fetch`], with versions that are valid in a transaction that writes.
+///
+/// A follower forwards such a transaction, so the versions must be its leader's. They are fetched before the rows: if
+/// they are still the same when the transaction is executed, no row has changed while the follower's were read.
+///
+/// # Errors
+/// As [`fetch`].
+pub async fn fetch_for_update(
+    server: &mut ServerConnection,
+    on_progress: impl Fn(usize) + Send + 'static,
+) -> anyhow::Result<Fetched> {
+    if server.access != LeaderAccess::Forwarded {
+        return fetch(server, on_progress).await;
+    }
+    server.client.set_max_message(MAX_REPLY);
+    let schema = Arc::clone(&server.schema);
+    let row_versions = versions_at_leader(&mut server.client, &schema).await;
+    let row_versions = row_versions.with_context(|| server.remote.to_string())?;
+    let Fetched { version, .. } = fetch(server, on_progress).await?;
+    if *version.schema() != schema {
+        bail!(
+            "{}: the schema was converted meanwhile; try again",
+            server.remote
+        );
+    }
+    Ok(Fetched {
+        version,
+        row_versions,
+    })
+}
+
+async fn versions_at_leader(
+    client: &mut Client,
+    schema: &Schema,
+) -> anyhow::Result<Vec<Vec<(Uuid, Uuid)>>> {
+    let mut params = vec![json!(&*schema.name)];
+    params.extend(schema.tables.iter().map(|table| {
+        json!({"op": "select", "table": &*table.name, "where": [], "columns": ["_uuid", "_version"]})
+    }));
+    params.push(forwarding_operation(schema));
+    let reply = client.call("transact", &json!(params).to_string()).await?;
+    let reply = Document::parse(reply)?;
+    let of_table = |(position, table): (usize, &TableSchema)| {
+        let rows = rows_of(reply.root(), position, table)?.elements();
+        rows.map(|row| Ok((id(row, "_uuid")?, id(row, "_version")?)))
+            .collect()
+    };
+    schema.tables.iter().enumerate().map(of_table).collect()
+}
+
+/// Returns the rows in the result of the `select` operation at a position.
+fn rows_of<'a>(
+    results: Json<'a>,
+    position: usize,
+    table: &TableSchema,
+) -> anyhow::Result<Json<'a>> {
+    let result = results.element(position);
+    result
+        .and_then(|result| result.member("rows"))
+        .with_context(|| {
+            let error = result.map_or("no result".into(), |r| String::from_utf8_lossy(r.source()));
+            format!("{}: {error}", table.name)
+        })
+}
+
+async fn select_all(client: &mut Client, schema: &Schema) -> anyhow::Result<Vec<u8>> {
+    let mut params = format!("[{}", quoted(&schema.name));
+    for table in &schema.tables {
+        let name = quoted(&table.name);
+        params.push_str(&format!(r#",{{"op":"select","table":{name},"where":[]}}"#));
+    }
+    params.push(']');
+    Ok(client.call("transact", &params).await?)
+}
+
+/// Converts the results of the `select` operations to a record of a database file and replays it. So the rows are
+/// checked like those of a file.
+fn read(text: Vec<u8>, schema: &Arc<Schema>) -> anyhow::Result<Fetched> {
+    let reply = Document::parse(text)?;
+    let mut record = b"{\"_is_diff\":true".to_vec();
+    let mut row_versions = Vec::with_capacity(schema.tables.len());
+    for (position, table) in schema.tables.iter().enumerate() {
+        let rows = rows_of(reply.root(), position, table)?;
+        record.push(b',');
+        write::string(&mut record, &table.name);
+        record.push(b':');
+        let mut object = write::ObjectWriter::open(&mut record);
+        let mut versions = Vec::with_capacity(rows.len());
+        for row in rows.elements() {
+            let (uuid, version) = (id(row, "_uuid")?, id(row, "_version")?);
+            versions.push((uuid, version));
+            write_row(object.member(&uuid.to_string()), row);
+        }
+        object.close();
+        row_versions.push(versions);
+    }
+    record.push(b'}');
+    let record = Document::parse(record)?;
+    let empty = Version::empty(Arc::clone(schema));
+    let strictness = Strictness::Exact;
+    let (version, _) = record::replay(empty, record.root(), strictness, &mut Uuid::new_v4)?;
+    Ok(Fetched {
+        version,
+        row_versions,
+    })
+}
+
+fn write_row(out: &mut Vec<u8>, row: Json<'_>) {
+    let mut object = write::ObjectWriter::open(out);
+    for (name, value) in row.members() {
+        let name = name.string().unwrap_or_default();
+        if name != "_uuid" && name != "_version" {
+            object.member(&name).extend_from_slice(value.source());
+        }
+    }
+    object.close();
+}
+
+fn id(row: Json<'_>, column: &str) -> anyhow::Result<Uuid> {
+    let id = row.member(column).and_then(|value| value.element(1));
+    let id = id
+        .and_then(Json::string)
+        .and_then(|text| atom::parse_uuid(&text));
+    id.with_context(|| format!("a row without a {column}"))
+}

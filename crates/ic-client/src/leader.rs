@@ -1,0 +1,301 @@
+//! Finds a server of a database that has all data and accepts writes: a standalone server, the cluster's leader, or
+//! else a follower, which forwards writes to its leader.
+//!
+//! So a command on a member needs nothing but that member's Unix socket: no addresses, ports or keys of the others. It
+//! prefers that socket to the other members' ports, where the guard does not take it for an operator.
+
+use std::cmp::Reverse;
+use std::fmt::Write as _;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ic_protocol::membership_query;
+use ovsdb::{Schema, Uuid};
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client};
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::transaction_outcome::{TransactionOutcome, read_results};
+
+/// Pause before all servers are queried again, as the cluster may be electing a leader.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+/// Timeout of one server's reply. The server is queried again in the next round.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time to wait for the Unix sockets of this machine's server, which may be restarting.
+const RESTART_GRACE: Duration = Duration::from_secs(1);
+
+/// The hint for a server that closes a connection without a reply, as the guard does.
+const LOCKED_OUT: &str = "If the guard is enforcing, run this on a member without --host, or from an \
+    operator's host. On a member, \"ovn-ic-db guard reader --from ADDRESS\" lets this host read.";
+
+/// Returns the likely reasons why servers have closed their connections without a reply.
+pub(super) fn closing_hint<'a>(servers: impl IntoIterator<Item = &'a Address>) -> String {
+    match servers.into_iter().all(crate::remotes::uses_tls) {
+        true => LOCKED_OUT.to_owned(),
+        false => format!(
+            "If the server requires TLS, pass -p, -c and -C, with --host or ssl: addresses. {LOCKED_OUT}"
+        ),
+    }
+}
+
+/// Why a follower is of no use.
+const NO_LEADER: &str = "is not the leader, and does not reach one";
+
+/// Which servers are acceptable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderRequirement {
+    /// Only a standalone server, a leader, or a follower that reaches its leader.
+    Leader,
+    /// If there is no leader, the server with the highest log index.
+    Any,
+}
+
+/// A connection to the selected server.
+#[derive(Debug)]
+pub struct ServerConnection {
+    /// The connection.
+    pub client: Client,
+    /// The server's address.
+    pub remote: Address,
+    /// The database's schema.
+    pub schema: Arc<Schema>,
+    /// How the server is related to the leader.
+    pub access: LeaderAccess,
+}
+
+/// How a server is related to the leader.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LeaderAccess {
+    /// It is the leader, or standalone.
+    Direct,
+    /// It is a follower that has applied all that its leader had committed when the connection was made.
+    Forwarded,
+    /// It has no leader or has not caught up with it, so it may lack the last writes.
+    None,
+}
+
+/// A server that serves the database.
+struct Candidate {
+    client: Client,
+    schema: Schema,
+    leads: bool,
+    /// Whether the server is a member that is connected to its cluster.
+    is_connected_member: bool,
+    /// The last applied log index, or 0 for a standalone server.
+    index: u64,
+}
+
+impl ServerConnection {
+    /// Connects to one server for reading, whether or not it has a leader.
+    ///
+    /// # Errors
+    /// If the server does not reply or has no data.
+    pub async fn open(remote: &Address, database: &str) -> Result<ServerConnection, CallError> {
+        let candidate = query(remote, database).await?;
+        let access = if candidate.leads {
+            LeaderAccess::Direct
+        } else {
+            LeaderAccess::None
+        };
+        Ok(candidate.into_connection(remote.clone(), access))
+    }
+
+    /// Queries all servers repeatedly until one meets the requirement, for at most `limit`.
+    ///
+    /// # Errors
+    /// If no server meets the requirement in time. The error contains the last reply of each server.
+    pub async fn find(
+        remotes: &[Address],
+        database: &'static str,
+        requirement: LeaderRequirement,
+        limit: Duration,
+    ) -> anyhow::Result<ServerConnection> {
+        let start = Instant::now();
+        let deadline = start + limit;
+        let reply_limit = limit.min(REPLY_TIMEOUT);
+        loop {
+            let mut failures = String::new();
+            let mut all_unreachable = remotes
+                .iter()
+                .all(|remote| matches!(remote, Address::Unix(_)));
+            let mut all_closed = !remotes.is_empty();
+            let mut others: Vec<(Candidate, Address)> = Vec::new();
+            for (remote, query) in query_all(remotes, database, reply_limit) {
+                let is_local = matches!(remote, Address::Unix(_));
+                let outcome = query.await;
+                all_closed &= !is_local && matches!(&outcome, Ok(Err(error)) if is_closed(error));
+                let failure = match outcome {
+                    Ok(Ok(candidate)) if candidate.leads => {
+                        return Ok(candidate.into_connection(remote, LeaderAccess::Direct));
+                    }
+                    Ok(Ok(candidate)) if is_local && candidate.is_connected_member => {
+                        all_unreachable = false;
+                        let _ = write!(failures, "\n  {remote}: {NO_LEADER}");
+                        others = vec![(candidate, remote)];
+                        break;
+                    }
+                    Ok(Ok(candidate)) => {
+                        all_unreachable = false;
+                        others.push((candidate, remote.clone()));
+                        NO_LEADER.to_owned()
+                    }
+                    Ok(Err(error)) => {
+                        all_unreachable &= is_unreachable(&error);
+                        error.to_string()
+                    }
+                    Err(error) => error.to_string(),
+                };
+                let _ = write!(failures, "\n  {remote}: {failure}");
+            }
+            others.sort_by_key(|(candidate, _)| Reverse(candidate.index));
+            let mut best = None;
+            for (mut candidate, remote) in others {
+                if candidate.is_connected_member {
+                    match timeout(reply_limit, candidate.catch_up()).await {
+                        Ok(true) => {
+                            return Ok(candidate.into_connection(remote, LeaderAccess::Forwarded));
+                        }
+                        // Reads on the old connection would wait for the unanswered transaction.
+                        _ => match timeout(reply_limit, query(&remote, database)).await {
+                            Ok(Ok(again)) => candidate = again,
+                            _ => continue,
+                        },
+                    }
+                }
+                best.get_or_insert((candidate, remote));
+            }
+            if all_unreachable && start.elapsed() >= RESTART_GRACE.min(limit) {
+                anyhow::bail!("{database}: no server reachable{failures}");
+            }
+            if Instant::now() + RETRY_INTERVAL < deadline {
+                sleep(RETRY_INTERVAL).await;
+                continue;
+            }
+            if all_closed {
+                failures += &format!("\n{}", closing_hint(remotes));
+            }
+            return match best {
+                Some((candidate, remote)) if requirement == LeaderRequirement::Any => {
+                    Ok(candidate.into_connection(remote, LeaderAccess::None))
+                }
+                _ => Err(anyhow::anyhow!(
+                    "{database}: no leader found within {} s{failures}",
+                    limit.as_secs()
+                )),
+            };
+        }
+    }
+}
+
+/// Returns an operation that changes nothing, but makes a follower forward its transaction. All operations of that
+/// transaction then see the leader's rows and their `_version`, which differs between servers. The follower replies
+/// when it has applied all that the leader had. With an `ovsdb-server` on either side, the follower executes all
+/// transactions itself, and the leader rejects changes that were made on outdated rows.
+pub fn forwarding_operation(schema: &Schema) -> Value {
+    let table = schema.tables.first().map_or("", |table| &*table.name);
+    let nil = Uuid::nil().to_string();
+    json!({"op": "delete", "table": table, "where": [["_uuid", "==", ["uuid", nil]]]})
+}
+
+impl Candidate {
+    /// Waits until a follower has applied all that its leader has committed. Returns whether it has.
+    async fn catch_up(&mut self) -> bool {
+        let params = json!([&*self.schema.name, forwarding_operation(&self.schema)]);
+        let reply = self.client.call("transact", &params.to_string()).await;
+        let results = reply
+            .ok()
+            .and_then(|reply| serde_json::from_slice::<Vec<Value>>(&reply).ok());
+        results.is_some_and(|results| read_results(&results, 0) == TransactionOutcome::Done)
+    }
+
+    fn into_connection(self, remote: Address, access: LeaderAccess) -> ServerConnection {
+        ServerConnection {
+            client: self.client,
+            remote,
+            schema: Arc::new(self.schema),
+            access,
+        }
+    }
+}
+
+type Query = JoinHandle<Result<Candidate, CallError>>;
+
+/// Whether a socket does not exist, has no listener, or must not be used by this user.
+fn is_unreachable(error: &CallError) -> bool {
+    use ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
+    let CallError::Io(error) = error else {
+        return false;
+    };
+    matches!(
+        error.kind(),
+        NotFound | ConnectionRefused | PermissionDenied
+    )
+}
+
+/// Whether a server has accepted the connection and closed it without a reply.
+fn is_closed(error: &CallError) -> bool {
+    use ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+    match error {
+        CallError::Io(error) => {
+            matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof)
+        }
+        error => matches!(error, CallError::Closed),
+    }
+}
+
+/// Queries all servers in parallel.
+fn query_all(
+    remotes: &[Address],
+    database: &'static str,
+    limit: Duration,
+) -> Vec<(Address, Query)> {
+    let start = |remote: &Address| {
+        let address = remote.clone();
+        let task = tokio::spawn(async move {
+            match timeout(limit, query(&address, database)).await {
+                Ok(result) => result,
+                Err(_) => {
+                    let words = format!("no answer within {} s", limit.as_secs());
+                    Err(CallError::Rejected(words))
+                }
+            }
+        });
+        (remote.clone(), task)
+    };
+    remotes.iter().map(start).collect()
+}
+
+async fn query(remote: &Address, database: &str) -> Result<Candidate, CallError> {
+    let mut client = Client::connect(remote).await?;
+    let row = server_row(&mut client, database).await?;
+    let schema = schema_of(&row)?;
+    let flag = |column: &str| row[column].as_bool().unwrap_or(false);
+    Ok(Candidate {
+        client,
+        leads: flag("leader") && flag("connected"),
+        is_connected_member: row["model"] == "clustered" && flag("connected"),
+        index: row["index"].as_u64().unwrap_or(0),
+        schema,
+    })
+}
+
+/// Returns a database's row in `_Server`.
+pub(super) async fn server_row(client: &mut Client, database: &str) -> Result<Value, CallError> {
+    let columns = ["model", "connected", "leader", "schema", "index"];
+    match membership_query::server_row(client, database, &columns).await? {
+        Value::Null => Err(CallError::Rejected(format!("does not serve {database}"))),
+        row => Ok(row),
+    }
+}
+
+/// Returns the schema in a row of `_Server`.
+pub(super) fn schema_of(row: &Value) -> Result<Schema, CallError> {
+    let Some(text) = row["schema"].as_str() else {
+        let words = "has not joined its cluster yet".to_owned();
+        return Err(CallError::Rejected(words));
+    };
+    Schema::from_text(text.as_bytes()).map_err(|error| CallError::Protocol(error.to_string()))
+}

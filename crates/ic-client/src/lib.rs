@@ -1,0 +1,21 @@
+//! OVSDB client of the subcommands: selects servers, connects to them and fetches data.
+
+mod access;
+mod fetch;
+pub mod flags;
+mod global_ids;
+mod leader;
+mod nodes;
+mod remotes;
+pub mod server_status;
+mod tls_first;
+mod transact;
+mod transaction_outcome;
+pub mod view_query;
+pub mod zones;
+
+pub use fetch::{Fetched, fetch, fetch_for_update};
+pub use global_ids::GlobalIds;
+pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
+pub use remotes::ServerAddresses;
+pub use transaction_outcome::{TransactionOutcome, read_results};

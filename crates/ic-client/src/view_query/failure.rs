@@ -1,0 +1,163 @@
+//! The message of a command that gets no reply.
+
+use std::fmt;
+use std::io::Write;
+use std::path::Path;
+use std::process::ExitCode;
+
+use ic_files::repair::describe_failed_start;
+use ic_terminal::plain;
+use ovsdb_net::address::Address;
+
+use crate::leader::closing_hint;
+
+/// A server that has not replied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ServerFailure {
+    /// The address of its southbound database.
+    pub server: Address,
+    /// The reason.
+    pub why: String,
+}
+
+/// Why there is no view.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NoReply {
+    /// No server has replied.
+    Servers(Vec<ServerFailure>),
+    /// The rows of a server that does not have the view could not be read.
+    Rows(String),
+}
+
+impl NoReply {
+    /// Returns the message as lines for a terminal.
+    pub fn screen(&self) -> String {
+        ic_terminal::paragraph(&ovsdb_util::text::line(&self.to_string()))
+    }
+
+    /// Prints the message, and returns the exit status. The message has no program name before it, as it replaces the
+    /// output.
+    pub fn print(&self) -> ExitCode {
+        let mut text = plain(&self.screen());
+        if let NoReply::Servers(failures) = self {
+            text.extend(
+                failures
+                    .iter()
+                    .map(|failure| describe_failed_start(&failure.server)),
+            );
+        }
+        let _ = std::io::stderr().write_all(text.as_bytes());
+        ExitCode::FAILURE
+    }
+}
+
+impl std::error::Error for NoReply {}
+
+impl fmt::Display for NoReply {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let failures = match self {
+            NoReply::Rows(why) => return write!(out, "The databases cannot be read: {why}"),
+            NoReply::Servers(failures) => failures,
+        };
+        if let [ServerFailure { server, .. }] = failures.as_slice()
+            && let Some(directory) = missing_socket_directory(server)
+        {
+            let directory = directory.display();
+            return write!(
+                out,
+                "No server here: no socket in {directory}. To ask another one: --host HOST"
+            );
+        }
+        out.write_str("No answer from ")?;
+        for (position, failure) in failures.iter().enumerate() {
+            let separator = match position {
+                0 => "",
+                last if last + 1 == failures.len() => " and ",
+                _ => ", ",
+            };
+            let server = name(&failure.server);
+            let why = match missing_socket_directory(&failure.server) {
+                Some(directory) => format!("no socket in {}", directory.display()),
+                None => uncapitalized(&failure.why),
+            };
+            write!(out, "{separator}{server} ({why})")?;
+        }
+        let is_closed = |it: &ServerFailure| {
+            let has_sign = ["closed", "reset", "Broken pipe"]
+                .iter()
+                .any(|sign| it.why.contains(sign));
+            has_sign && matches!(it.server, Address::Network { .. })
+        };
+        let closed = Vec::from_iter(
+            failures
+                .iter()
+                .filter(|it| is_closed(it))
+                .map(|it| &it.server),
+        );
+        match closed.is_empty() {
+            true => out.write_str("."),
+            false => write!(out, ". {}", closing_hint(closed)),
+        }
+    }
+}
+
+/// Returns the directory of a Unix socket that does not exist.
+fn missing_socket_directory(server: &Address) -> Option<&Path> {
+    match server {
+        Address::Unix(path) if !Path::new(path).exists() => Path::new(path).parent(),
+        _ => None,
+    }
+}
+
+fn name(server: &Address) -> String {
+    match server {
+        Address::Network { host, .. } => host.to_resolve(),
+        Address::Unix(_) => "this machine".to_owned(),
+    }
+}
+
+/// Returns a text of the system such as `Connection refused` for the middle of a sentence.
+fn uncapitalized(text: &str) -> String {
+    let mut letters = text.chars();
+    match (letters.next(), letters.next()) {
+        (Some(first), Some(second)) if second.is_lowercase() => first
+            .to_lowercase()
+            .chain([second])
+            .chain(letters)
+            .collect(),
+        _ => text.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(failures: &[(&str, &str)]) -> String {
+        let failures = failures.iter().map(|(server, why)| ServerFailure {
+            server: server.parse().expect("an address"),
+            why: (*why).to_owned(),
+        });
+        NoReply::Servers(failures.collect()).to_string()
+    }
+
+    #[test]
+    fn message_names_the_servers_and_reasons() {
+        assert_eq!(
+            text(&[
+                ("tcp:192.168.65.3:6646", "Connection refused"),
+                ("ssl:[fd00::2]:6646", "timed out after 5 s"),
+                ("tcp:node-3:6646", "TLS failed"),
+            ]),
+            "No answer from 192.168.65.3 (connection refused), fd00::2 (timed out after 5 s) and node-3 (TLS failed)."
+        );
+        assert_eq!(
+            text(&[("unix:/nowhere/s", "No such file or directory")]),
+            "No server here: no socket in /nowhere. To ask another one: --host HOST"
+        );
+        assert_eq!(
+            text(&[("unix:/", "Connection refused")]),
+            "No answer from this machine (connection refused)."
+        );
+    }
+}

@@ -1,0 +1,320 @@
+//! Queries servers for the view of the interconnection, and selects the best reply.
+
+mod choice;
+mod failure;
+mod reports;
+pub mod rows;
+mod trace;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use ic_protocol::methods::{INTERCONNECTION, MAX_TEXT, RECORD, STOPPED};
+use ic_schemas::IcDatabase;
+use ic_settings::Environment;
+use ic_view::view::{FindingKind, View, is_starting};
+use ovsdb_daemon::program;
+use ovsdb_net::address::Address;
+use ovsdb_net::client::{CallError, Client};
+use serde_json::{Value, json};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use crate::ServerAddresses;
+use crate::flags::{OutputFormat, QueryFlags};
+use failure::ServerFailure;
+
+pub use failure::NoReply;
+
+/// Time to wait until a server has added an event. Servers without a reply are ignored, as the change is already made.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Maximum time to wait for further views after the first one. A node that is down does not delay the others.
+const OTHERS_TIMEOUT: Duration = Duration::from_millis(500);
+/// Maximum time to wait until the view contains a change. A server makes a new view about once a second.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time that a view needs to show a new leader.
+const VIEW_DELAY: Duration = Duration::from_millis(400);
+/// Pause between two queries for a change.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The servers that a command queries, and the time that each has for a reply.
+#[derive(Debug, Clone)]
+pub struct ViewQuery {
+    /// The servers.
+    pub servers: ServerAddresses,
+    /// The timeout of a reply.
+    pub limit: Duration,
+}
+
+/// The best view, and the server that it is from.
+#[derive(Debug, Clone)]
+pub struct ViewReply {
+    /// The view.
+    pub view: View,
+    /// The address of the server's southbound database. `None` for a view that was made from rows.
+    pub server: Option<Address>,
+}
+
+/// What a server has replied.
+enum ServerReply {
+    View(Box<View>),
+    /// The server does not have the method.
+    Unsupported,
+    Failure(String),
+}
+
+impl ViewQuery {
+    /// Returns the query that the flags select. JSON is for programs, which get the view of a single server unless they
+    /// name others. If the flags are invalid, prints the error and returns the exit status.
+    pub fn from_flags(flags: &QueryFlags) -> Result<ViewQuery, ExitCode> {
+        let servers = match flags.format {
+            OutputFormat::Text => ServerAddresses::of_cluster(&flags.servers)?,
+            OutputFormat::Json => ServerAddresses::from_flags(&flags.servers)?,
+        };
+        Ok(ViewQuery {
+            servers,
+            limit: Duration::from_secs(flags.timeout),
+        })
+    }
+
+    /// Returns the query of a command that changes something: the output's format does not select where it writes.
+    /// Errors are handled as in `from_flags`.
+    pub fn for_change(flags: &QueryFlags) -> Result<ViewQuery, ExitCode> {
+        Ok(ViewQuery {
+            servers: ServerAddresses::of_cluster(&flags.servers)?,
+            limit: Duration::from_secs(flags.timeout),
+        })
+    }
+
+    /// Queries all servers, and returns the best view. It contains all subnets of `zone`, and the first ones of other
+    /// zones.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn view(&self, zone: Option<&str>) -> Result<ViewReply, NoReply> {
+        let servers = self.servers.of(IcDatabase::Southbound);
+        if let Some(reply) = self.server_view(servers, zone).await? {
+            return Ok(reply);
+        }
+        let view = rows::read_view(&self.servers, zone, self.limit).await;
+        let view = view.map_err(NoReply::Rows)?;
+        Ok(ViewReply { view, server: None })
+    }
+
+    /// Returns the best view that one of `servers` has made itself. `None` if only servers without a view reply.
+    ///
+    /// # Errors
+    /// If no server replies.
+    pub async fn server_view(
+        &self,
+        servers: &[Address],
+        zone: Option<&str>,
+    ) -> Result<Option<ViewReply>, NoReply> {
+        let started = Instant::now();
+        loop {
+            let mut reply = self.current_view(servers, zone).await;
+            if let Err(NoReply::Servers(failures)) = &reply
+                && failures.iter().any(|it| it.why.contains(STOPPED))
+            {
+                // A server whose process was paused makes its next view at once.
+                sleep(VIEW_DELAY).await;
+                reply = self.current_view(servers, zone).await;
+            }
+            let Some(reply) = reply? else {
+                return Ok(None);
+            };
+            // The databases are served a moment before the view shows it.
+            let patience = if is_starting(&reply.view.databases) {
+                self.limit
+            } else {
+                VIEW_DELAY
+            };
+            if reply.view.is_served() || started.elapsed() >= patience {
+                return Ok(Some(reply));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Checks that a northbound server replies. Views come from the southbound addresses alone.
+    ///
+    /// # Errors
+    /// If none replies.
+    pub async fn check_northbound(&self) -> Result<(), NoReply> {
+        let servers = self.servers.of(IcDatabase::Northbound);
+        let params = json!([IcDatabase::Northbound.database()]);
+        let calls = call_all(servers, "get_schema", &params, self.limit).into_iter();
+        let mut replies: FuturesUnordered<_> = calls
+            .map(|(server, call)| async move { (server, call.await) })
+            .collect();
+        let mut failures = Vec::new();
+        while let Some((server, reply)) = replies.next().await {
+            match reply.unwrap_or_else(|error| Err(error.to_string())) {
+                Ok(_) => return Ok(()),
+                Err(why) => {
+                    let why = format!("northbound: {why}");
+                    failures.push(ServerFailure { server, why });
+                }
+            }
+        }
+        Err(NoReply::Servers(failures))
+    }
+
+    async fn current_view(
+        &self,
+        servers: &[Address],
+        zone: Option<&str>,
+    ) -> Result<Option<ViewReply>, NoReply> {
+        let (mut views, mut failures) = (Vec::new(), Vec::new());
+        let mut has_other_servers = false;
+        let calls = call_all(servers, INTERCONNECTION, &json!([]), self.limit);
+        let calls = calls.into_iter().enumerate();
+        let mut replies: FuturesUnordered<_> = calls
+            .map(|(position, (server, call))| async move { (position, server, read(call).await) })
+            .collect();
+        // Each call has its own timeout.
+        let mut end = Instant::now() + self.limit + OTHERS_TIMEOUT;
+        while let Ok(Some((position, server, reply))) = timeout_at(end, replies.next()).await {
+            match reply {
+                ServerReply::View(view) => {
+                    views.push((position, server, *view));
+                    end = end.min(Instant::now() + OTHERS_TIMEOUT);
+                }
+                ServerReply::Unsupported => has_other_servers = true,
+                ServerReply::Failure(why) => {
+                    failures.push((position, ServerFailure { server, why }))
+                }
+            }
+        }
+        // Of equal views, the one of the first server counts.
+        views.sort_by_key(|(position, ..)| *position);
+        // The good view of the others must not hide from an operator that this machine's server was removed, or
+        // cannot join.
+        let is_outside_here = |(_, server, view): &(usize, Address, View)| {
+            let waits = (view.findings.iter()).any(|it| it.kind == FindingKind::MemberJoining);
+            matches!(server, Address::Unix(_)) && (view.is_removed() || waits)
+        };
+        if views.iter().any(is_outside_here) {
+            views.retain(is_outside_here);
+        }
+        let views = views
+            .into_iter()
+            .map(|(_, server, view)| (server, view))
+            .collect();
+        if let Some((server, view)) = choice::best(views) {
+            let view = self.with_whole_zone(&server, view, zone).await;
+            let server = Some(server);
+            return Ok(Some(ViewReply { view, server }));
+        }
+        if has_other_servers {
+            return Ok(None);
+        }
+        failures.sort_by_key(|(position, _)| *position);
+        let failures = failures.into_iter().map(|(_, failure)| failure);
+        Err(NoReply::Servers(failures.collect()))
+    }
+
+    /// Waits until the view contains a change that was made, so that the next command shows it.
+    pub async fn wait(&self, contains_change: impl Fn(&View) -> bool) {
+        let wait = async {
+            while let Ok(reply) = self.view(None).await
+                && !contains_change(&reply.view)
+            {
+                sleep(POLL_INTERVAL).await;
+            }
+        };
+        // The change is made in any case.
+        let _ = timeout(CHANGE_TIMEOUT, wait).await;
+    }
+
+    /// Queries the server again if its view has only the first subnets of `zone`.
+    async fn with_whole_zone(&self, server: &Address, view: View, zone: Option<&str>) -> View {
+        let mut zones = view.zones.iter();
+        let shortened = zones.find(|other| {
+            zone == Some(other.name.as_str()) && other.subnets.len() < other.subnet_count
+        });
+        let Some(shortened) = shortened else {
+            return view;
+        };
+        let params = json!([{ "zone": shortened.name }]);
+        let servers = std::slice::from_ref(server);
+        for (_, call) in call_all(servers, INTERCONNECTION, &params, self.limit) {
+            if let ServerReply::View(whole) = read(call).await {
+                return *whole;
+            }
+        }
+        view
+    }
+
+    /// Queries all servers on this thread. If none replies, prints that and returns the exit status.
+    pub fn run(&self, zone: Option<&str>) -> Result<ViewReply, ExitCode> {
+        match program::block_on(self.view(zone)) {
+            Ok(Ok(reply)) => Ok(reply),
+            Ok(Err(failure)) => Err(failure.print()),
+            Err(error) => Err(program::fail(&error.to_string(), ExitCode::FAILURE)),
+        }
+    }
+}
+
+/// Adds an event to those of all servers that have events: a change that an operator has made with a command.
+pub async fn record(servers: &ServerAddresses, event: &str) {
+    let event = match user_name() {
+        Some(user) => format!("{event} (user {user})"),
+        None => event.to_owned(),
+    };
+    let event: String = event.chars().take(MAX_TEXT).collect();
+    let servers = servers.of(IcDatabase::Southbound);
+    for (_, call) in call_all(servers, RECORD, &json!([event]), RECORD_TIMEOUT) {
+        let _ = call.await;
+    }
+}
+
+/// Returns the name of the operator, or `None` if the environment has none.
+pub fn user_name() -> Option<String> {
+    let environment = Environment::of_process();
+    let user = environment.get("SUDO_USER");
+    let user = user.or_else(|| environment.get("USER"))?;
+    Some(user.display().to_string())
+}
+
+/// A reply: JSON text, `None` if the server does not have the method, or why there is no reply.
+type CallReply = Result<Option<Vec<u8>>, String>;
+
+/// Calls a method of all servers at the same time.
+fn call_all(
+    servers: &[Address],
+    method: &'static str,
+    params: &Value,
+    limit: Duration,
+) -> Vec<(Address, JoinHandle<CallReply>)> {
+    let start = |server: &Address| {
+        let (to, params) = (server.clone(), params.to_string());
+        let call = async move { Client::connect(&to).await?.call(method, &params).await };
+        let task = tokio::spawn(async move {
+            match timeout(limit, call).await {
+                Ok(Ok(reply)) => Ok(Some(reply)),
+                Ok(Err(CallError::UnknownMethod)) => Ok(None),
+                Ok(Err(error)) => Err(error.to_string()),
+                Err(_) => Err(format!("timed out after {} s", limit.as_secs())),
+            }
+        });
+        (server.clone(), task)
+    };
+    servers.iter().map(start).collect()
+}
+
+/// Waits for a reply and reads the view in it.
+async fn read(call: JoinHandle<CallReply>) -> ServerReply {
+    match call.await.unwrap_or_else(|error| Err(error.to_string())) {
+        Ok(None) => ServerReply::Unsupported,
+        Ok(Some(json)) => match serde_json::from_slice(&json) {
+            Ok(view) => ServerReply::View(view),
+            // Another version of ovn-ic-db may have another format.
+            Err(_) => ServerReply::Unsupported,
+        },
+        Err(why) => ServerReply::Failure(why),
+    }
+}

@@ -1,0 +1,11 @@
+//! A node's database files: opening, inspection, backup, repair and schema conversion.
+//!
+//! The server and the commands share this code. The file formats are in `ovsdb-file` and `ovsdb-raft`.
+
+pub mod backup;
+pub mod backup_name;
+pub mod conversion;
+pub mod empty_mark;
+pub mod inspection;
+pub mod local_file;
+pub mod repair;

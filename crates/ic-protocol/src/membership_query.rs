@@ -1,0 +1,86 @@
+//! Queries a server's cluster in `_Server`, which all OVSDB servers have.
+
+use std::io::ErrorKind;
+
+use ovsdb::Uuid;
+use ovsdb_net::client::{CallError, Client};
+use serde_json::{Value, json};
+
+/// A server's membership in a database's cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Membership {
+    /// The cluster's ID.
+    pub cluster: Uuid,
+    /// Whether the server is connected to a quorum of the cluster.
+    pub connected: bool,
+}
+
+/// Queries a server's membership. Returns `None` if the server is not a member of a cluster. Has no timeout: callers
+/// set one.
+///
+/// # Errors
+/// If the connection fails, or the server replies with an error.
+pub async fn query_membership(
+    mut client: Client,
+    database: &str,
+) -> Result<Option<Membership>, CallError> {
+    let row = server_row(&mut client, database, &["cid", "connected"]).await?;
+    Ok(read(&row))
+}
+
+/// Returns columns of a database's row in `_Server`, or null if the server does not serve the database.
+///
+/// # Errors
+/// If the connection fails, or the server replies with an error.
+pub async fn server_row(
+    client: &mut Client,
+    database: &str,
+    columns: &[&str],
+) -> Result<Value, CallError> {
+    let select = json!(["_Server", {
+        "op": "select", "table": "Database", "where": [["name", "==", database]], "columns": columns
+    }]);
+    let reply = client.call("transact", &select.to_string()).await?;
+    let reply: Value =
+        serde_json::from_slice(&reply).map_err(|error| CallError::Protocol(error.to_string()))?;
+    Ok(reply[0]["rows"][0].clone())
+}
+
+/// Returns whether a call has failed because no server answers. Another attempt without TLS is useless then, and a
+/// server that answers a moment later would report it as a client without a certificate.
+pub fn is_unreachable(error: &CallError) -> bool {
+    let kinds = [ErrorKind::ConnectionRefused, ErrorKind::TimedOut];
+    matches!(error, CallError::Io(error) if kinds.contains(&error.kind()))
+}
+
+fn read(row: &Value) -> Option<Membership> {
+    // A server that has not joined a cluster yet has an empty set or a zero UUID there.
+    let cluster: Uuid = row["cid"].get(1)?.as_str()?.parse().ok()?;
+    (!cluster.is_nil()).then_some(Membership {
+        cluster,
+        connected: row["connected"].as_bool().unwrap_or(false),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_outside_a_cluster_has_no_membership() {
+        let id = "00000000-0000-0000-0000-000000000009";
+        let row = json!({"cid": ["uuid", id], "connected": true});
+        let expected = Membership {
+            cluster: Uuid::from_u128(9),
+            connected: true,
+        };
+        assert_eq!(read(&row), Some(expected));
+        for none in [
+            json!({"cid": ["set", []], "connected": true}),
+            json!({"cid": ["uuid", Uuid::nil().to_string()], "connected": false}),
+            Value::Null,
+        ] {
+            assert_eq!(read(&none), None, "{none}");
+        }
+    }
+}

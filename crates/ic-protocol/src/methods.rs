@@ -1,0 +1,87 @@
+//! The program's own JSON-RPC methods and their replies. `docs/dev/methods.md` describes them.
+
+use std::net::IpAddr;
+
+use ic_view::text::Text;
+use ic_view::view::Trace;
+use serde::{Deserialize, Serialize};
+/// Returns the view, or with `[{"zone": NAME}]` one zone whole.
+pub const INTERCONNECTION: &str = "ovn_ic_db.interconnection";
+/// Returns the events, or with `[{"after": NUMBER}]` those with higher numbers.
+pub const EVENTS: &str = "ovn_ic_db.events";
+/// Returns this server's report, for the other members.
+pub const REPORT: &str = "ovn_ic_db.report";
+/// Adds an event with a text, for commands of operators.
+pub const RECORD: &str = "ovn_ic_db.record";
+/// Returns the paths between `[{"from": END, "to": END}]`, as a [`TraceReply`].
+pub const TRACE: &str = "ovn_ic_db.trace";
+
+/// Returns the `GuardClients`.
+pub const GUARD: &str = "ovn_ic_db.guard";
+
+/// Returns an [`AccessReport`] about the database of the port.
+pub const ACCESS: &str = "ovn_ic_db.access";
+
+/// The JSON-RPC method that returns the `StartupSettings`.
+pub const SETTINGS: &str = "ovn_ic_db.settings";
+
+/// How the error begins that a server replies with in the place of a view that has stopped.
+pub const STOPPED: &str = "the view stopped";
+
+/// Maximum length of a recorded text, in characters. A longer one is rejected.
+pub const MAX_TEXT: usize = 200;
+
+/// The result of [`TRACE`].
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum TraceReply {
+    /// An end is not an address, a subnet or the name of a zone.
+    Invalid {
+        /// A sentence that says so.
+        invalid: Text,
+    },
+    /// The paths, or why there are none.
+    Trace(Box<Trace>),
+}
+
+/// What a client is by the stored rules, in any mode.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Caller {
+    /// Its address, or `None` on the Unix socket.
+    pub address: Option<IpAddr>,
+    /// The common name of its certificate.
+    pub certificate: Option<String>,
+    /// Whether it may do everything.
+    pub operator: bool,
+    /// Whether it may read everything, and change nothing.
+    pub reader: bool,
+    /// Whether it is on a node of the cluster, and so may read.
+    pub member: bool,
+    /// The zones whose rights it has.
+    pub zones: Vec<String>,
+    /// Whether the withheld routes of other zones are hidden from it.
+    pub filtered: bool,
+}
+
+/// What a command has to know before it relies on its connection, or enforces the rules.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AccessReport {
+    pub caller: Caller,
+    /// See `Guard::members_without_guard`.
+    pub members_without_guard: Vec<String>,
+    /// Whether all members read the rules of [`ic_guard::rules::Rules::later_keys`].
+    pub knows_later_rules: bool,
+    /// See `Guard::unlisted_member_sources`.
+    pub unlisted_member_sources: Vec<IpAddr>,
+}
+
+impl From<Result<Trace, Text>> for TraceReply {
+    fn from(result: Result<Trace, Text>) -> TraceReply {
+        match result {
+            Ok(trace) => TraceReply::Trace(Box::new(trace)),
+            Err(invalid) => TraceReply::Invalid { invalid },
+        }
+    }
+}

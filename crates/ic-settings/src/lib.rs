@@ -1,0 +1,338 @@
+//! Settings from command line flags and environment variables, including the variables of the replaced deployment.
+//!
+//! A flag takes precedence over its variable, and that over the [`config`] file.
+//! [`Environment`] removes quotation marks and white space around a value.
+//! An empty variable counts as unset, as in shell scripts. The exception is an empty `TS_NAME`, which means no transit
+//! switch.
+
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ic_schemas::{IcDatabase, Release, SchemaPolicy};
+use ovsdb_daemon::logging::Shape;
+use ovsdb_daemon::settings::{
+    Given, Sources, addresses, client_memory_limit, level, log_shape, own_address, sync_policy,
+};
+use ovsdb_file::SyncPolicy;
+use ovsdb_net::address::{Host, Transport};
+use tracing::level_filters::LevelFilter;
+
+use self::switches::DesiredSwitches;
+use crate::directories::DirectorySettings;
+pub use flags::{KeyFlags, RunFlags};
+
+pub use ovsdb_daemon::settings::{Environment, SettingError};
+
+mod cluster;
+pub mod config;
+mod console;
+pub mod directories;
+pub mod file;
+mod flags;
+pub mod key_list;
+#[cfg(test)]
+mod manifest_tests;
+pub mod misspelled;
+mod pod;
+mod shared;
+pub mod startup;
+pub mod switches;
+mod tls;
+pub mod variables;
+
+pub use cluster::ClusterSettings;
+pub use console::ConsoleOutput;
+pub use pod::PodSettings;
+use switches::transit_switches;
+pub use tls::{
+    RowAuthority, TlsSettings, enabled as tls_enabled, files as key_files, files_or as key_files_or,
+};
+
+/// The settings of `run`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Settings {
+    /// The client port of the northbound database. 0 selects a free one.
+    pub nb_port: u16,
+    /// The client port of the southbound database. 0 selects a free one.
+    pub sb_port: u16,
+    /// The addresses on which clients are accepted. Empty for all IPv6 and IPv4 addresses.
+    pub listen: Vec<IpAddr>,
+    /// The host name on whose addresses clients are accepted instead, until `run` has resolved it into `listen`.
+    pub listen_name: Option<Host>,
+    /// The name of the flag or variable that sets `listen`.
+    listen_source: &'static str,
+    /// The cluster settings, or `None` for a standalone server.
+    pub cluster: Option<ClusterSettings>,
+    /// Whether a member hands sessions over to the leader, and takes those of followers.
+    pub hand_over: bool,
+    /// Whether a northbound database that was created empty holds back the zones of an earlier one.
+    pub protects_zones: bool,
+    /// The TLS settings, or `None` without `ENABLE_SSL=true`.
+    pub tls: Option<TlsSettings>,
+    /// What the rows of the databases decide about TLS.
+    pub row_authority: RowAuthority,
+    /// Whether a transaction is synced to disk before its reply.
+    pub durability: SyncPolicy,
+    /// The policy that selects the schemas of the databases.
+    pub schemas: SchemaPolicy,
+    /// The configured directories.
+    pub directories: DirectorySettings,
+    /// The inactivity probe interval of clients, or `None` to disable probes.
+    pub probe_interval: Option<Duration>,
+    /// The limit on the memory of all clients in bytes, or `None` for the default.
+    pub client_memory: Option<usize>,
+    /// The address of the HTTP server for metrics and probes, or `None` if it is disabled.
+    pub http: Option<SocketAddr>,
+    /// Host names under which browsers may use the HTTP server, besides the machine's own.
+    pub http_names: Vec<String>,
+    /// The initial log level.
+    pub log_level: LevelFilter,
+    /// Whether a flag or variable sets `log_level`.
+    is_log_level_set: bool,
+    /// Whether the console gets only warnings and errors.
+    quiet: bool,
+    /// The format of log lines.
+    pub log_shape: Shape,
+    /// The transit switches to maintain.
+    pub transit_switches: DesiredSwitches,
+    /// The interval for checking the pod labels, and the transit switches if `TS_NUM` is set.
+    pub leader_probe_interval: Duration,
+    /// The pod whose labels show which databases this server leads, or `None` if they are not maintained.
+    pub pod: Option<PodSettings>,
+    /// Warnings to log at start.
+    pub warnings: Vec<String>,
+}
+
+/// Maximum of all intervals in seconds: one day.
+const MAX_INTERVAL_SECONDS: u64 = 86_400;
+
+impl Settings {
+    /// Determines the settings from flags and environment only, without access to the machine.
+    ///
+    /// # Errors
+    /// If a value is invalid or contradicts another one.
+    pub fn resolve(flags: &RunFlags, environment: &Environment<'_>) -> Result<Self, SettingError> {
+        let sources = Sources { environment };
+        let mut warnings = Vec::new();
+        let tls = TlsSettings::resolve(flags, &sources, &mut warnings)?;
+        let transport = match &tls {
+            Some(tls) if tls.cluster => Transport::Ssl,
+            _ => Transport::Tcp,
+        };
+        let (cluster, only_address) =
+            ClusterSettings::resolve(flags, &sources, transport, &mut warnings)?.unzip();
+
+        let nb_port = sources.port("--nb-port", &flags.nb_port, "OVN_IC_DB_NB_PORT", 6645)?;
+        let sb_port = sources.port("--sb-port", &flags.sb_port, "OVN_IC_DB_SB_PORT", 6646)?;
+        if nb_port == sb_port && nb_port != 0 {
+            let given = Given {
+                source: "--sb-port",
+                value: sb_port.to_string(),
+            };
+            return Err(given.reject("the northbound database uses this port already"));
+        }
+        let listen = sources.either("--listen", &flags.listen, "OVN_IC_DB_LISTEN")?;
+        let (listen_source, listen, listen_name) = match (listen, only_address.flatten()) {
+            (Some(given), _) if given.word() == "localhost" => {
+                (given.source, vec![Ipv4Addr::LOCALHOST.into()], None)
+            }
+            (Some(given), _) => (given.source, addresses(&given)?, None),
+            (None, Some((source, host))) => match host.ip() {
+                Some(ip) => (source, vec![ip], None),
+                None => (source, Vec::new(), Some(host)),
+            },
+            (None, None) => ("OVN_IC_DB_LISTEN", Vec::new(), None),
+        };
+        let durability = sources.either("--durable", &flags.durable, "OVN_IC_DB_DURABLE")?;
+        let probe_interval = sources.either(
+            "--probe-interval",
+            &flags.probe_interval,
+            "OVN_IC_DB_PROBE_INTERVAL",
+        )?;
+        let probe_interval = match probe_interval {
+            None => 60,
+            Some(given) => given.number(MAX_INTERVAL_SECONDS)?,
+        };
+        let http = match sources.either("--http", &flags.http, "OVN_IC_DB_HTTP")? {
+            Some(given) => given.socket_address()?,
+            None => None,
+        };
+        let log_level = sources.either("--log-level", &flags.log_level, "OVN_IC_DB_LOG_LEVEL")?;
+        let leader_probe_interval = match sources.variable("OVN_LEADER_PROBE_INTERVAL")? {
+            None => 5,
+            Some(given) => match given.number(MAX_INTERVAL_SECONDS)? {
+                0 => return Err(given.reject("must be at least 1 second")),
+                seconds => seconds,
+            },
+        };
+        let hand_over = sources.either("--hand-over", &flags.hand_over, "OVN_IC_DB_HAND_OVER")?;
+        let protect = sources.either(
+            "--protect-zones",
+            &flags.protect_zones,
+            "OVN_IC_DB_PROTECT_ZONES",
+        )?;
+        let pod = PodSettings::resolve(&sources, &mut warnings)?;
+        Ok(Settings {
+            nb_port,
+            sb_port,
+            listen,
+            listen_name,
+            listen_source,
+            cluster,
+            protects_zones: protect.map_or(Ok(true), |given| given.boolean())?,
+            hand_over: hand_over.map_or(Ok(true), |given| given.boolean())?,
+            tls,
+            row_authority: RowAuthority::resolve(flags, &sources)?,
+            durability: match durability {
+                None => SyncPolicy::Always,
+                Some(given) => sync_policy(&given.word())
+                    .ok_or_else(|| given.reject("must be always or asked"))?,
+            },
+            schemas: schema_policy(&sources, flags)?,
+            directories: DirectorySettings {
+                databases: Settings::database_folder(&flags.db_dir, environment)?,
+                run: Settings::run_folder(&flags.run_dir, environment)?,
+                logs: sources.path(
+                    "--log-dir",
+                    &flags.log_dir,
+                    &["OVN_IC_DB_LOG_DIR", "OVN_LOGDIR"],
+                )?,
+            },
+            probe_interval: (probe_interval > 0).then(|| Duration::from_secs(probe_interval)),
+            client_memory: client_memory_limit(&sources, &flags.client_memory)?,
+            http,
+            http_names: http_names(&sources)?,
+            log_level: log_level.as_ref().map_or(Ok(LevelFilter::INFO), level)?,
+            is_log_level_set: log_level.is_some(),
+            quiet: flags.quiet || is_quiet(&sources)?,
+            log_shape: log_shape(&sources, &flags.log_format)?,
+            transit_switches: transit_switches(&sources)?,
+            leader_probe_interval: Duration::from_secs(leader_probe_interval),
+            pod,
+            warnings,
+        })
+    }
+
+    /// Determines the settings of a server that is about to start here.
+    ///
+    /// # Errors
+    /// If a value is invalid, or an address is not this machine's.
+    pub fn for_this_machine(
+        flags: &RunFlags,
+        environment: &Environment<'_>,
+    ) -> Result<Self, SettingError> {
+        let settings = Settings::resolve(flags, environment)?;
+        settings.check_addresses()?;
+        if settings.http.is_some() {
+            http_has_tls(environment)?;
+        }
+        Ok(settings)
+    }
+
+    /// Checks that this machine has all addresses on which the program listens.
+    ///
+    /// # Errors
+    /// Names the first address that it does not have.
+    pub fn check_addresses(&self) -> Result<(), SettingError> {
+        if let Some(cluster) = &self.cluster {
+            cluster.check_local_address()?;
+        }
+        for address in &self.listen {
+            own_address(self.listen_source, *address)?;
+        }
+        // The flag `--http` can also set it, but the error only names the variable.
+        let http = self
+            .http
+            .map(|address| own_address("OVN_IC_DB_HTTP", address.ip()));
+        http.unwrap_or(Ok(()))
+    }
+
+    /// Returns the configured run directory, or `None` for the default.
+    ///
+    /// # Errors
+    /// If the name is not valid.
+    pub fn run_folder(
+        flag: &Option<OsString>,
+        environment: &Environment<'_>,
+    ) -> Result<Option<PathBuf>, SettingError> {
+        let variables = ["OVN_IC_DB_RUN_DIR", "OVN_RUNDIR"];
+        Sources { environment }.path("--run-dir", flag, &variables)
+    }
+
+    /// Returns the configured directory of the database files, or `None` for the default.
+    ///
+    /// # Errors
+    /// If the name is not valid.
+    pub fn database_folder(
+        flag: &Option<OsString>,
+        environment: &Environment<'_>,
+    ) -> Result<Option<PathBuf>, SettingError> {
+        let variables = ["OVN_IC_DB_DB_DIR", "OVN_DBDIR"];
+        Sources { environment }.path("--db-dir", flag, &variables)
+    }
+
+    /// Returns the client port of a database.
+    pub fn port(&self, database: IcDatabase) -> u16 {
+        match database {
+            IcDatabase::Northbound => self.nb_port,
+            IcDatabase::Southbound => self.sb_port,
+        }
+    }
+}
+
+/// Reads `--schema` and `--schema-upgrade`.
+fn schema_policy(sources: &Sources<'_>, flags: &RunFlags) -> Result<SchemaPolicy, SettingError> {
+    let release = sources.either("--schema", &flags.schema, "OVN_IC_DB_SCHEMA")?;
+    let release = release.map(|given| {
+        let names = Release::ALL.map(Release::name).join(", ");
+        Release::parse(&given.value)
+            .ok_or_else(|| given.reject(format!("must be one of these releases of OVN: {names}")))
+    });
+    let variable = "OVN_IC_DB_SCHEMA_UPGRADE";
+    let may_convert = sources.either("--schema-upgrade", &flags.schema_upgrade, variable)?;
+    let may_convert = may_convert.map_or(Ok(true), |given| given.boolean())?;
+    Ok(SchemaPolicy::new(release.transpose()?, may_convert))
+}
+
+/// Reads `OVN_IC_DB_QUIET`.
+fn is_quiet(sources: &Sources<'_>) -> Result<bool, SettingError> {
+    let given = sources.variable("OVN_IC_DB_QUIET")?;
+    given.map_or(Ok(false), |given| given.boolean())
+}
+
+/// Returns whether `OVN_IC_DB_HTTP_TLS` is on. It needs the keys of the databases.
+pub fn http_has_tls(environment: &Environment<'_>) -> Result<bool, SettingError> {
+    let Some(given) = (Sources { environment }).variable("OVN_IC_DB_HTTP_TLS")? else {
+        return Ok(false);
+    };
+    let is_on = given.boolean()?;
+    if is_on && !tls_enabled(environment)? {
+        return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
+    }
+    Ok(is_on)
+}
+
+/// Reads the host names in `OVN_IC_DB_HTTP_NAMES`, separated by commas or white space.
+fn http_names(sources: &Sources<'_>) -> Result<Vec<String>, SettingError> {
+    let Some(given) = sources.variable("OVN_IC_DB_HTTP_NAMES")? else {
+        return Ok(Vec::new());
+    };
+    let names = given.value.split(|c: char| c == ',' || c.is_whitespace());
+    let names: Vec<String> = names
+        .filter(|name| !name.is_empty())
+        .map(str::to_owned)
+        .collect();
+    let is_name = |name: &String| {
+        let mut letters = name.chars();
+        letters.all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))
+    };
+    match names.iter().all(is_name) {
+        true => Ok(names),
+        false => Err(given.reject("must be host names without ports, separated by commas")),
+    }
+}
+
+#[cfg(test)]
+mod tests;

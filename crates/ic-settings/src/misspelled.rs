@@ -1,0 +1,182 @@
+//! Finds environment variables that are meant as settings, but have no effect.
+
+use std::ffi::OsString;
+
+use ovsdb_daemon::settings::is_service_address;
+
+use crate::variables::VARIABLES;
+
+/// The prefix of the variables that the replaced deployments do not have.
+const PREFIX: &str = "OVN_IC_DB_";
+/// The prefix and its misspellings.
+const PREFIXES: [&str; 5] = [PREFIX, "OVN_ICDB_", "OVNICDB_", "OVNIC_DB_", "OVN_IC_"];
+/// Variables of the project's tests, which cause no warning.
+const NOT_SETTINGS: &[&str] = &["OVN_IC_DB_BIN"];
+/// Maximum number of wrong characters after the prefix. With more, no name is suggested.
+const MAX_TYPOS: usize = 2;
+/// Minimum length of a name without the prefix whose typos are looked for. Shorter ones are like too many others.
+const MIN_TYPO_LENGTH: usize = 8;
+/// Maximum length of a name in a file that is compared with the known ones.
+const MAX_NAME_LENGTH: usize = 64;
+
+/// Returns a warning for each unknown variable that starts with `OVN_IC_DB_` or resembles a known one. No warning has a
+/// value, which may be a secret of another program.
+pub fn warnings(set: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
+    let mut names = Vec::new();
+    for (name, value) in set {
+        let name = name.to_string_lossy().into_owned();
+        if !is_of_service(&name, &value.to_string_lossy()) {
+            names.push(name);
+        }
+    }
+    names.sort();
+    // Pods often have the address of their node under this name.
+    let has_nodes = names.iter().any(|name| name == "NODE_IPS");
+    names.retain(|name| {
+        let is_known = VARIABLES.iter().any(|variable| variable.name == name);
+        !(is_known || NOT_SETTINGS.contains(&name.as_str()) || has_nodes && name == "NODE_IP")
+    });
+    let warning = |name: &String| {
+        let upper = name.to_ascii_uppercase().replace(['-', '.'], "_");
+        let text = format!("unknown environment variable {name} has no effect");
+        match intended(upper.trim_start_matches('\u{feff}').trim()) {
+            Some(known) => Some(format!("{text}; the setting is named {known}")),
+            None => upper.starts_with(PREFIX).then_some(text),
+        }
+    };
+    names.iter().filter_map(warning).collect()
+}
+
+/// Returns the known variable that a name in a settings file resembles. No other program has variables there, so the
+/// prefix may be missing, and short names can have typos.
+pub fn intended_in_file(name: &str) -> Option<&'static str> {
+    let upper = name.to_ascii_uppercase().replace(['-', '.'], "_");
+    let upper = Some(upper.trim_start_matches('_')).filter(|it| it.len() <= MAX_NAME_LENGTH)?;
+    let found = intended(upper).or_else(|| intended(&format!("{PREFIX}{upper}")));
+    found.filter(|it| crate::variables::has_effect(it))
+}
+
+/// Returns the known variable that a name in upper case resembles.
+fn intended(name: &str) -> Option<&'static str> {
+    let all = VARIABLES.iter().map(|variable| variable.name);
+    if let Some(known) = all.clone().find(|known| *known == name) {
+        return Some(known);
+    }
+    let rest = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
+    let (has_prefix, name) = (rest.is_some(), rest.unwrap_or(name));
+    // Names such as `LOG_LEVEL` belong to other programs.
+    let candidates = all.filter(|known| has_prefix || !known.starts_with(PREFIX));
+    let candidates = candidates.map(|known| (known, known.strip_prefix(PREFIX).unwrap_or(known)));
+    let own_words = words(name);
+    let distance = |known: &str| {
+        if words(known) == own_words || known.replace('_', "") == name.replace('_', "") {
+            return Some(0);
+        }
+        let typos = strsim::damerau_levenshtein(known, name);
+        let is_near = match has_prefix {
+            true => typos <= MAX_TYPOS && typos * 3 <= known.len(),
+            // One other letter is often another word, as in `ENABLE_SSH` and `OVS_RUNDIR`.
+            false => {
+                typos == 1
+                    && known.len() >= MIN_TYPO_LENGTH
+                    && strsim::hamming(known, name) != Ok(1)
+            }
+        };
+        is_near.then_some(typos)
+    };
+    let near = candidates.filter_map(|(known, short)| Some((distance(short)?, known)));
+    near.min_by_key(|(typos, _)| *typos).map(|(_, known)| known)
+}
+
+/// Returns the words of a name in sorted order, with one word for all of its synonyms.
+fn words(name: &str) -> Vec<&str> {
+    let words = name.split('_').filter_map(|word| match word {
+        "" | "ENABLE" | "ENABLED" | "USE" => None,
+        "TLS" => Some("SSL"),
+        "NODES" | "MEMBER" | "MEMBERS" | "PEER" | "PEERS" => Some("NODE"),
+        "IPS" | "ADDR" | "ADDRS" | "ADDRESS" | "ADDRESSES" => Some("IP"),
+        "CERTIFICATE" => Some("CERT"),
+        "DIRECTORY" => Some("DIR"),
+        word => Some(word),
+    });
+    let mut words = Vec::from_iter(words);
+    words.sort_unstable();
+    words
+}
+
+/// Returns whether Kubernetes sets such a variable for a Service, or Docker for a link.
+fn is_of_service(name: &str, value: &str) -> bool {
+    let has_protocol = |part: &str| ["_TCP", "_UDP", "_SCTP"].iter().any(|it| part.contains(it));
+    name.ends_with("_PORT") && is_service_address(value)
+        || name.ends_with("_NAME") && value.starts_with('/')
+        || name.ends_with("_SERVICE_HOST")
+        || name.contains("_SERVICE_PORT")
+        || name.contains("_ENV_")
+        || (name.split_once("_PORT_")).is_some_and(|(_, part)| has_protocol(part))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the warnings for words `NAME` or `NAME=VALUE`.
+    fn warnings_for(line: &str) -> Vec<String> {
+        let words = line.split_whitespace();
+        let pairs = words.map(|word| word.split_once('=').unwrap_or((word, "secret")));
+        warnings(pairs.map(|(name, value)| (name.into(), value.into())))
+    }
+
+    fn assert_suggests(name: &str, known: &str) {
+        let text = format!("unknown environment variable {name} has no effect");
+        let expected = format!("{text}; the setting is named {known}");
+        assert_eq!(warnings_for(name), [expected]);
+    }
+
+    #[test]
+    fn each_variable_is_recognized_in_lower_case() {
+        for variable in VARIABLES {
+            assert_eq!(warnings_for(variable.name), [""; 0]);
+            assert_suggests(&variable.name.to_lowercase(), variable.name);
+        }
+    }
+
+    #[test]
+    fn synonyms_and_typos_get_the_right_name() {
+        for (known, names) in [
+            (
+                "ENABLE_SSL",
+                "ENABLE_TLS Enable-Tls SSL_ENABLED USE_TLS ENABLESSL ENABLE_SLS OVN_IC_DB_TLS OVN_IC_DB_ENABLE_SSL",
+            ),
+            (
+                "NODE_IPS",
+                "NODE_IP NODES_IPS NODE_ISP PEER_IPS NODE_ADDRESSES OVN_IC_DB_NODE_IPS \u{feff}NODE_IPS",
+            ),
+            ("LOCAL_IP", "LOCAL_IPS LOCAL_ADDRESS OVN_IC_LOCAL_IP"),
+            ("OVN_DBDIR", "OVN_DB_DIR"),
+            ("OVN_IC_DB_SB_PORT", "OVN_IC_DB_SB_PROT OVN_IC_SB_PORT"),
+            ("OVN_IC_DB_RAFT_TLS", "OVN_IC_DB_RAFT_SSL"),
+            ("OVN_IC_DB_CERTIFICATE", "OVN_IC_DB_CERT"),
+            ("OVN_IC_DB_HTTP", "OVN_ICDB_HTTP OVN_IC_DB_HTTPS"),
+            ("OVN_IC_DB_LOG_LEVEL", "OVN_IC_DB_LOGLEVEL"),
+        ] {
+            for name in names.split(' ') {
+                assert_suggests(name, known);
+            }
+        }
+        let plain = "unknown environment variable OVN_IC_DB_COLOUR has no effect";
+        assert_eq!(warnings_for("OVN_IC_DB_COLOUR"), [plain]);
+    }
+
+    #[test]
+    fn variables_of_other_programs_cause_no_warning() {
+        let warnings = warnings_for(
+            "PATH HOSTNAME container INVOCATION_ID NOTIFY_SOCKET LISTEN_FDS LOGS_DIRECTORY LOG_LEVEL SSL_CERT_FILE
+             ENABLE_SSH TLS_NAME OVS_RUNDIR OVS_DBDIR OVN_IC_NB_DB OVN_IC_SB_DB OVN_DB_IPS PROBE_INTERVAL NODE_NAME HOST_IP
+             KUBE_NODE_NAME NODE_IPS NODE_IP KUBERNETES_PORT=tcp://10.96.0.1:443 KUBERNETES_SERVICE_PORT_HTTPS
+             OVN_IC_DB_SERVICE_HOST OVN_IC_DB_SERVICE_PORT OVN_IC_DB_SERVICE_PORT_NB OVN_IC_DB_PORT=tcp://10.96.0.9:6645
+             OVN_IC_DB_PORT_6645_TCP OVN_IC_DB_PORT_6645_TCP_ADDR OVN_IC_NB_PORT=tcp://10.96.0.9:6645
+             OVN_IC_DB_NAME=/web/ovn-ic-db OVN_IC_DB_ENV_NODE_IPS",
+        );
+        assert_eq!(warnings, [""; 0]);
+    }
+}
