@@ -12,61 +12,8 @@ use crate::row as model;
 /// A column, or `None` if the schema lacks it.
 type MaybeColumn = Option<ColumnId>;
 
-/// The columns of a table.
-#[derive(Debug, Clone, Copy)]
-enum Columns {
-    Switch {
-        name: MaybeColumn,
-        other_config: MaybeColumn,
-        external_ids: MaybeColumn,
-        is_router: bool,
-    },
-    PortRequest {
-        name: MaybeColumn,
-        chassis: MaybeColumn,
-        networks: MaybeColumn,
-    },
-    Acceptances(MaybeColumn),
-    Zone {
-        name: MaybeColumn,
-    },
-    Gateway {
-        zone: MaybeColumn,
-        chassis: MaybeColumn,
-        host: MaybeColumn,
-        tunnels: MaybeColumn,
-    },
-    Tunnel {
-        kind: MaybeColumn,
-        address: MaybeColumn,
-        options: MaybeColumn,
-    },
-    Datapath {
-        switch: MaybeColumn,
-        key: MaybeColumn,
-        kind: MaybeColumn,
-        owner: MaybeColumn,
-    },
-    Port {
-        zone: MaybeColumn,
-        name: MaybeColumn,
-        switch: MaybeColumn,
-        kind: MaybeColumn,
-        gateway: MaybeColumn,
-        address: MaybeColumn,
-        key: MaybeColumn,
-        external_ids: MaybeColumn,
-    },
-    Route {
-        zone: MaybeColumn,
-        switch: MaybeColumn,
-        table: MaybeColumn,
-        prefix: MaybeColumn,
-        next_hop: MaybeColumn,
-        origin: MaybeColumn,
-        external_ids: MaybeColumn,
-    },
-}
+/// Converts a row of one table.
+type TableReader = Box<dyn Fn(&Row) -> model::Row + Send + Sync>;
 
 /// Key of the subnets in `external_ids` and `other_config` of a transit switch.
 const SUBNET: &str = "subnet";
@@ -74,16 +21,15 @@ const SUBNET: &str = "subnet";
 const ROUTER_DATAPATH: &str = "transit-router";
 
 /// Reads the rows of one schema.
-#[derive(Debug)]
 pub struct RowReader {
-    /// The columns by the table's index. `None` for tables that do not matter.
-    tables: Vec<Option<Columns>>,
+    /// The readers by the table's index. `None` for tables that do not matter.
+    tables: Vec<Option<TableReader>>,
 }
 
 impl RowReader {
     /// Finds the columns of a schema.
     pub fn new(schema: &Schema) -> RowReader {
-        let tables = schema.all_tables().map(|(_, table)| columns(table));
+        let tables = schema.all_tables().map(|(_, table)| table_reader(table));
         RowReader {
             tables: tables.collect(),
         }
@@ -96,75 +42,91 @@ impl RowReader {
 
     /// Returns a row, or `None` if the rows of its table do not matter.
     pub fn read(&self, table: TableId, row: &Row) -> Option<model::Row> {
-        let columns = (*self.tables.get(table.index())?)?;
-        let read = match columns {
-            Columns::Switch {
-                name,
-                other_config,
-                external_ids,
-                is_router,
-            } => model::Row::Switch {
+        let read = self.tables.get(table.index())?.as_ref()?;
+        Some(read(row))
+    }
+}
+
+fn table_reader(table: &TableSchema) -> Option<TableReader> {
+    let reader: TableReader = match &*table.name {
+        "Transit_Switch" | "Transit_Router" => {
+            let name = table.find("name");
+            let other_config = table.find("other_config");
+            let external_ids = table.find("external_ids");
+            let is_router = &*table.name == "Transit_Router";
+            Box::new(move |row: &Row| model::Row::Switch {
                 name: text(row, name),
                 is_router,
                 subnets: map_value(row, external_ids, SUBNET)
                     .or_else(|| map_value(row, other_config, SUBNET))
                     .unwrap_or_else(|| incus_subnets(row, external_ids)),
                 platform: platform(row, external_ids),
-            },
-            Columns::PortRequest {
-                name,
-                chassis,
-                networks,
-            } => model::Row::PortRequest {
+            })
+        }
+        "Transit_Switch_Port" | "Transit_Router_Port" => {
+            let name = table.find("name");
+            let chassis = table.find("chassis");
+            let networks = table.find("networks");
+            Box::new(move |row: &Row| model::Row::PortRequest {
                 name: text(row, name),
                 chassis: text(row, chassis),
                 networks: words(row, networks),
-            },
-            Columns::Acceptances(column) => model::Row::Acceptances(acceptances(row, column)),
-            Columns::Zone { name } => model::Row::Zone {
+            })
+        }
+        "IC_SB_Global" => {
+            let external_ids = table.find("external_ids");
+            Box::new(move |row: &Row| model::Row::Acceptances(acceptances(row, external_ids)))
+        }
+        "Availability_Zone" => {
+            let name = table.find("name");
+            Box::new(move |row: &Row| model::Row::Zone {
                 name: text(row, name),
-            },
-            Columns::Gateway {
-                zone,
-                chassis,
-                host,
-                tunnels,
-            } => model::Row::Gateway {
+            })
+        }
+        "Gateway" => {
+            let zone = table.find("availability_zone");
+            let chassis = table.find("name");
+            let host = table.find("hostname");
+            let tunnels = table.find("encaps");
+            Box::new(move |row: &Row| model::Row::Gateway {
                 zone: id(row, zone),
                 chassis: text(row, chassis),
                 host: text(row, host),
                 tunnels: ids(row, tunnels).collect(),
-            },
-            Columns::Tunnel {
-                kind,
-                address,
-                options,
-            } => model::Row::Tunnel {
+            })
+        }
+        "Encap" => {
+            let kind = table.find("type");
+            let address = table.find("ip");
+            let options = table.find("options");
+            Box::new(move |row: &Row| model::Row::Tunnel {
                 kind: text(row, kind),
                 address: text(row, address),
                 udp_port: map_value(row, options, "dst_port").and_then(|it| it.trim().parse().ok()),
-            },
-            Columns::Datapath {
-                switch,
-                key,
-                kind,
-                owner,
-            } => model::Row::Datapath {
+            })
+        }
+        "Datapath_Binding" => {
+            let switch = table.find("transit_switch");
+            let key = table.find("tunnel_key");
+            let kind = table.find("type");
+            let owner = table.find("nb_ic_uuid");
+            Box::new(move |row: &Row| model::Row::Datapath {
                 switch: text(row, switch),
                 key: integer(row, key),
                 is_router: text(row, kind) == ROUTER_DATAPATH,
                 owner: id(row, owner),
-            },
-            Columns::Port {
-                zone,
-                name,
-                switch,
-                kind,
-                gateway,
-                address,
-                key,
-                external_ids,
-            } => model::Row::Port {
+            })
+        }
+        "Port_Binding" => {
+            let zone = table.find("availability_zone");
+            let name = table.find("logical_port");
+            let switch = table.find("transit_switch");
+            let kind = table.find("type");
+            let gateway = table.find("gateway");
+            let address = table.find("address");
+            let key = table.find("tunnel_key");
+            let external_ids = table.find("external_ids");
+            withheld_if_marked(external_ids, move |row: &Row| model::Row::Port {
                 zone: id(row, zone),
                 name: text(row, name),
                 switch: text(row, switch),
@@ -173,92 +135,42 @@ impl RowReader {
                 address: text(row, address),
                 key: integer(row, key),
                 router: map_value(row, external_ids, "router-id").unwrap_or_default(),
-            },
-            Columns::Route {
-                zone,
-                switch,
-                table,
-                prefix,
-                next_hop,
-                origin,
-                external_ids,
-            } => model::Row::Route {
+            })
+        }
+        "Route" => {
+            let zone = table.find("availability_zone");
+            let switch = table.find("transit_switch");
+            let route_table = table.find("route_table");
+            let prefix = table.find("ip_prefix");
+            let next_hop = table.find("nexthop");
+            let origin = table.find("origin");
+            let external_ids = table.find("external_ids");
+            withheld_if_marked(external_ids, move |row: &Row| model::Row::Route {
                 zone: id(row, zone),
                 switch: text(row, switch),
-                table: text(row, table),
+                table: text(row, route_table),
                 prefix: text(row, prefix),
                 next_hop: text(row, next_hop),
                 origin: text(row, origin),
                 names_router: names_router(row, external_ids),
-            },
-        };
-        Some(match columns {
-            Columns::Route { external_ids, .. } | Columns::Port { external_ids, .. }
-                if map_value(row, external_ids, MARK_KEY).is_some() =>
-            {
-                model::Row::Withheld(Box::new(read))
-            }
-            _ => read,
-        })
-    }
+            })
+        }
+        _ => return None,
+    };
+    Some(reader)
 }
 
-fn columns(table: &TableSchema) -> Option<Columns> {
-    let find = |name: &str| table.find(name);
-    let switch = |is_router| Columns::Switch {
-        name: find("name"),
-        other_config: find("other_config"),
-        external_ids: find("external_ids"),
-        is_router,
-    };
-    Some(match &*table.name {
-        "Transit_Switch" => switch(false),
-        "Transit_Router" => switch(true),
-        "Transit_Switch_Port" | "Transit_Router_Port" => Columns::PortRequest {
-            name: find("name"),
-            chassis: find("chassis"),
-            networks: find("networks"),
+/// Wraps a reader so that rows with the guard's mark are returned as withheld.
+fn withheld_if_marked(
+    external_ids: MaybeColumn,
+    read: impl Fn(&Row) -> model::Row + Send + Sync + 'static,
+) -> TableReader {
+    Box::new(
+        move |row: &Row| match map_value(row, external_ids, MARK_KEY) {
+            Some(_) => model::Row::Withheld(Box::new(read(row))),
+            None => read(row),
         },
-        "IC_SB_Global" => Columns::Acceptances(find("external_ids")),
-        "Availability_Zone" => Columns::Zone { name: find("name") },
-        "Gateway" => Columns::Gateway {
-            zone: find("availability_zone"),
-            chassis: find("name"),
-            host: find("hostname"),
-            tunnels: find("encaps"),
-        },
-        "Encap" => Columns::Tunnel {
-            kind: find("type"),
-            address: find("ip"),
-            options: find("options"),
-        },
-        "Datapath_Binding" => Columns::Datapath {
-            switch: find("transit_switch"),
-            key: find("tunnel_key"),
-            kind: find("type"),
-            owner: find("nb_ic_uuid"),
-        },
-        "Port_Binding" => Columns::Port {
-            zone: find("availability_zone"),
-            name: find("logical_port"),
-            switch: find("transit_switch"),
-            kind: find("type"),
-            gateway: find("gateway"),
-            address: find("address"),
-            key: find("tunnel_key"),
-            external_ids: find("external_ids"),
-        },
-        "Route" => Columns::Route {
-            zone: find("availability_zone"),
-            switch: find("transit_switch"),
-            table: find("route_table"),
-            prefix: find("ip_prefix"),
-            next_hop: find("nexthop"),
-            origin: find("origin"),
-            external_ids: find("external_ids"),
-        },
-        _ => return None,
-    })
+    )
 }
 
 fn atoms(row: &Row, column: MaybeColumn) -> &[Atom] {
