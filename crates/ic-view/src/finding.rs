@@ -69,6 +69,16 @@ impl Issue {
         }
     }
 
+    /// Creates a critical issue.
+    pub fn critical(kind: FindingKind, key: String, what: Text, remedy: Text) -> Issue {
+        Issue::new(kind, Severity::Critical, key, what, remedy)
+    }
+
+    /// Creates a warning.
+    pub fn warning(kind: FindingKind, key: String, what: Text, remedy: Text) -> Issue {
+        Issue::new(kind, Severity::Warning, key, what, remedy)
+    }
+
     /// Returns the finding, which has no number yet.
     pub fn into_finding(self, since: Timestamp) -> Finding {
         Finding {

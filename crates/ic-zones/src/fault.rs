@@ -3,7 +3,7 @@
 use ic_view::finding::{Issue, key_of};
 use ic_view::format::broken_paths;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity, Subject};
+use ic_view::view::{Command, FindingKind, Platform, Subject};
 use ovsdb_util::text::shell_word;
 
 /// The kinds of findings from the zones. They are in no metric.
@@ -128,7 +128,7 @@ impl Fault {
         if !others.is_empty() {
             what = text!("{} (and {} more of this kind)", what, others.len());
         }
-        let mut issue = Issue::new(kind, Severity::Critical, key, what, self.remedy.clone());
+        let mut issue = Issue::critical(kind, key, what, self.remedy.clone());
         issue.evidence = "This was found in the zone's own databases.".into();
         issue.commands = self.commands(platform);
         // The terminal shows no effect, and an acceptance must not depend on the count.

@@ -173,9 +173,12 @@ impl Interconnection {
 
     /// Returns the subnets that a zone advertises as its own.
     pub(crate) fn subnets_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = IpNet> {
-        let offers = self.offers.iter();
-        offers
-            .filter(move |it| it.zone == zone && it.is_connected)
-            .map(|it| it.prefix)
+        let connected = self.offers_of(zone).filter(|it| it.is_connected);
+        connected.map(|it| it.prefix)
+    }
+
+    /// Returns the routes that a zone advertises, including withheld ones.
+    pub(crate) fn offers_of<'a>(&'a self, zone: &'a str) -> impl Iterator<Item = &'a Offer> {
+        self.offers.iter().filter(move |it| it.zone == zone)
     }
 }

@@ -120,11 +120,7 @@ impl Evidence {
     /// Returns the subnets of a zone's routers that it does not advertise, although no option excludes them.
     pub(crate) fn overdue_subnets<'a>(&'a self, zone: &'a Zone) -> Vec<(&'a Router, IpNet)> {
         let mut subnets = Vec::new();
-        let offers = self
-            .interconnection
-            .offers
-            .iter()
-            .filter(|it| it.zone == zone.name);
+        let offers = self.interconnection.offers_of(&zone.name);
         let advertised: HashSet<IpNet> = offers.map(|it| it.prefix).collect();
         for (transit, router, port) in self.attachments(zone).filter(|(_, it, _)| !it.is_disabled) {
             for (_, subnet) in self.inner_networks(zone, router) {

@@ -82,11 +82,8 @@ impl Evidence {
     }
 
     fn all_sites<'a>(&'a self, name: &'a str) -> Vec<Site<'a>> {
-        let offers = self
-            .interconnection
-            .offers
-            .iter()
-            .filter(|it| it.zone == name && it.is_connected && !it.is_withheld);
+        let offers = self.interconnection.offers_of(name);
+        let offers = offers.filter(|it| it.is_connected && !it.is_withheld);
         let mut advertised: Vec<IpNet> = offers.map(|it| it.prefix).collect();
         let overdue = self
             .zone(name)

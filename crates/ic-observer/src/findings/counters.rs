@@ -8,9 +8,7 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{
-    Command, Connection, FindingKind, IC_NBCTL, Platform, Severity, Subject, Timestamp,
-};
+use ic_view::view::{Command, Connection, FindingKind, IC_NBCTL, Platform, Subject, Timestamp};
 
 use super::disconnected_zones::listed;
 use crate::reports::clients::Counters;
@@ -105,7 +103,7 @@ fn silent(late: &[String], zones: &ZoneList) -> Issue {
         "Check whether its `ovn-ic` is paused, hung, only a standby, or unable to reach its own zone's databases."
     );
     let (kind, key) = (FindingKind::ZoneSilent, "silent".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from("The zone neither advertises nor learns changes.");
     let writers = zones.named(late).flat_map(|zone| &zone.writers);
     let hosts = Vec::from_iter(writers.filter(|it| it.connected).map(|it| it.host.clone()));
@@ -148,7 +146,7 @@ fn runaway(counters: &Counters, zones: &[String]) -> Issue {
         reached
     );
     let (kind, key) = (FindingKind::CountersRunAway, "counters".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
         "Each increment is a transaction that the databases and all zones must process.",
     );
@@ -170,7 +168,7 @@ fn held_up(counters: &Counters, late: &[String], zones: &ZoneList) -> Issue {
          Remove any zone that no longer exists."
     );
     let (kind, key) = (FindingKind::WaitHeldUp, "wait-held-up".to_owned());
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from("A command that waits for all zones does not return.");
     issue.evidence = text!(
         "The northbound database requests nb_ic_cfg {}, which ",

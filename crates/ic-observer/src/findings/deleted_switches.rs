@@ -13,7 +13,7 @@ use ic_rows::contents::zone_rows::uuid;
 use ic_rows::row::{Row, RowChange};
 use ic_view::finding::{Issue, column_argument, key_of};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity, Subject, Timestamp, Zone};
+use ic_view::view::{Command, FindingKind, Platform, Subject, Timestamp, Zone};
 use ovsdb_util::text::shell_word;
 use serde::{Deserialize, Serialize};
 
@@ -213,7 +213,7 @@ impl DeletedSwitches {
         let (kind, key) = (FindingKind::NoSwitch, "no-switch".to_owned());
         let remedy =
             text!("Recreate the switch. Kube-OVN then sets up the zones' gateways and ports.");
-        let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+        let mut issue = Issue::critical(kind, key, what, remedy);
         issue.effect = text!("The zones cannot reach each other.");
         issue.evidence = last.evidence();
         issue.commands = self.switches.iter().map(DeletedSwitch::creation).collect();
@@ -263,7 +263,7 @@ impl DeletedSwitch {
             ),
         };
         let (kind, key) = (FindingKind::SwitchDeleted, key_of("deleted", &self.name));
-        let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+        let mut issue = Issue::critical(kind, key, what, remedy);
         issue.effect = text!(
             "No traffic passes between these zones over this switch. Restoring a backup does not bring the ports back."
         );

@@ -3,9 +3,7 @@
 use ic_view::finding::{Issue, key, key_name, shell_argument};
 use ic_view::format::age;
 use ic_view::text::{Text, text};
-use ic_view::view::{
-    Command, Connection, FindingKind, Platform, Severity, Subject, Timestamp, Zone,
-};
+use ic_view::view::{Command, Connection, FindingKind, Platform, Subject, Timestamp, Zone};
 
 use crate::reports::clients::Side;
 use crate::sessions::presence::{MAX_INTERRUPTION, Northbound, ZonePresence};
@@ -169,7 +167,7 @@ pub fn shortage(shortage: &Shortage, zones: &ZoneList) -> Issue {
     };
     let remedy =
         text!("To find out which, run `doctor --roll-call` or check the log of each `ovn-ic`.");
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(effect);
     let all = shortage.zones.len();
     issue.evidence = text!("{}: {} for {} zones.", evidence, sessions, all);
@@ -197,13 +195,7 @@ pub fn listed(items: &[String], text: impl Fn(&str) -> Text, conjunction: &str) 
 
 /// Returns a critical issue about one zone.
 pub fn issue(kind: FindingKind, about: &str, zone: &Zone, what: Text, remedy: Text) -> Issue {
-    let mut issue = Issue::new(
-        kind,
-        Severity::Critical,
-        zone_key(about, zone),
-        what,
-        remedy,
-    );
+    let mut issue = Issue::critical(kind, zone_key(about, zone), what, remedy);
     issue.subjects = vec![Subject::Zone(zone.name.clone())];
     issue
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Severity, Timestamp};
+use ic_view::view::{Command, FindingKind, Timestamp};
 
 use crate::reports::member::{Election, MemberReport};
 use crate::time::Time;
@@ -75,7 +75,7 @@ impl Elections {
              stalls cannot be avoided, set the election timer higher than the longest stall.",
         );
         let (kind, key) = (FindingKind::FrequentElections, "elections".to_owned());
-        let mut issue = Issue::new(kind, Severity::Warning, key, Text::from(what), remedy);
+        let mut issue = Issue::warning(kind, key, Text::from(what), remedy);
         issue.effect = Text::from(
             "Each time, changes are delayed until the election ends, and the zones reconnect to the new leader. Traffic continues.",
         );

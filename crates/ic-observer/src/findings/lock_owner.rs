@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::text;
-use ic_view::view::{FindingKind, Severity, Subject};
+use ic_view::view::{FindingKind, Subject};
 
 use super::disconnected_zones::listed;
 use crate::sessions::zone_list::ZoneList;
@@ -23,9 +23,8 @@ pub fn issue(host: &str, switches: &[String], zones: &ZoneList) -> Option<Issue>
         Some(zone) => text!("of {:name}", zone.name),
         None => text!("at {:address}", host),
     };
-    let mut issue = Issue::new(
+    let mut issue = Issue::critical(
         FindingKind::LockOwnerStalls,
-        Severity::Critical,
         "lock-owner".to_owned(),
         text!(
             "The ovn-ic {} owns the lock, but has not created a datapath for {}",

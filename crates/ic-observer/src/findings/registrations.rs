@@ -10,7 +10,7 @@ use ic_rows::row::{Row, RowChange};
 use ic_view::finding::{Issue, key_of};
 use ic_view::kube_ovn;
 use ic_view::text::text;
-use ic_view::view::{FindingKind, Severity, Subject, Timestamp};
+use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use crate::sessions::zone_list::ZoneList;
 use crate::time::Time;
@@ -58,7 +58,7 @@ impl Registrations {
                 text!("Check `events` to see which client removes the zone."),
             );
             let (kind, key) = (FindingKind::RegistrationLoop, key_of("registration", name));
-            let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+            let mut issue = Issue::critical(kind, key, what, remedy);
             issue.effect = text!("Its gateways, ports and routes are deleted each time, so no zone can reach it.");
             issue.evidence = text!("Its Availability_Zone row keeps being deleted.");
             let kube_ovn = [kube_ovn::log(name)].into_iter().chain(kube_ovn::correct_gateways(name));

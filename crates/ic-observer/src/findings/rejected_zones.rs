@@ -9,7 +9,7 @@ use ic_rows::contents::Contents;
 use ic_rows::row::RowId;
 use ic_view::finding::{Issue, column_argument, key_of, shell_argument};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, Connection, FindingKind, Severity, Subject, Timestamp, Zone};
+use ic_view::view::{Command, Connection, FindingKind, Subject, Timestamp, Zone};
 
 use super::disconnected_zones;
 use crate::reports::clients::{RejectedSession, Rejection};
@@ -117,7 +117,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
         // Its first transaction would have registered it.
         None if !session.zone.is_empty() => {
             let key = key_of("rejected", &session.zone);
-            let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+            let mut issue = Issue::critical(kind, key, what, remedy);
             issue.subjects = vec![Subject::Zone(session.zone.clone())];
             issue
         }
@@ -127,7 +127,7 @@ fn rejected(session: &RejectedSession, zone: Option<&Zone>) -> Issue {
                 .host
                 .replace(|c: char| !c.is_ascii_alphanumeric(), ".");
             let key = format!("rejected-from-{host}");
-            Issue::new(kind, Severity::Critical, key, what, remedy)
+            Issue::critical(kind, key, what, remedy)
         }
     };
     issue.effect = Text::from("None of its changes reaches the other zones.");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{Connection, FindingKind, Platform, Severity, Timestamp, Zone};
+use ic_view::view::{Connection, FindingKind, Platform, Timestamp, Zone};
 
 use crate::reports::member::MemberReport;
 use crate::sessions::zone_list::ZoneList;
@@ -97,9 +97,8 @@ fn of_unknown_zone(platform: Platform) -> Issue {
         "Find the ovn-ic or other client that logs the error. If it is an ovn-ic older than OVN 22.12, upgrade it, \
          because it is too old for the schema. Otherwise change the duplicate name or tunnel address.",
     );
-    let mut issue = Issue::new(
+    let mut issue = Issue::critical(
         FindingKind::WritesRejected,
-        Severity::Critical,
         "rejected".to_owned(),
         what,
         remedy,

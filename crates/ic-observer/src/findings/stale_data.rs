@@ -3,7 +3,7 @@
 use ic_view::finding::Issue;
 use ic_view::kube_ovn;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity, Zone};
+use ic_view::view::{Command, FindingKind, Platform, Zone};
 
 /// Maximum number of zones that have commands of their own. More share them.
 const MAX_NAMED: usize = 3;
@@ -16,7 +16,7 @@ pub fn of_standalone(clients: Text, databases: &str, platform: Platform) -> Issu
          southbound ports. If they time out, check their network connectivity and the server's load."
     );
     let (kind, key) = (FindingKind::StaleData, "stale-data".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = text!(
         "If one of them is an ovn-ic, its zone keeps its existing routes, but learns no changes."
     );

@@ -14,8 +14,7 @@ use ic_view::finding::Issue;
 use ic_view::kube_ovn;
 use ic_view::text::{Text, text};
 use ic_view::view::{
-    Command, Database, FindingKind, Impairment, Member, Platform, Severity, Subject, Timestamp,
-    Zone,
+    Command, Database, FindingKind, Impairment, Member, Platform, Subject, Timestamp, Zone,
 };
 
 use super::disconnected_zones::listed;
@@ -291,7 +290,7 @@ fn others_at_followers(clients: Text, databases: &str, members: &[String]) -> Is
         members.join(",")
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only-others".to_owned());
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from("A client that requires the leader cannot connect.");
     issue.evidence = text!(
         "They repeatedly disconnect from members of {} as soon as they see that the member is a \
@@ -328,13 +327,7 @@ fn follower_only(
         transfer
     );
     let (kind, key) = (FindingKind::FollowerOnly, "follower-only".to_owned());
-    let mut issue = Issue::new(
-        kind,
-        Severity::Critical,
-        key,
-        what,
-        text!("{}{}", remedy, setting),
-    );
+    let mut issue = Issue::critical(kind, key, what, text!("{}{}", remedy, setting));
     issue.effect = Text::from("An ovn-ic requires the leader, so its zone learns no changes.");
     issue.evidence = text!(
         "They repeatedly disconnect from members of {} as soon as they see that the member is a follower, \

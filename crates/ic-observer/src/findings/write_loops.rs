@@ -10,7 +10,7 @@ use ic_rows::row::{Row, RowChange, RowId};
 use ic_view::finding::Issue;
 use ic_view::format::count;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Platform, Severity, Timestamp, Zone};
+use ic_view::view::{FindingKind, Platform, Timestamp, Zone};
 
 use super::disconnected_zones;
 use super::gateway_moves::GatewayMoves;
@@ -163,13 +163,7 @@ impl WriteLoops {
             text!("{} is rewritten in a loop", what),
             "datapath-loop".to_owned(),
         );
-        let mut issue = Issue::new(
-            FindingKind::WriteLoop,
-            Severity::Critical,
-            key,
-            what,
-            remedy,
-        );
+        let mut issue = Issue::critical(FindingKind::WriteLoop, key, what, remedy);
         issue.commands = Platform::Unknown.ovn_ic_log("each zone");
         Some(series.explain(issue))
     }

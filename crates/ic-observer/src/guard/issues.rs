@@ -143,7 +143,7 @@ pub fn refused(refusal: &Refusal, rules: &Rules, zones: &[Arc<Zone>]) -> Issue {
         tried => text!("It tried to {}. {}", tried, remedy),
     };
     let key = key_of(about, &refusal.host.replace(':', "."));
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from(match (refusal.enforced, refusal.kind) {
         (false, _) => "Nothing is refused until the guard is enforcing.",
         (true, RefusalKind::Write) => {
@@ -199,7 +199,7 @@ pub fn of_rules(northbound: &Rules, southbound: &Rules) -> Vec<Issue> {
              `--dry-run` shows which rules would be replaced.",
         );
         let (kind, key) = (FindingKind::RulesDiffer, "rules-differ".to_owned());
-        let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+        let mut issue = Issue::warning(kind, key, what, remedy);
         issue.effect = Text::from("Each database applies its own copy of the rules.");
         issue.evidence = text!("The first key that differs is {:code}.", change.key);
         issue.commands = vec![command(format!("guard {}", southbound.mode()))];
@@ -213,7 +213,7 @@ fn broken(rule: &BrokenRule, database: &str) -> Issue {
     let what = text!("The guard's rule {:code} cannot be parsed", rule.key);
     let remedy = text!("Replace or remove it: {}.", rule.error);
     let (kind, key) = (FindingKind::RuleBroken, key_of("broken", &rule.key));
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.evidence = text!("The {} database has {:code}.", database, rule.value);
     issue.effect = Text::from("The rule grants nothing while the guard is enforcing.");
     issue.commands = vec![match rule.zone() {
@@ -238,13 +238,7 @@ pub fn unguarded(host: &str) -> Issue {
     let what = text!("Member {:address} does not support the guard", host);
     let remedy = Text::from("Upgrade it, or remove it from the cluster.");
     let key = key_of("unguarded", &host.replace(':', "."));
-    let mut issue = Issue::new(
-        FindingKind::MemberUnguarded,
-        Severity::Critical,
-        key,
-        what,
-        remedy,
-    );
+    let mut issue = Issue::critical(FindingKind::MemberUnguarded, key, what, remedy);
     issue.effect =
         Text::from("Its clients see the withheld routes, and may change the rows of any zone.");
     issue.evidence = Text::from("It has not announced guard support to the other members.");

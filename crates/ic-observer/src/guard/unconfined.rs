@@ -9,7 +9,7 @@ use ic_view::finding::{Issue, key_of};
 use ic_view::format::{sentence_list, short_name};
 use ic_view::guard_wording;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, GuardedZone, Severity, Subject, Zone};
+use ic_view::view::{FindingKind, GuardedZone, Subject, Zone};
 
 use super::privileged_hosts::{GRACE, removal};
 use super::remedies::command;
@@ -105,7 +105,7 @@ impl Unconfined {
             };
             let what = text!("The guard does not confine {:name}, which {}", zone, why);
             let (kind, key) = (FindingKind::ZoneUnconfined, key_of("unconfined", zone));
-            let mut issue = Issue::new(kind, Severity::Warning, key, what, Text::from(remedy));
+            let mut issue = Issue::warning(kind, key, what, Text::from(remedy));
             issue.effect =
                 Text::from("It learns withheld routes of other zones, and may change their rows.");
             issue.subjects = vec![Subject::Zone(zone.clone())];
@@ -133,13 +133,7 @@ pub fn overlap(zone: &GuardedZone) -> Option<Issue> {
     );
     let remedy = text!("Stop advertising it in {:name}.", zone.name);
     let key = key_of("unconfined-overlap", &zone.name);
-    let mut issue = Issue::new(
-        FindingKind::SubnetOverlap,
-        Severity::Critical,
-        key,
-        what,
-        remedy,
-    );
+    let mut issue = Issue::critical(FindingKind::SubnetOverlap, key, what, remedy);
     issue.effect = text!(
         "{:name} learns the route, because the guard does not confine that zone.",
         owner

@@ -6,7 +6,7 @@ use ic_paths::analysis::Analysis;
 use ic_paths::findings::switches::recreate_switch;
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Severity, Subject};
+use ic_view::view::{Command, FindingKind, Subject};
 
 use crate::findings::disconnected_zones::listed;
 
@@ -35,7 +35,7 @@ pub fn held(hosts: &[String], switches: &[String], contents: &Analysis) -> Issue
         missing
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "empty-database".to_owned());
-    let mut issue = Issue::new(kind, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(kind, key, what, remedy);
     issue.effect = Text::from(
         "The zones keep their ports for now. Once released, they delete every transit switch that \
          is missing here, along with their ports on it.",
@@ -77,7 +77,7 @@ pub fn released(hosts: &[String]) -> Issue {
     );
     let (kind, key) = (FindingKind::EmptyDatabase, "zones-released".to_owned());
     let remedy = Text::from("Wait for its next connection attempt.");
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.grace = Duration::MAX;
     issue
 }

@@ -52,10 +52,7 @@ pub fn issues(members: &Members, now: Timestamp, member: &Member, has_quorum: bo
         };
         Some(issue)
     };
-    let databases = members
-        .fresh(now, host)
-        .into_iter()
-        .flat_map(|report| &report.databases);
+    let databases = members.fresh_databases(now, host).iter();
     let named = ["damage-nb", "damage-sb"].into_iter().zip(databases);
     named.filter_map(of_database).collect()
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ic_view::finding::Issue;
 use ic_view::format;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Severity, Subject, Timestamp};
+use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use super::{Members, RESTART_TIME};
 use crate::wording;
@@ -30,9 +30,8 @@ pub fn versions(members: &Members, now: Timestamp) -> Option<Issue> {
     let all = programs.iter().map(|program| Text::from(*program));
     let what = wording::list(Text::from("Members run "), all, "and");
     let remedy = Text::from("Upgrade all members to the same version.");
-    let kind = FindingKind::MixedVersions;
     let key = "versions".to_owned();
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(FindingKind::MixedVersions, key, what, remedy);
     for report in members.fresh_reports(now) {
         let host = report.host.clone();
         issue.evidence = match issue.evidence.is_empty() {
@@ -60,10 +59,9 @@ pub fn clocks(members: &Members, now: Timestamp) -> Option<Issue> {
     );
     let remedy =
         Text::from("Synchronize the clocks of all members with chrony or another NTP client.");
-    let kind = FindingKind::ClocksDiffer;
     let key = "clocks".to_owned();
     let what = Text::from(what);
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(FindingKind::ClocksDiffer, key, what, remedy);
     issue.effect = Text::from("Event times are wrong, and certificates may be rejected.");
     issue.subjects = members
         .fresh_reports(now)

@@ -17,10 +17,7 @@ pub(super) fn issue_of(
     databases: &[Database],
 ) -> Option<Issue> {
     let host = &member.host;
-    let mut reports = members
-        .fresh(now, host)
-        .into_iter()
-        .flat_map(|it| &it.databases);
+    let mut reports = members.fresh_databases(now, host).iter();
     if reports.any(|it| it.damage.is_some() || it.decision.is_some()) {
         return None;
     }

@@ -130,7 +130,7 @@ fn no_quorum(members: &Members, now: Timestamp, database: &Database, list: &[Mem
         )
     };
     let kind = FindingKind::NoQuorum;
-    let mut issue = Issue::new(kind, Severity::Critical, "quorum".to_owned(), what, remedy);
+    let mut issue = Issue::critical(kind, "quorum".to_owned(), what, remedy);
     issue.effect = Text::from(
         "Zones keep their existing routes, and traffic continues. New subnets, gateways and zones \
          are not propagated until there is a quorum.",

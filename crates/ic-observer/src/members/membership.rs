@@ -23,8 +23,8 @@ impl Members {
     }
 
     pub(super) fn own_clusters(&self) -> impl Iterator<Item = &RaftReport> {
-        let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
-        databases.filter_map(|database| database.raft.as_ref())
+        self.own_databases()
+            .filter_map(|database| database.raft.as_ref())
     }
 }
 
@@ -73,10 +73,7 @@ pub fn differences(members: &Members, now: Timestamp, databases: &[Database]) ->
 /// Returns the hosts of the members, or none while the two clusters differ: a node that has joined only one of them must
 /// keep the list that it was started with.
 fn common_hosts(members: &Members) -> BTreeSet<&String> {
-    let databases = members
-        .own_report()
-        .into_iter()
-        .flat_map(|it| &it.databases);
+    let databases = members.own_databases();
     let mut clusters = databases.map(|database| {
         let members = database.raft.iter().flat_map(|raft| &raft.members);
         BTreeSet::from_iter(members.map(|member| &member.host))
@@ -111,7 +108,7 @@ fn outdated(
         assignment
     );
     let (kind, key) = (FindingKind::NodeListOutdated, "node-ips".to_owned());
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.effect = Text::from(
         "The cluster works, but a node that loses its disk relies on this list to find the cluster again.",
     );

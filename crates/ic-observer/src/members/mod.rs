@@ -183,6 +183,14 @@ impl Members {
         server.report.as_ref().filter(|_| is_fresh)
     }
 
+    fn own_databases(&self) -> impl Iterator<Item = &DatabaseReport> {
+        self.own_report().into_iter().flat_map(|it| &it.databases)
+    }
+
+    fn fresh_databases(&self, now: Timestamp, host: &str) -> &[DatabaseReport] {
+        self.fresh(now, host).map_or(&[], |it| &it.databases[..])
+    }
+
     /// Returns the fresh report of a server, unless it is an `ovsdb-server` or an older version: these only answer.
     fn full_report(&self, now: Timestamp, host: &str) -> Option<&MemberReport> {
         self.fresh(now, host)
@@ -214,9 +222,7 @@ impl Members {
 
     /// Returns the hosts of all members that this server knows through its cluster.
     fn raft_hosts(&self) -> BTreeSet<String> {
-        let databases = self.own_report().into_iter().flat_map(|r| &r.databases);
-        databases
-            .filter_map(|database| database.raft.as_ref())
+        self.own_clusters()
             .flat_map(|raft| &raft.members)
             .map(|member| member.host.clone())
             .take(MAX_MEMBERS)
@@ -264,7 +270,7 @@ impl Members {
         };
         let heard = known.iter().flatten().filter_map(|m| m.last_message);
         let failure = server.and_then(|server| server.failure.as_deref());
-        let databases = self.own_report().into_iter().flat_map(|it| &it.databases);
+        let databases = self.own_databases();
         let impairment = databases
             .filter_map(|it| self.impairment(now, it, host))
             .min();
@@ -328,8 +334,7 @@ impl Members {
 
     /// Returns the databases of this server, with what its cluster knows of them.
     pub fn databases(&self, now: Timestamp) -> Vec<Database> {
-        let databases = self.own_report().into_iter().flat_map(|r| &r.databases);
-        databases
+        self.own_databases()
             .map(|database| self.database(now, database))
             .collect()
     }

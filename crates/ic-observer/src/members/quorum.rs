@@ -8,7 +8,7 @@ use ic_view::view::{Impairment, Role, Timestamp};
 
 use super::delay::{Delay, LogSample};
 use super::leader_contact::ContactSample;
-use super::{FollowerHistories, MAX_MEMBERS, MAX_SILENCE, Members, raft_member, raft_of};
+use super::{FollowerHistories, MAX_MEMBERS, Members, raft_member, raft_of};
 use crate::reports::member::{DatabaseReport, RaftMember, RaftReport};
 
 impl Members {
@@ -56,7 +56,7 @@ impl Members {
     pub(super) fn update_followers(&mut self, now: Timestamp) {
         let mut before = std::mem::take(&mut self.followers);
         let mut followers = FollowerHistories::new();
-        for database in self.own_report().into_iter().flat_map(|it| &it.databases) {
+        for database in self.own_databases() {
             let Some(raft) = &database.raft else { continue };
             let name = &database.name;
             let (leader, seen) = self.leader_of(now, name, raft);
@@ -130,10 +130,7 @@ impl Members {
     /// Returns whether a server answers, but is of no use for a quorum with this one: its file is damaged, or it has
     /// begun to remove this member.
     fn is_apart(&self, now: Timestamp, name: &str, host: &str) -> bool {
-        let mut databases = self
-            .fresh(now, host)
-            .into_iter()
-            .flat_map(|report| &report.databases);
+        let mut databases = self.fresh_databases(now, host).iter();
         databases
             .find(|database| database.name == name)
             .is_some_and(|database| {
@@ -162,13 +159,11 @@ impl Members {
         if has_failed && raft_member(seen, host).is_some_and(|member| member.disconnected) {
             return false;
         }
-        let heard = raft_member(seen, host).and_then(|member| member.last_message);
+        let is_heard = raft_member(seen, host).is_some_and(RaftMember::is_heard);
         if seen.role == Role::Leader {
-            return heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE);
+            return is_heard;
         }
-        self.fresh(now, host).is_some()
-            || heard.is_some_and(|age| Duration::from_millis(age) <= MAX_SILENCE)
-            || (leader.is_some() && !has_failed)
+        self.fresh(now, host).is_some() || is_heard || (leader.is_some() && !has_failed)
     }
 }
 

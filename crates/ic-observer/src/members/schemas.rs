@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Severity, Subject, Timestamp};
+use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use super::{Members, RESTART_TIME};
 use crate::reports::member::{ConversionFailure, MemberReport};
@@ -60,7 +60,7 @@ fn failed_conversion(report: &MemberReport, failure: &ConversionFailure) -> Opti
         from
     );
     let (kind, what) = (FindingKind::ConversionFailed, Text::from(what));
-    let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
+    let mut issue = Issue::warning(kind, key.to_owned(), what, remedy);
     issue.effect = text!(
         "The database is still served with schema {}, and no data was lost.",
         from
@@ -92,7 +92,7 @@ fn different_settings(members: &Members, now: Timestamp) -> Option<Issue> {
          one node at a time."
     );
     let (kind, key) = (FindingKind::SchemaSettingsDiffer, "schema-settings");
-    let mut issue = Issue::new(kind, Severity::Warning, key.to_owned(), what, remedy);
+    let mut issue = Issue::warning(kind, key.to_owned(), what, remedy);
     issue.effect = Text::from("No database is converted until the settings match.");
     issue.commands = members.change_commands();
     let hosts = settings.iter().map(|(host, _)| (*host).clone());

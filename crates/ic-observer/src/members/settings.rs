@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Severity, Subject, Timestamp};
+use ic_view::view::{FindingKind, Subject, Timestamp};
 
 use super::phrases::addresses;
 use super::{Members, RESTART_TIME};
@@ -80,7 +80,7 @@ pub(super) fn issue(members: &Members, now: Timestamp) -> Option<Issue> {
     }
     let remedy = Text::from("Give all nodes the same values, and restart one node at a time.");
     let (kind, key) = (FindingKind::SettingsDiffer, "settings".to_owned());
-    let mut issue = Issue::new(kind, Severity::Warning, key, what, remedy);
+    let mut issue = Issue::warning(kind, key, what, remedy);
     issue.commands = members.change_commands();
     issue.effect = Text::from(
         "Behavior depends on which member is the leader, or which member a client connects to.",

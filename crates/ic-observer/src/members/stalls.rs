@@ -30,7 +30,7 @@ impl Members {
     /// Returns the backlogs as they are now.
     pub(super) fn next_backlogs(&self, now: Timestamp) -> Backlogs {
         let mut backlogs = Backlogs::new();
-        for own in self.own_report().into_iter().flat_map(|it| &it.databases) {
+        for own in self.own_databases() {
             let Some(raft) = &own.raft else { continue };
             let (leader, seen) = self.leader_of(now, &own.name, raft);
             for member in seen.members.iter().take(super::MAX_MEMBERS) {

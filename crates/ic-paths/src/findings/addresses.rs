@@ -7,7 +7,7 @@ use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::name_order::OrderedName;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity, Subject};
+use ic_view::view::{Command, FindingKind, Platform, Subject};
 
 use super::named_zones::{NamedZone, names, zones_key};
 use super::remedies::{self, FreeAddresses, MAX_MENDED};
@@ -59,9 +59,8 @@ fn issue(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses) ->
         text!("Give the router port of {} {}.", who, another),
     );
     let users = Text::from(if zones.len() == 1 { "Ports of " } else { "" });
-    let mut issue = Issue::new(
+    let mut issue = Issue::critical(
         FindingKind::AddressTwice,
-        Severity::Critical,
         zones_key("address", zones, format!("{first_switch} {first_address}")),
         on_switches(text!("{} use the same address on ", names(users, zones))),
         remedy,
@@ -115,22 +114,8 @@ fn commands(zones: &[NamedZone], addresses: &[Shared], free: &mut FreeAddresses)
             .peekable();
         let rejoin = ports.peek().map(|_| ic_view::kube_ovn::rejoin(&zone.name));
         for (port, clashes) in ports.take(MAX_MENDED) {
-            let networks = port.addresses.networks.iter();
-            let networks = networks.filter(|it| clashes.contains(&Clash::Address(it.addr())));
-            let new: Vec<_> = networks
-                .filter_map(|it| free.draw(&port.switch, it.trunc()))
-                .collect();
-            if !new.is_empty() {
-                plain.push(zone.command(remedies::set_addresses("ovn-nbctl", port, &new)));
-            }
-            if clashes.iter().any(|clash| matches!(clash, Clash::Mac(_))) {
-                let (name, mac) = (
-                    remedies::router_port("ovn-nbctl", port),
-                    remedies::mac_for(&port.name),
-                );
-                let line = format!("ovn-nbctl set Logical_Router_Port {name} 'mac=\"{mac}\"'");
-                plain.push(zone.command(line));
-            }
+            let lines = remedies::resolve_clashes(port, clashes, free);
+            plain.extend(lines.into_iter().map(|line| zone.command(line)));
         }
         commands.extend(zone.platform.commands(rejoin.into_iter().flatten(), plain));
     }

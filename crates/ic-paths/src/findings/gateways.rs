@@ -7,7 +7,7 @@ use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::kube_ovn;
 use ic_view::text::text;
-use ic_view::view::{Command, FindingKind, Platform, Severity};
+use ic_view::view::{Command, FindingKind, Platform};
 use ovsdb_util::text::shell_word;
 
 use super::MISSING_GRACE;
@@ -109,13 +109,7 @@ fn issue(zone: &NamedZone, port: &TransitPort, gateway: &str) -> Issue {
         "Bind the port to its gateway {:name}, and check that `ovn-controller` is running there.",
         gateway
     );
-    let mut issue = zone.issue(
-        FindingKind::NoGateway,
-        Severity::Critical,
-        about,
-        what,
-        remedy,
-    );
+    let mut issue = zone.critical(FindingKind::NoGateway, about, what, remedy);
     issue.effect = "Other zones have no tunnel to this port.".into();
     issue.evidence = match port.chassis {
         Some(_) => "The zone has no Gateway row for that chassis.".into(),

@@ -4,7 +4,7 @@ use ic_addresses::parse_subnet;
 use ic_rows::contents::zone_rows::uuid;
 use ic_view::finding::{Issue, column_argument, key};
 use ic_view::text::{Span, text};
-use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Severity, Subject};
+use ic_view::view::{Command, FindingKind, IC_NBCTL, IC_SBCTL, Subject};
 
 use super::named_zones::{NamedZone, text_key};
 use super::remedies::MAX_MENDED;
@@ -27,13 +27,7 @@ pub fn invalid_routes(analysis: &Analysis) -> Vec<Issue> {
             prefix
         );
         let remedy = "Remove the route, and fix the program that wrote it.".into();
-        let mut issue = zone.issue(
-            FindingKind::InvalidRow,
-            Severity::Warning,
-            "invalid",
-            what,
-            remedy,
-        );
+        let mut issue = zone.warning(FindingKind::InvalidRow, "invalid", what, remedy);
         issue.effect = "No zone learns the route.".into();
         if ids.len() > 1 {
             issue.evidence = text!("{} of the zone's routes have an invalid prefix.", ids.len());
@@ -88,13 +82,7 @@ pub fn invalid_addresses(analysis: &Analysis) -> Vec<Issue> {
             value
         );
         let remedy = "Correct the address in that zone.".into();
-        let mut issue = zone.issue(
-            FindingKind::InvalidRow,
-            Severity::Warning,
-            "invalid-address",
-            what,
-            remedy,
-        );
+        let mut issue = zone.warning(FindingKind::InvalidRow, "invalid-address", what, remedy);
         issue.commands = vec![command];
         issue.grace = CONFLICT_GRACE;
         issue
@@ -117,9 +105,8 @@ fn invalid_subnets(analysis: &Analysis, switch: &str) -> Option<Issue> {
         "The subnet of transit switch {:name} is not valid: ",
         switch
     );
-    let mut issue = Issue::new(
+    let mut issue = Issue::warning(
         FindingKind::InvalidRow,
-        Severity::Warning,
         key("invalid-subnet", &[text_key(switch)]),
         list(what, invalid.into_iter(), "words"),
         text!("Correct its `external_ids:subnet`."),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ic_view::finding::Issue;
 use ic_view::kube_ovn;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity};
+use ic_view::view::{Command, FindingKind, Platform};
 use ipnet::IpNet;
 use ovsdb_util::text::shell_word;
 
@@ -36,9 +36,8 @@ pub fn no_port(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
             Platform::Incus => "Create a remote peer for one of its networks.",
             _ => "Connect one of its routers to a transit switch.",
         };
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::NoPort,
-            Severity::Critical,
             zones_key("no-port", zones, "several"),
             text!(
                 "{} {} no port on any transit switch",
@@ -104,9 +103,8 @@ pub fn alone(analysis: &Analysis, free: &mut FreeAddresses) -> Vec<Issue> {
                 connect,
             ),
         };
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::NoPath,
-            Severity::Critical,
             zones_key("alone", zones, "several"),
             what,
             remedy,
@@ -287,9 +285,8 @@ pub fn no_way_back(analysis: &Analysis) -> Vec<Issue> {
             hub.name
         );
         let what = text!("{} of {:name}", what, other.name);
-        let mut issue = spoke.issue(
+        let mut issue = spoke.critical(
             FindingKind::NoPath,
-            Severity::Critical,
             "way-back",
             what,
             remedy,

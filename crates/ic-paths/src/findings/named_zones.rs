@@ -51,19 +51,20 @@ impl NamedZone {
         self.platform.nbctl(&self.name, line)
     }
 
-    /// Returns an issue about the zone, whose key begins with `about`.
-    pub fn issue(
-        &self,
-        kind: FindingKind,
-        severity: Severity,
-        about: &str,
-        what: Text,
-        remedy: Text,
-    ) -> Issue {
+    /// Returns a critical issue about the zone, whose key begins with `about`.
+    pub fn critical(&self, kind: FindingKind, about: &str, what: Text, remedy: Text) -> Issue {
         let key = zones_key(about, std::slice::from_ref(self), "");
-        let mut issue = Issue::new(kind, severity, key, what, remedy);
+        let mut issue = Issue::critical(kind, key, what, remedy);
         issue.subjects = vec![self.subject()];
         issue
+    }
+
+    /// Like [`NamedZone::critical`], but returns a warning.
+    pub fn warning(&self, kind: FindingKind, about: &str, what: Text, remedy: Text) -> Issue {
+        Issue {
+            severity: Severity::Warning,
+            ..self.critical(kind, about, what, remedy)
+        }
     }
 
     /// Returns the zone as the subject of an issue.

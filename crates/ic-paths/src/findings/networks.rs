@@ -105,9 +105,8 @@ fn issue(analysis: &Analysis, zone: &NamedZone, stray: &Stray) -> Issue {
             "Check that its router is enabled and has the port named in `options:router-port`."
         ),
     };
-    let mut issue = zone.issue(
+    let mut issue = zone.critical(
         FindingKind::NoPath,
-        Severity::Critical,
         "network",
         text!("{}{:name}", what, other_zone),
         remedy,

@@ -9,7 +9,7 @@ use ic_rows::row::RowId;
 use ic_view::finding::{Issue, column_argument};
 use ic_view::hashes::fnv;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity};
+use ic_view::view::{Command, FindingKind, IC_SBCTL};
 use ipnet::{IpNet, Ipv6Net};
 use ovsdb_util::text::shell_word;
 
@@ -78,13 +78,7 @@ fn unknown<'a>(
     let remedy = text!(
         "Check that the zone's `ovn-ic` is running, because it normally replaces such routes."
     );
-    let mut issue = zone.issue(
-        FindingKind::UnknownNextHop,
-        Severity::Critical,
-        "next-hop",
-        what,
-        remedy,
-    );
+    let mut issue = zone.critical(FindingKind::UnknownNextHop, "next-hop", what, remedy);
     issue.evidence =
         "A next hop must be an address of the zone's own port on the same transit switch.".into();
     issue.effect = "Traffic to these subnets is lost.".into();
@@ -119,13 +113,7 @@ fn without_ipv6(
     );
     let remedy = text!("Give the router ports on that switch IPv6 addresses in the same network.");
     let what = list(what, names, "switches");
-    let mut issue = zone.issue(
-        FindingKind::UnknownNextHop,
-        Severity::Critical,
-        "next-hop",
-        what,
-        remedy,
-    );
+    let mut issue = zone.critical(FindingKind::UnknownNextHop, "next-hop", what, remedy);
     issue.evidence =
         "These routes have a link-local next hop, so no ovn-ic learns them. The zone's own ovn-ic \
         keeps deleting and reinserting them."

@@ -7,7 +7,7 @@ use ic_rows::routes::{Origin, Route};
 use ic_rows::row::RowId;
 use ic_view::finding::Issue;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, Severity, Subject};
+use ic_view::view::{Command, FindingKind, Subject};
 
 use super::named_zones::{NamedZone, names, zones_key};
 use super::remedies::{self, MAX_MENDED};
@@ -140,9 +140,8 @@ impl<'a> Inner<'a> {
                 network
             ),
         };
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::SubnetOverlap,
-            Severity::Critical,
             String::new(),
             text!("{} overlap", names(Text::from("Subnets of "), zones)),
             remedy,
@@ -214,13 +213,7 @@ fn same_subnets(analysis: &Analysis, zones: &[NamedZone], overlaps: &[Overlap]) 
     let mut changed: Vec<&NamedZone> = zones.iter().collect();
     changed.sort_by_key(|zone| analysis.zones.get(&zone.id).map(|rows| rows.routes.len()));
     let changed = changed.get(1..).unwrap_or_default();
-    let mut issue = Issue::new(
-        FindingKind::SubnetOverlap,
-        Severity::Critical,
-        String::new(),
-        what,
-        remedy,
-    );
+    let mut issue = Issue::critical(FindingKind::SubnetOverlap, String::new(), what, remedy);
     issue.evidence = Text::from(if is_pair {
         "Both routes have the same prefix, so zones that learn both split traffic evenly between them (ECMP)."
     } else {

@@ -42,6 +42,27 @@ pub fn set_addresses(nbctl: &str, port: &TransitPort, addresses: &[IpNet]) -> St
     format!("{nbctl} set Logical_Router_Port {port} {networks}")
 }
 
+/// Returns the command lines that replace the clashing IP and MAC addresses of a port.
+pub fn resolve_clashes(
+    port: &TransitPort,
+    clashes: &[Clash],
+    free: &mut FreeAddresses,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    let networks = port.addresses.networks.iter();
+    let taken = networks.filter(|it| clashes.contains(&Clash::Address(it.addr())));
+    let new = Vec::from_iter(taken.filter_map(|it| free.draw(&port.switch, it.trunc())));
+    if !new.is_empty() {
+        lines.push(set_addresses("ovn-nbctl", port, &new));
+    }
+    if clashes.iter().any(|clash| matches!(clash, Clash::Mac(_))) {
+        let (name, mac) = (router_port("ovn-nbctl", port), mac_for(&port.name));
+        let line = format!("ovn-nbctl set Logical_Router_Port {name} 'mac=\"{mac}\"'");
+        lines.push(line);
+    }
+    lines
+}
+
 /// Returns the command that sets the networks from which Kube-OVN draws the addresses of new ports.
 pub fn set_subnets(switch: &str, subnets: &[IpNet]) -> Command {
     let subnets = Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",");

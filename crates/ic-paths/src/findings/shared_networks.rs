@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use ic_rows::row::RowId;
 use ic_view::finding::{Issue, key};
 use ic_view::text::{Text, text};
-use ic_view::view::{Command, FindingKind, Platform, Severity};
+use ic_view::view::{Command, FindingKind, Platform};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
 use super::CONFLICT_GRACE;
@@ -104,7 +104,7 @@ fn issue(analysis: &Analysis, switch: &str, renumbering: &Renumbering) -> Issue 
         switch
     );
     let key = key("network-twice", &[text_key(switch)]);
-    let mut issue = Issue::new(FindingKind::NoPath, Severity::Critical, key, what, remedy);
+    let mut issue = Issue::critical(FindingKind::NoPath, key, what, remedy);
     issue.evidence =
         "A router may send a packet through any port whose network contains the next hop.".into();
     issue.effect = "Traffic for one of the two switches leaves on the other, and is lost.".into();

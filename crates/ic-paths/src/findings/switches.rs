@@ -36,9 +36,8 @@ pub fn switch_mismatches(analysis: &Analysis) -> Vec<Issue> {
 }
 
 fn several_datapaths(analysis: &Analysis, name: &str) -> Issue {
-    let mut issue = Issue::new(
+    let mut issue = Issue::critical(
         FindingKind::SwitchMismatch,
-        Severity::Critical,
         key("datapaths", &[text_key(name)]),
         text!("Transit switch {:name} has several tunnel keys", name),
         Text::from("Remove all but one of its datapaths."),

@@ -7,7 +7,7 @@ use ic_rows::row::{Row, RowId};
 use ic_view::finding::{Issue, key};
 use ic_view::ovn_bugs;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, IC_SBCTL, Severity, Subject};
+use ic_view::view::{Command, FindingKind, IC_SBCTL, Subject};
 use ovsdb_util::text::shell_word;
 
 use super::named_zones::{NamedZone, names, text_key, zones_key};
@@ -32,21 +32,17 @@ pub fn tunnel_keys_twice(analysis: &Analysis) -> Vec<Issue> {
             let remedy = text!(
                 "Remove one of the datapaths. An `ovn-ic` then recreates it with a different key."
             );
-            let mut issue = Issue::new(
+            let mut issue = Issue::critical(
                 FindingKind::TunnelKeyTwice,
-                Severity::Critical,
                 key("tunnel-key", &[text_key(&tunnel_key.to_string())]),
                 what,
                 remedy,
             );
-            issue.evidence = format!("Their Datapath_Binding rows have the key {tunnel_key}.")
-                .as_str()
-                .into();
+            issue.evidence =
+                format!("Their Datapath_Binding rows have the key {tunnel_key}.").into();
             issue.effect = "Traffic on one of them can arrive on the other.".into();
-            issue.commands = vec![Command {
-                at: String::new(),
-                line: format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(*last)),
-            }];
+            let line = format!("{IC_SBCTL} destroy Datapath_Binding {}", uuid(*last));
+            issue.commands = vec![Command::new("", line)];
             issue.subjects = datapaths
                 .into_iter()
                 .filter_map(|name| match name {
@@ -74,9 +70,8 @@ pub fn tunnel_addresses_twice(analysis: &Analysis) -> Vec<Issue> {
     let issues = groups.into_iter().filter_map(|(zones, addresses)| {
         let zones = NamedZone::sorted(analysis, zones);
         let first = addresses.first()?;
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::TunnelAddressTwice,
-            Severity::Critical,
             zones_key("tunnel-address", &zones, first),
             text!(
                 "{} have the same tunnel address",
@@ -117,9 +112,8 @@ pub fn port_keys_twice(analysis: &Analysis) -> Vec<Issue> {
                 return None;
             };
             let shown = ports.iter().map(|port| Span::Name(port.name.clone()));
-            let mut issue = Issue::new(
+            let mut issue = Issue::critical(
                 FindingKind::TunnelKeyTwice,
-                Severity::Critical,
                 key("port-key", &[text_key(&format!("{switch} {number}"))]),
                 text!(
                     "{} have the same {}",
@@ -213,13 +207,7 @@ fn mismatch_issue(analysis: &Analysis, zone: &NamedZone, mismatch: &TunnelMismat
         ),
     };
     let what = text!("Gateway {}{:name}", what, other_zone);
-    let mut issue = zone.issue(
-        FindingKind::TunnelMismatch,
-        Severity::Critical,
-        "tunnel",
-        what,
-        remedy,
-    );
+    let mut issue = zone.critical(FindingKind::TunnelMismatch, "tunnel", what, remedy);
     issue.evidence = match long_key {
         None => text!(
             "{}. Both ends of a tunnel need the same type and address family.",

@@ -4,7 +4,7 @@ use ic_rows::network::PortAddresses;
 use ic_rows::row::{Row, RowId};
 use ic_view::finding::Issue;
 use ic_view::text::{Text, text};
-use ic_view::view::{FindingKind, Severity};
+use ic_view::view::FindingKind;
 
 use super::named_zones::{NamedZone, text_key};
 use super::remedies::{self, FreeAddresses};
@@ -62,8 +62,10 @@ fn issue(analysis: &Analysis, port: &TransitPort, free: &mut FreeAddresses) -> O
             .find(|it| it.zone != port.zone)
     };
     let mac = port.addresses.mac.map(Clash::Mac);
-    let mut claims = port.addresses.ips().map(Clash::Address).chain(mac);
-    let (claim, other) = claims.find_map(|claim| Some((claim, holder(claim)?)))?;
+    let claims = port.addresses.ips().map(Clash::Address).chain(mac);
+    let clashes: Vec<Clash> = claims.filter(|it| holder(*it).is_some()).collect();
+    let claim = *clashes.first()?;
+    let other = holder(claim)?;
     let zone = NamedZone::new(analysis, port.zone);
     let what = text!(
         "The guard withholds the port of {:name} on {:name}: ",
@@ -82,36 +84,12 @@ fn issue(analysis: &Analysis, port: &TransitPort, free: &mut FreeAddresses) -> O
         text!("Give the router port of {} another address.", who),
     );
     let about = format!("withheld-port-{}", text_key(&port.name));
-    let mut issue = zone.issue(
-        FindingKind::PortWithheld,
-        Severity::Critical,
-        &about,
-        what,
-        remedy,
-    );
+    let mut issue = zone.critical(FindingKind::PortWithheld, &about, what, remedy);
     issue.effect = Text::from(
         "The other zones learn neither the port nor its routes, so they are not affected.",
     );
-    let taken = port
-        .addresses
-        .networks
-        .iter()
-        .filter(|it| holder(Clash::Address(it.addr())).is_some());
-    let new: Vec<_> = taken
-        .filter_map(|it| free.draw(&port.switch, it.trunc()))
-        .collect();
-    let mut plain = Vec::from_iter(
-        (!new.is_empty()).then(|| zone.command(remedies::set_addresses("ovn-nbctl", port, &new))),
-    );
-    if mac.and_then(holder).is_some() {
-        let (name, mac) = (
-            remedies::router_port("ovn-nbctl", port),
-            remedies::mac_for(&port.name),
-        );
-        plain.push(zone.command(format!(
-            "ovn-nbctl set Logical_Router_Port {name} 'mac=\"{mac}\"'"
-        )));
-    }
+    let lines = remedies::resolve_clashes(port, &clashes, free);
+    let plain = lines.into_iter().map(|line| zone.command(line));
     issue.commands = zone
         .platform
         .commands(ic_view::kube_ovn::rejoin(&zone.name), plain);

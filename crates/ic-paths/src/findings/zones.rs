@@ -6,7 +6,7 @@ use ic_rows::contents::zone_rows::{ZoneRows, uuid};
 use ic_rows::row::{Row, RowId};
 use ic_view::finding::Issue;
 use ic_view::text::{Span, Text, text};
-use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform, Severity};
+use ic_view::view::{Command, FindingKind, IC_SBCTL, Platform};
 use ic_view::{kube_ovn, ovn_bugs};
 use ovsdb_util::text::shell_word;
 
@@ -31,9 +31,8 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
             text!("Check that the chassis of its router port has `ovn-is-interconn=true`, and runs `ovn-controller`."),
         );
         let has = if zones.len() == 1 { " has" } else { " have" };
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::NoGateway,
-            Severity::Critical,
             zones_key("no-gateway", zones, "several"),
             text!("{}{} no gateway", names(Text::new(), zones), has),
             remedy,
@@ -99,11 +98,7 @@ pub fn no_gateway(analysis: &Analysis) -> Vec<Issue> {
 /// others have some there.
 /// Where none has any, routes are not exchanged, but set by hand.
 pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
-    let entrances = analysis
-        .zones
-        .keys()
-        .flat_map(|zone| analysis.entrances(*zone));
-    let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
+    let with_routes = switches_with_routes(analysis);
     let zones = find(analysis, |id, zone| {
         let mut ports = analysis.topology.routed(id);
         !zone.gateways.is_empty()
@@ -134,9 +129,8 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
         if (analysis.topology.routed(zone.id)).any(|port| port.networks(true).next().is_some()) {
             remedy = text!("{} {}", remedy, ovn_bugs::IPV6_DENY_LIST);
         }
-        let mut issue = Issue::new(
+        let mut issue = Issue::critical(
             FindingKind::NoSubnet,
-            Severity::Critical,
             zones_key("no-subnet", zones, "several"),
             text!("{} {} no subnet", names(Text::new(), zones), advertise),
             remedy,
@@ -162,8 +156,7 @@ pub fn no_subnet(analysis: &Analysis) -> Vec<Issue> {
 /// That router may have none, so it is a warning.
 pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
     let topology = &analysis.topology;
-    let entrances = analysis.zones.keys().flat_map(|it| analysis.entrances(*it));
-    let with_routes: BTreeSet<&String> = entrances.map(|entrance| &entrance.switch).collect();
+    let with_routes = switches_with_routes(analysis);
     let silent_port = |zone: RowId| {
         let own: BTreeSet<&String> = analysis.entrances(zone).map(|it| &it.switch).collect();
         let shared = topology
@@ -185,13 +178,7 @@ pub fn silent_routers(analysis: &Analysis) -> Vec<Issue> {
         );
         let remedy =
             "Check that its router on that switch has subnets, and that no filter excludes them.";
-        let mut issue = zone.issue(
-            FindingKind::NoSubnet,
-            Severity::Warning,
-            "silent-router",
-            what,
-            remedy.into(),
-        );
+        let mut issue = zone.warning(FindingKind::NoSubnet, "silent-router", what, remedy.into());
         issue.effect = "No zone learns a route to the subnets of that router.".into();
         issue.evidence = "Other zones advertise routes on that switch, and another router in this \
          zone advertises routes on its own switch."
@@ -216,9 +203,8 @@ pub fn old_routes(analysis: &Analysis) -> Vec<Issue> {
     }
     let zones = find(analysis, |_, zone| zone.routes_without_router > 0);
     together_if_many(&zones, |zones| {
-        let mut issue = Issue::new(
+        let mut issue = Issue::warning(
             FindingKind::OvnIcTooOld,
-            Severity::Warning,
             zones_key("old-routes", zones, "several"),
             text!(
                 "{} may be too old for other zones",
@@ -273,9 +259,8 @@ pub fn unregistered_zones(analysis: &Analysis) -> Vec<Issue> {
         ];
         let count: usize = tables.iter().map(|(_, count)| count).sum();
         let zone = NamedZone::new(analysis, *id);
-        let mut issue = Issue::new(
+        let mut issue = Issue::warning(
             FindingKind::UnregisteredZone,
-            Severity::Warning,
             zones_key("unregistered", std::slice::from_ref(&zone), ""),
             match count {
                 1 => text!("A row belongs to a zone that is not registered"),
@@ -327,6 +312,11 @@ pub fn together_if_many(
         issue
     });
     issues.collect()
+}
+
+fn switches_with_routes(analysis: &Analysis) -> BTreeSet<&String> {
+    let entrances = analysis.zones.keys().flat_map(|it| analysis.entrances(*it));
+    entrances.map(|entrance| &entrance.switch).collect()
 }
 
 fn platform(zones: &[NamedZone]) -> Platform {

@@ -359,11 +359,5 @@ fn is_partial(direction: &Direction) -> bool {
 
 /// Returns a subnet, or an address without its length.
 pub fn network_text(network: IpNet) -> Text {
-    text!(
-        "{:address}",
-        match network.prefix_len() == network.max_prefix_len() {
-            true => network.addr().to_string(),
-            false => network.to_string(),
-        }
-    )
+    text!("{:address}", ic_addresses::network_text(&network))
 }

@@ -142,10 +142,7 @@ pub fn finding(
 ) -> Finding {
     let commands = commands.iter().filter_map(|command| {
         let (at, line) = command.split_once("$ ")?;
-        Some(Command {
-            at: at.to_owned(),
-            line: line.to_owned(),
-        })
+        Some(Command::new(at, line))
     });
     Finding {
         key: key.to_owned(),
