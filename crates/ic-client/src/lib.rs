@@ -1,6 +1,8 @@
 //! OVSDB client of the subcommands: selects servers, connects to them and fetches data.
 
 mod access;
+mod call;
+pub mod exit;
 mod fetch;
 pub mod flags;
 mod global_ids;
@@ -14,8 +16,9 @@ mod transaction_outcome;
 pub mod view_query;
 pub mod zones;
 
+pub use call::{call_once, database_status};
 pub use fetch::{Fetched, fetch, fetch_for_update};
 pub use global_ids::GlobalIds;
 pub use leader::{LeaderAccess, LeaderRequirement, ServerConnection, forwarding_operation};
-pub use remotes::ServerAddresses;
+pub use remotes::{ServerAddresses, local_socket};
 pub use transaction_outcome::{TransactionOutcome, read_results};

@@ -7,12 +7,11 @@ use ic_settings::Environment;
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::{Given, Sources, hosts};
 use ovsdb_net::address::{Address, Host, Transport};
-use ovsdb_net::client::{Client, quoted, source};
+use ovsdb_net::client::source;
 use ovsdb_raft::status::MemberStatus;
-use ovsdb_server::report::{self, DatabaseStatus};
 
-use crate::ServerAddresses;
 use crate::remotes::RemotesError;
+use crate::{ServerAddresses, database_status};
 
 /// Time to wait for the members of this machine's server. Without a reply, `NODE_IPS` alone counts.
 const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -20,14 +19,9 @@ const MEMBERS_TIMEOUT: Duration = Duration::from_millis(500);
 impl ServerAddresses {
     /// Returns the status of the first southbound server's member, or `None` if it has none or does not reply.
     fn local_member(&self) -> Option<MemberStatus> {
-        let params = format!("[{}]", quoted(IcDatabase::Southbound.database()));
-        let call = async {
-            let mut client = Client::connect(self.southbound.first()?).await.ok()?;
-            client.call(report::METHOD, &params).await.ok()
-        };
-        let reply = program::block_on(async { tokio::time::timeout(MEMBERS_TIMEOUT, call).await });
-        let status: DatabaseStatus = serde_json::from_slice(&reply.ok()?.ok()??).ok()?;
-        status.member
+        let server = self.southbound.first()?;
+        let status = database_status(server, IcDatabase::Southbound, MEMBERS_TIMEOUT);
+        program::block_on(status).ok()??.member
     }
 
     /// Adds the servers of the other nodes to those of this machine. Returns them unchanged if `NODE_IPS` is not set.

@@ -14,6 +14,7 @@ use ovsdb_net::address::{Address, Transport};
 use ovsdb_net::client::keys;
 use ovsdb_net::tls::Tls;
 
+use crate::exit;
 use crate::flags::ServerFlags;
 
 /// The addresses of each database's servers, at least one each.
@@ -84,10 +85,7 @@ impl ServerAddresses {
         let environment = Environment::of_process();
         let addresses = resolve(&environment);
         program::warn_of(&environment);
-        addresses.map_err(|error| {
-            let status = ExitCode::from(SettingError::EXIT_STATUS);
-            program::fail(&error.to_string(), status)
-        })
+        addresses.map_err(exit::invalid)
     }
 
     /// Uses the same addresses for both databases. Loads the TLS files if an address uses TLS.
@@ -218,7 +216,8 @@ impl ServerAddresses {
     }
 }
 
-fn local_socket(directory: &Path, database: IcDatabase) -> Address {
+/// Returns the address of a database's Unix socket in a run directory.
+pub fn local_socket(directory: &Path, database: IcDatabase) -> Address {
     let socket = directory.join(Directories::socket_name(database));
     Address::Unix(socket.to_string_lossy().into_owned())
 }

@@ -15,7 +15,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use ic_settings::SettingError;
+use ic_client::exit;
 use ovsdb_daemon::program;
 
 /// Name of the command, and of a link to this program, that takes the options of `ovsdb-server`.
@@ -48,7 +48,7 @@ fn command() -> ExitCode {
         Ok(line) => line,
         Err(error) => return report_usage_error(&error, &arguments),
     };
-    commands::dispatch(line)
+    commands::dispatch(line).unwrap_or_else(|status| status)
 }
 
 /// Prints the error, or the text of `--help` or `--version`. Arguments in an error are escaped, as they may contain
@@ -57,11 +57,11 @@ fn report_usage_error(error: &clap::Error, arguments: &[OsString]) -> ExitCode {
     let words = arguments.iter().skip(1);
     let words = Vec::from_iter(words.map(|word| word.to_string_lossy().into_owned()));
     if let Some(message) = command_line::hints::message(error, &words) {
-        return program::fail(&message, ExitCode::from(SettingError::EXIT_STATUS));
+        return exit::invalid(message);
     }
     let message = error.to_string();
     if !error.use_stderr() || ovsdb_util::text::lines(&message) == message {
         error.exit();
     }
-    program::fail(&message, ExitCode::from(SettingError::EXIT_STATUS))
+    exit::invalid(message)
 }

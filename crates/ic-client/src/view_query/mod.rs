@@ -22,8 +22,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use crate::ServerAddresses;
 use crate::flags::{OutputFormat, QueryFlags};
+use crate::{LeaderRequirement, ServerAddresses, ServerConnection, exit};
 use failure::ServerFailure;
 
 pub use failure::NoReply;
@@ -251,11 +251,18 @@ impl ViewQuery {
 
     /// Queries all servers on this thread. If none replies, prints that and returns the exit status.
     pub fn run(&self, zone: Option<&str>) -> Result<ViewReply, ExitCode> {
-        match program::block_on(self.view(zone)) {
-            Ok(Ok(reply)) => Ok(reply),
-            Ok(Err(failure)) => Err(failure.print()),
-            Err(error) => Err(program::fail(&error.to_string(), ExitCode::FAILURE)),
-        }
+        let reply = program::block_on(self.view(zone)).map_err(exit::failure)?;
+        reply.map_err(|failure| failure.print())
+    }
+
+    /// Connects to one of a database's servers, as [`ServerConnection::find`] does.
+    pub async fn connect(
+        &self,
+        database: IcDatabase,
+        requirement: LeaderRequirement,
+    ) -> anyhow::Result<ServerConnection> {
+        let servers = self.servers.of(database);
+        ServerConnection::find(servers, database.database(), requirement, self.limit).await
     }
 }
 

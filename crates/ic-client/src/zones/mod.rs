@@ -8,7 +8,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use ic_settings::SettingError;
 use ic_view::text::text;
 use ic_zones::Evidence;
 use ic_zones::tables::{Database, NORTHBOUND, SOUTHBOUND};
@@ -21,6 +20,7 @@ use ovsdb_util::text::os_error_text;
 use serde_json::json;
 use tokio::time::timeout;
 
+use crate::exit;
 use crate::flags::ZoneFlags;
 use crate::view_query::ViewQuery;
 pub use ovn_trace::OvnTrace;
@@ -51,10 +51,7 @@ impl ZoneQuery {
     pub fn from_flags(flags: &ZoneFlags) -> Result<Option<ZoneQuery>, ExitCode> {
         match ZoneServers::from_flags(flags) {
             Ok(zones) => Ok((!zones.is_empty()).then_some(ZoneQuery(zones))),
-            Err(why) => Err(program::fail(
-                &why,
-                ExitCode::from(SettingError::EXIT_STATUS),
-            )),
+            Err(why) => Err(exit::invalid(why)),
         }
     }
 

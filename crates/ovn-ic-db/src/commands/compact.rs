@@ -4,14 +4,14 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ic_client::{database_status, exit, local_socket};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
-use ic_settings::{Environment, SettingError, Settings};
 use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
 use ovsdb_net::client::{CallError, Client, quoted};
-use ovsdb_server::report::{self, DatabaseStatus};
 
+use super::run_directory;
 use crate::command_line::{CompactFlags, DatabaseFilter};
 use crate::progress::Progress;
 
@@ -19,20 +19,11 @@ use crate::progress::Progress;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Runs the command. Returns exit status 0 if all files were compacted.
-pub fn main(flags: &CompactFlags) -> ExitCode {
-    let environment = Environment::of_process();
-    let run_dir = match Settings::run_folder(&flags.run_dir, &environment) {
-        Ok(run_dir) => run_dir,
-        Err(error) => {
-            let status = ExitCode::from(SettingError::EXIT_STATUS);
-            return program::fail(&error.to_string(), status);
-        }
-    };
-    let directory = Directories::look_for_run(run_dir, &environment);
-    program::warn_of(&environment);
+pub fn main(flags: &CompactFlags) -> Result<ExitCode, ExitCode> {
+    let directory = run_directory(&flags.run_dir)?;
     let limit = Duration::from_secs(flags.timeout);
     let databases = DatabaseFilter::databases(flags.only);
-    let outcome = program::block_on(async move {
+    exit::block_on(async move {
         let mut status = ExitCode::SUCCESS;
         for database in databases {
             match compact(&directory, database, limit).await {
@@ -43,12 +34,8 @@ pub fn main(flags: &CompactFlags) -> ExitCode {
                 }
             };
         }
-        status
-    });
-    match outcome {
-        Ok(status) => status,
-        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
-    }
+        Ok(status)
+    })
 }
 
 async fn compact(
@@ -87,14 +74,7 @@ async fn compact(
 
 /// Returns the size of the database's file, or `None` if the server does not report it.
 async fn file_size(directory: &Path, database: IcDatabase) -> Option<u64> {
-    let socket = directory.join(Directories::socket_name(database));
-    let remote = Address::Unix(socket.to_string_lossy().into_owned());
-    let query = async {
-        let mut client = Client::connect(&remote).await.ok()?;
-        let params = format!("[{}]", quoted(database.database()));
-        client.call(report::METHOD, &params).await.ok()
-    };
-    let reply = tokio::time::timeout(REPORT_TIMEOUT, query).await;
-    let report: DatabaseStatus = serde_json::from_slice(&reply.ok()??).ok()?;
+    let socket = local_socket(directory, database);
+    let report = database_status(&socket, database, REPORT_TIMEOUT).await?;
     Some(report.file?.size)
 }

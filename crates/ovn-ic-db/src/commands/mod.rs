@@ -24,10 +24,14 @@ mod trace;
 mod version;
 mod zone;
 
+use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ic_settings::config::Config;
-use ic_settings::{Environment, RunFlags};
+use ic_settings::directories::Directories;
+use ic_settings::{Environment, RunFlags, Settings};
 use ovsdb_daemon::program;
 
 use crate::command_line::{Command, CommandLine};
@@ -44,8 +48,17 @@ fn use_settings_file() {
     }
 }
 
-/// Runs the command, and returns its exit status.
-pub fn dispatch(line: CommandLine) -> ExitCode {
+/// Returns the local server's socket directory, and prints any warnings about environment variables.
+fn run_directory(flag: &Option<OsString>) -> Result<PathBuf, ExitCode> {
+    let environment = Environment::of_process();
+    let named = Settings::run_folder(flag, &environment).map_err(exit::invalid)?;
+    let directory = Directories::look_for_run(named, &environment);
+    program::warn_of(&environment);
+    Ok(directory)
+}
+
+/// Runs the command, and returns its exit status. `Err` means that it stopped early and has already printed any error.
+pub fn dispatch(line: CommandLine) -> Result<ExitCode, ExitCode> {
     screen_output::fit_screens();
     if !matches!(
         line.command,
@@ -56,7 +69,7 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
     match line.command {
         None => run::main(&line.run),
         Some(Command::Run(flags)) => run::main(&flags),
-        Some(Command::Config(command)) => config::main(&command),
+        Some(Command::Config(command)) => Ok(config::main(&command)),
         Some(Command::Status(flags)) => status::main(&flags),
         Some(Command::Zone(command)) => zone::main(&command),
         Some(Command::Events(flags)) => events::main(&flags),
@@ -68,14 +81,14 @@ pub fn dispatch(line: CommandLine) -> ExitCode {
         Some(Command::Backup(flags)) => backup::main(&flags),
         Some(Command::Restore(flags)) => restore::main(&flags),
         Some(Command::Compact(flags)) => compact::main(&flags),
-        Some(Command::Repair(flags)) => repair::main(&flags),
-        Some(Command::Check(flags)) => check::main(&flags),
+        Some(Command::Repair(flags)) => Ok(repair::main(&flags)),
+        Some(Command::Check(flags)) => Ok(check::main(&flags)),
         Some(Command::Cluster(command)) => cluster::main(&command),
         Some(Command::Pki(flags)) => pki::main(&flags),
         Some(Command::Health(flags)) => health::main(&flags),
-        Some(Command::Version) => version::main(),
-        Some(Command::Completions { shell }) => completions::main(shell),
+        Some(Command::Version) => Ok(version::main()),
+        Some(Command::Completions { shell }) => Ok(completions::main(shell)),
         Some(Command::Man { directory }) => man::main(&directory),
-        Some(Command::OvsdbServer { arguments }) => ovsdb_compat::main(arguments),
+        Some(Command::OvsdbServer { arguments }) => Ok(ovsdb_compat::main(arguments)),
     }
 }

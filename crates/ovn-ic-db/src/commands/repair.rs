@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, bail};
+use ic_client::exit;
 use ic_files::inspection::{Problem, readable_log, recover};
 use ic_files::local_file::is_clustered;
 use ic_files::repair::{advice, cut, dropped_entries, request_path};
@@ -21,12 +22,7 @@ pub fn main(flags: &RepairFlags) -> ExitCode {
         let name = path.display();
         match repair(path) {
             Ok(text) => drop(program::print(&format!("{name}: {text}\n"))),
-            Err(error) => {
-                status = program::fail(
-                    &format!("{name}: not repaired: {error:#}"),
-                    ExitCode::FAILURE,
-                )
-            }
+            Err(error) => status = exit::failure(format!("{name}: not repaired: {error:#}")),
         }
     }
     status

@@ -3,6 +3,7 @@
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
 
+use ic_client::exit;
 use ic_files::local_file::is_clustered;
 use ic_node::{hints, log_rotation, run, zombie_reaper};
 use ic_schemas::IcDatabase;
@@ -11,7 +12,7 @@ use ic_settings::directories::Directories;
 use ic_settings::file::Values;
 use ic_settings::startup::{Setting, StartupSettings};
 use ic_settings::variables::{self, PROCESS_VARIABLES};
-use ic_settings::{ConsoleOutput, Environment, RunFlags, SettingError, Settings, misspelled};
+use ic_settings::{ConsoleOutput, Environment, RunFlags, Settings, misspelled};
 use ovsdb_daemon::logging::Logging;
 use ovsdb_daemon::program;
 use ovsdb_daemon::threads::Threads;
@@ -48,12 +49,8 @@ fn use_file(flags: &RunFlags) -> anyhow::Result<(Selection, Values)> {
     Ok((selection, applied))
 }
 
-pub fn main(flags: &RunFlags) -> ExitCode {
-    let invalid = ExitCode::from(SettingError::EXIT_STATUS);
-    let (Selection { config, warning }, applied) = match use_file(flags) {
-        Ok(used) => used,
-        Err(error) => return program::fail(&error.to_string(), invalid),
-    };
+pub fn main(flags: &RunFlags) -> Result<ExitCode, ExitCode> {
+    let (Selection { config, warning }, applied) = use_file(flags).map_err(exit::invalid)?;
     let environment = Environment::of_process();
     let mut unknown = misspelled::warnings(std::env::vars_os());
     unknown.extend(
@@ -69,24 +66,18 @@ pub fn main(flags: &RunFlags) -> ExitCode {
                 program::fail(&format!("warning: {warning}"), ExitCode::SUCCESS);
             }
             let error = config.map_or(error.to_string(), |it| it.locate(&error, &applied));
-            return program::fail(&error, invalid);
+            return Err(exit::invalid(error));
         }
     };
-    let tls = match settings.tls.as_ref().map(|it| it.load()).transpose() {
-        Ok(tls) => tls,
-        Err(error) => return program::fail(&error, ExitCode::FAILURE),
-    };
-    let logging = match Logging::start(settings.log_level, settings.log_shape, true) {
-        Ok(logging) => logging,
-        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
-    };
+    let tls = settings.tls.as_ref().map(|it| it.load()).transpose();
+    let tls = tls.map_err(exit::failure)?;
+    let logging =
+        Logging::start(settings.log_level, settings.log_shape, true).map_err(exit::failure)?;
     if ConsoleOutput::of_process(&settings) != ConsoleOutput::Log {
         logging.limit_console_to_warnings();
     }
-    let directories = match Directories::find(&settings.directories, &environment) {
-        Ok(directories) => directories,
-        Err(error) => return program::fail_logged(&logging, &error.into()),
-    };
+    let directories = Directories::find(&settings.directories, &environment)
+        .map_err(|error| program::fail_logged(&logging, &error.into()))?;
     for database in IcDatabase::BOTH {
         let path = directories.log(database);
         if let Err(error) = logging.open(Some(database), &path) {
@@ -129,10 +120,7 @@ pub fn main(flags: &RunFlags) -> ExitCode {
         true => Threads::of_member(),
         false => Threads::of_server(),
     };
-    let threads = match threads {
-        Ok(threads) => threads,
-        Err(error) => return program::fail_logged(&logging, &error.into()),
-    };
+    let threads = threads.map_err(|error| program::fail_logged(&logging, &error.into()))?;
     let overflow_runtime = threads.overflow_runtime();
     let server = run::run(
         settings,
@@ -146,8 +134,6 @@ pub fn main(flags: &RunFlags) -> ExitCode {
         tokio::spawn(zombie_reaper::reap());
         server.await.map_err(hints::with_hint)
     };
-    match program::run(threads, server) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => program::fail_logged(&logging, &error),
-    }
+    program::run(threads, server).map_err(|error| program::fail_logged(&logging, &error))?;
+    Ok(ExitCode::SUCCESS)
 }

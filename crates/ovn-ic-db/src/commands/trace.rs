@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::ViewQuery;
 use ic_client::zones::ZoneQuery;
@@ -19,23 +20,16 @@ const INVALID: u8 = 2;
 const UNKNOWN: u8 = 3;
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &TraceFlags) -> ExitCode {
-    let query = match ViewQuery::from_flags(&flags.query) {
-        Ok(query) => query,
-        Err(status) => return status,
-    };
-    let zones = match ZoneQuery::from_flags(&flags.zones) {
-        Ok(zones) => zones,
-        Err(status) => return status,
-    };
-    let mut trace = match program::block_on(query.trace(&flags.from, &flags.to)) {
-        Ok(Ok(TraceReply::Trace(trace))) => trace,
-        Ok(Ok(TraceReply::Invalid { invalid })) => {
+pub fn main(flags: &TraceFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::from_flags(&flags.query)?;
+    let zones = ZoneQuery::from_flags(&flags.zones)?;
+    let reply = program::block_on(query.trace(&flags.from, &flags.to)).map_err(exit::failure)?;
+    let mut trace = match reply.map_err(|failure| failure.print())? {
+        TraceReply::Trace(trace) => trace,
+        TraceReply::Invalid { invalid } => {
             let why = invalid.to_string();
-            return program::fail(&ovsdb_util::text::line(&why), ExitCode::from(INVALID));
+            return Err(program::fail(&ovsdb_util::text::line(&why), INVALID.into()));
         }
-        Ok(Err(failure)) => return failure.print(),
-        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
     };
     if let Some(zones) = zones {
         let mut reading = zones.read(&query);
@@ -48,9 +42,9 @@ pub fn main(flags: &TraceFlags) -> ExitCode {
         OutputFormat::Text => print_screen(&ic_terminal::trace(&trace)),
         OutputFormat::Json => print_json(&trace),
     };
-    match trace.answer {
+    Ok(match trace.answer {
         Answer::Path => printed,
         Answer::NoPath => ExitCode::FAILURE,
         Answer::Unknown => ExitCode::from(UNKNOWN),
-    }
+    })
 }

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, fetch};
+use ic_client::{LeaderAccess, LeaderRequirement, ServerAddresses, ServerConnection, exit, fetch};
 use ic_files::backup::write::OverwritePolicy;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
@@ -30,15 +30,10 @@ struct DatabaseExport {
 }
 
 /// Runs the command. Returns exit status 0 if all backups are on disk.
-pub fn main(flags: &BackupFlags) -> ExitCode {
-    let remotes = match ServerAddresses::from_flags(&flags.servers) {
-        Ok(remotes) => remotes,
-        Err(status) => return status,
-    };
-    match backup(flags, remotes) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-    }
+pub fn main(flags: &BackupFlags) -> Result<ExitCode, ExitCode> {
+    let remotes = ServerAddresses::from_flags(&flags.servers)?;
+    backup(flags, remotes).map_err(exit::failure)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn backup(flags: &BackupFlags, remotes: ServerAddresses) -> anyhow::Result<()> {

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
-use std::process::ExitCode;
 
 use anyhow::{anyhow, bail, ensure};
 use ic_protocol::added_nodes::AddedNodes;
@@ -12,15 +11,11 @@ use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, Standalone, find_member};
-use super::{permissions, print_step, run_change};
+use super::{permissions, print_step};
 use crate::command_line::AddNodeFlags;
 
-/// Runs the command. Returns its exit status.
-pub fn main(flags: &AddNodeFlags) -> ExitCode {
-    run_change(&flags.local, async |local| add(local, flags).await)
-}
-
-async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value> {
+/// Runs the command. Returns the result for JSON output.
+pub async fn add(local: &LocalMembers, flags: &AddNodeFlags) -> anyhow::Result<Value> {
     let host = &flags.host;
     let all = local.all(flags.local.only).await;
     let all = all.map_err(|error| match error.is::<Standalone>() {

@@ -6,22 +6,22 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail};
-use ic_client::ServerAddresses;
 use ic_client::view_query::record;
+use ic_client::{ServerAddresses, call_once, exit, local_socket};
 use ic_files::backup::before_conversion;
 use ic_files::inspection::inspect;
 use ic_protocol::control::{JOIN_OTHER, OTHER_SERVERS};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
-use ic_settings::{Environment, KeyFlags, SettingError, Settings};
+use ic_settings::{Environment, KeyFlags};
 use ovsdb_daemon::program;
 use ovsdb_net::address::Address;
-use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_net::client::CallError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::command_line::{DatabaseFilter, DecisionFlags};
-use crate::commands::backup;
 use crate::commands::restore::{BackupFile, RestoreTarget, RulesSource, restore_one};
+use crate::commands::{backup, run_directory};
 
 /// Pause before the server is queried again, as it may have been started just now.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -47,22 +47,11 @@ struct UndecidedDatabase {
 }
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &DecisionFlags, decision: Decision) -> ExitCode {
-    let environment = Environment::of_process();
-    let run_dir = match Settings::run_folder(&flags.run_dir, &environment) {
-        Ok(run_dir) => run_dir,
-        Err(error) => {
-            return program::fail(
-                &error.to_string(),
-                ExitCode::from(SettingError::EXIT_STATUS),
-            );
-        }
-    };
-    let directory = Directories::look_for_run(run_dir, &environment);
-    program::warn_of(&environment);
+pub fn main(flags: &DecisionFlags, decision: Decision) -> Result<ExitCode, ExitCode> {
+    let directory = run_directory(&flags.run_dir)?;
     let limit = Duration::from_secs(flags.timeout);
     let databases = DatabaseFilter::databases(flags.only);
-    let outcome = program::block_on(async move {
+    exit::block_on(async move {
         for undecided in wait_for_undecided(&directory, &databases, limit).await? {
             let report = match decision {
                 Decision::KeepThis => keep_this(&directory, &undecided, limit).await,
@@ -74,13 +63,8 @@ pub fn main(flags: &DecisionFlags, decision: Decision) -> ExitCode {
             program::print(&report.with_context(|| name.to_owned())?);
             record_decision(&undecided, decision).await;
         }
-        anyhow::Ok(())
-    });
-    match outcome {
-        Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(error)) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
-    }
+        Ok(ExitCode::SUCCESS)
+    })
 }
 
 /// Adds the decision to the events of the other cluster, which this server joins.
@@ -169,8 +153,7 @@ async fn keep_this(
     let access = target.server().guard_access(limit).await?;
     if access.is_some_and(|access| access.caller.filtered) {
         // The other cluster's guard takes this host for an operator only at the socket of its own member.
-        let socket = directory.join(Directories::socket_name(*database));
-        remotes = at(vec![Address::Unix(socket.to_string_lossy().into_owned())])?;
+        remotes = at(vec![local_socket(directory, *database)])?;
     }
 
     // Clients may write to the file until the server joins the other cluster, so it is read again.
@@ -247,11 +230,8 @@ async fn run_control_command(
 ) -> anyhow::Result<String> {
     let socket = directory.join(Directories::control_name(database));
     let remote = Address::Unix(socket.to_string_lossy().into_owned());
-    let call = async {
-        let mut client = Client::connect(&remote).await?;
-        let params = format!("[{}]", quoted(database.database()));
-        client.call(command, &params).await
-    };
+    let name = [database.database()];
+    let call = call_once(&remote, command, &name);
     let reply = match timeout(limit, call).await {
         Ok(Ok(reply)) => reply,
         Ok(Err(CallError::Rejected(why))) if why.contains("is not a valid command") => {

@@ -8,16 +8,15 @@ use std::time::Duration;
 use anyhow::{Context, anyhow, bail};
 use futures_util::future::join_all;
 use ic_addresses::unquoted;
-use ic_client::ServerAddresses;
 use ic_client::flags::ServerFlags;
 use ic_client::view_query::{ViewQuery, record};
+use ic_client::{ServerAddresses, call_once, database_status, exit};
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
-use ic_settings::{Environment, SettingError, Settings};
+use ic_settings::{Environment, Settings};
 use ic_view::view::{Member, View, Zone};
-use ovsdb_daemon::program;
 use ovsdb_net::address::{Address, Host};
-use ovsdb_net::client::{CallError, Client, quoted};
+use ovsdb_net::client::CallError;
 use ovsdb_net::names;
 use ovsdb_raft::status::{MemberStatus, ServerStatus};
 use ovsdb_server::report::{self, DatabaseStatus};
@@ -50,10 +49,7 @@ impl LocalMembers {
     /// returns the exit status.
     pub fn from_flags(flags: &LocalMemberFlags) -> Result<LocalMembers, ExitCode> {
         let environment = Environment::of_process();
-        let run_dir = Settings::run_folder(&flags.run_dir, &environment).map_err(|error| {
-            let status = ExitCode::from(SettingError::EXIT_STATUS);
-            program::fail(&error.to_string(), status)
-        })?;
+        let run_dir = Settings::run_folder(&flags.run_dir, &environment).map_err(exit::invalid)?;
         let servers = ServerAddresses::of_cluster(&ServerFlags {
             run_dir: flags.run_dir.clone(),
             ..ServerFlags::default()
@@ -130,22 +126,15 @@ impl LocalMembers {
 
     /// Returns the status of the members on other nodes, as far as their addresses are known and they reply.
     pub async fn others(&self, database: IcDatabase) -> Vec<MemberStatus> {
-        let params = format!("[{}]", quoted(database.database()));
-        let query = async |server: &Address| {
-            let mut client = Client::connect(server).await.ok()?;
-            let reply = client.call(report::METHOD, &params).await.ok()?;
-            serde_json::from_slice::<DatabaseStatus>(&reply)
-                .ok()?
-                .member
-        };
         let servers = self
             .view
             .servers
             .of(database)
             .iter()
             .filter(|it| it.host().is_some());
-        let replies = join_all(servers.map(|it| timeout(OTHERS_TIMEOUT, query(it)))).await;
-        replies.into_iter().flatten().flatten().collect()
+        let replies =
+            join_all(servers.map(|it| database_status(it, database, OTHERS_TIMEOUT))).await;
+        replies.into_iter().filter_map(|it| it?.member).collect()
     }
 
     /// Returns the time that each step may take.
@@ -209,10 +198,7 @@ impl LocalMembers {
         arguments: &[&str],
     ) -> Result<Vec<u8>, CallError> {
         let remote = self.remote(socket);
-        let arguments: Vec<String> = arguments.iter().map(|text| quoted(text)).collect();
-        let params = format!("[{}]", arguments.join(","));
-        let call = async { Client::connect(&remote).await?.call(method, &params).await };
-        let reply = timeout(self.limit, call).await;
+        let reply = timeout(self.limit, call_once(&remote, method, arguments)).await;
         reply.unwrap_or_else(|_| {
             let seconds = self.limit.as_secs();
             Err(CallError::Rejected(format!("no answer within {seconds} s")))

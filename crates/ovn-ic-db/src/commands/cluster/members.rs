@@ -9,19 +9,16 @@ use serde_json::json;
 use crate::screen_output::{print_json, print_screen};
 
 /// Shows the members. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
-pub fn main(flags: &QueryFlags) -> ExitCode {
-    let view = match ViewQuery::from_flags(flags).and_then(|query| query.run(None)) {
-        Ok(reply) => reply.view,
-        Err(status) => return status,
-    };
+pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
+    let view = ViewQuery::from_flags(flags)?.run(None)?.view;
     match flags.format {
         OutputFormat::Text => print_screen(&ic_terminal::members(&view)),
         OutputFormat::Json => print_json(
             &json!({"databases": view.databases, "members": view.members, "not_joined": view.not_joined}),
         ),
     };
-    match view.is_served() {
+    Ok(match view.is_served() {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
-    }
+    })
 }

@@ -13,6 +13,7 @@ mod transfer_leader;
 
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ic_client::flags::OutputFormat;
 use ovsdb_daemon::program;
 use serde_json::Value;
@@ -22,13 +23,19 @@ use crate::screen_output::print_json;
 use keep_this_or_join_other::Decision;
 use local_members::LocalMembers;
 
-pub fn main(command: &ClusterCommand) -> ExitCode {
+pub fn main(command: &ClusterCommand) -> Result<ExitCode, ExitCode> {
     match command {
         ClusterCommand::Members(flags) => members::main(flags),
-        ClusterCommand::Add(flags) => add::main(flags),
-        ClusterCommand::Remove(flags) => remove::main(flags),
+        ClusterCommand::Add(flags) => {
+            run_change(&flags.local, async |local| add::add(local, flags).await)
+        }
+        ClusterCommand::Remove(flags) => run_change(&flags.local, async |local| {
+            remove::remove(local, flags).await
+        }),
         ClusterCommand::OkToStop(flags) => ok_to_stop::main(flags),
-        ClusterCommand::TransferLeader(flags) => transfer_leader::main(flags),
+        ClusterCommand::TransferLeader(flags) => run_change(&flags.local, async |local| {
+            transfer_leader::transfer(local, flags).await
+        }),
         ClusterCommand::Recover(flags) => recover::main(flags),
         ClusterCommand::KeepThis(flags) => keep_this_or_join_other::main(flags, Decision::KeepThis),
         ClusterCommand::JoinOther(flags) => {
@@ -41,19 +48,13 @@ pub fn main(command: &ClusterCommand) -> ExitCode {
 fn run_change(
     flags: &LocalMemberFlags,
     change: impl AsyncFnOnce(&LocalMembers) -> anyhow::Result<Value>,
-) -> ExitCode {
-    let local = match LocalMembers::from_flags(flags) {
-        Ok(local) => local,
-        Err(status) => return status,
-    };
-    match program::block_on(change(&local))
-        .map_err(anyhow::Error::from)
-        .flatten()
-    {
-        Ok(result) if flags.format == OutputFormat::Json => print_json(&result),
-        Ok(_) => ExitCode::SUCCESS,
-        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-    }
+) -> Result<ExitCode, ExitCode> {
+    let local = LocalMembers::from_flags(flags)?;
+    let result = exit::block_on(change(&local))?;
+    Ok(match flags.format {
+        OutputFormat::Text => ExitCode::SUCCESS,
+        OutputFormat::Json => print_json(&result),
+    })
 }
 
 /// Prints a step of a change, unless JSON is wanted.

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, canonical, find_member};
 use super::permissions;
-use super::{print_step, quorum, run_change};
+use super::{print_step, quorum};
 use crate::command_line::RemoveMemberFlags;
 
 /// The control command that removes a member.
@@ -33,12 +33,8 @@ struct Removal {
     detection_time: Option<Duration>,
 }
 
-/// Runs the command. Returns its exit status.
-pub fn main(flags: &RemoveMemberFlags) -> ExitCode {
-    run_change(&flags.local, async |local| remove(local, flags).await)
-}
-
-async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
+/// Runs the command. Returns the result for JSON output.
+pub async fn remove(local: &LocalMembers, flags: &RemoveMemberFlags) -> anyhow::Result<Value> {
     let host = &flags.host;
     let mut found = plan(local, flags).await?;
     // Another member may have failed a moment ago. That only matters if the one to remove is part of the quorum.

@@ -1,6 +1,5 @@
 //! `ovn-ic-db cluster transfer-leader`: makes another member the leader of both databases.
 
-use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
@@ -12,7 +11,7 @@ use ovsdb_server::service::client_host;
 use serde_json::{Value, json};
 
 use super::local_members::{LocalMembers, find_member, leader_host};
-use super::{print_step, quorum, run_change};
+use super::{print_step, quorum};
 use crate::command_line::TransferLeaderFlags;
 
 /// Time after which a transfer that has not happened is requested again.
@@ -27,12 +26,8 @@ enum Transfer {
     To(Option<String>),
 }
 
-/// Runs the command. Returns its exit status.
-pub fn main(flags: &TransferLeaderFlags) -> ExitCode {
-    run_change(&flags.local, async |local| transfer(local, flags).await)
-}
-
-async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
+/// Runs the command. Returns the result for JSON output.
+pub async fn transfer(local: &LocalMembers, flags: &TransferLeaderFlags) -> anyhow::Result<Value> {
     let members = local.all(flags.local.only).await?;
     if let Some(host) = &flags.host {
         local.resolve(host, &members).await;

@@ -3,11 +3,11 @@
 use std::path::Path;
 use std::time::Duration;
 
+use ic_client::local_socket;
 use ic_schemas::IcDatabase;
-use ic_settings::directories::Directories;
 use ic_settings::startup::StartupSettings;
 use ovsdb_daemon::program;
-use ovsdb_net::address::{Address, Host};
+use ovsdb_net::address::Host;
 use ovsdb_net::names;
 
 use crate::commands::report::query_settings;
@@ -16,8 +16,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the settings of the server with this run directory, or `None` if none tells them.
 pub fn settings(directory: &Path) -> Option<StartupSettings> {
-    let socket = directory.join(Directories::socket_name(IcDatabase::Southbound));
-    let server = Address::Unix(socket.to_string_lossy().into_owned());
+    let server = local_socket(directory, IcDatabase::Southbound);
     program::block_on(query_settings(&server, TIMEOUT))
         .ok()?
         .ok()

@@ -3,15 +3,14 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
-use ic_client::GlobalIds;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, user_name};
+use ic_client::{GlobalIds, exit};
 use ic_schemas::IcDatabase;
 use ic_terminal::paragraph;
 use ic_view::acceptance::{KEY_PREFIX, MAX_ACCEPTANCES, StoredAcceptance};
 use ic_view::format::short_name;
 use ic_view::view::{Finding, View};
-use ovsdb_daemon::program;
 use ovsdb_util::text::{line, shell_word};
 use serde_json::json;
 
@@ -23,7 +22,7 @@ use crate::screen_output::{print_json, print_screen};
 pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
     let (view, _) = zones::view(&query, &flags.zones)?;
-    let finding = find_finding(&view, &flags.key).map_err(|error| fail(&error))?;
+    let finding = find_finding(&view, &flags.key).map_err(exit::failure)?;
     let key = finding.key.as_str();
     let former = view.accepted.iter().find(|it| it.key == key);
     // A reason belongs to the trouble that it was given for.
@@ -35,7 +34,7 @@ pub fn accept(flags: &AcceptFlags) -> Result<ExitCode, ExitCode> {
         time: view.time,
         fingerprint: finding.fingerprint.clone(),
     };
-    run(async {
+    exit::block_on(async {
         let decide = |keys: &[&str]| {
             ensure!(
                 keys.len() < MAX_ACCEPTANCES || keys.contains(&key),
@@ -75,7 +74,7 @@ pub fn revoke(flags: &RevokeFlags) -> Result<ExitCode, ExitCode> {
         })?;
         Ok((key.to_owned(), None))
     };
-    let key = run(async {
+    let key = exit::block_on(async {
         let key = store(&query, decide).await?;
         let is_shown = |view: &View| view.accepted.iter().all(|it| it.key != key);
         query.wait(is_shown).await;
@@ -123,15 +122,4 @@ fn find_finding<'a>(view: &'a View, typed: &str) -> Result<&'a Finding, String> 
         )),
         Some(finding) => Ok(finding),
     }
-}
-
-fn run<T>(work: impl Future<Output = anyhow::Result<T>>) -> Result<T, ExitCode> {
-    let outcome = program::block_on(work).map_err(anyhow::Error::from);
-    outcome
-        .flatten()
-        .map_err(|error| fail(&format!("{error:#}")))
-}
-
-fn fail(error: &str) -> ExitCode {
-    program::fail(error, ExitCode::FAILURE)
 }

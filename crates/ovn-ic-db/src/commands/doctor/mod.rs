@@ -20,26 +20,21 @@ use crate::screen_output::{print_json, print_screen};
 const WARNINGS_ONLY: u8 = 3;
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &DoctorFlags) -> ExitCode {
-    let outcome = match &flags.command {
+pub fn main(flags: &DoctorFlags) -> Result<ExitCode, ExitCode> {
+    match &flags.command {
         None if flags.roll_call => {
-            roll_call::run(&flags.query).map(|roll_call| show(flags, Some(&roll_call)))
+            roll_call::run(&flags.query).and_then(|roll_call| show(flags, Some(&roll_call)))
         }
-        None => Ok(show(flags, None)),
+        None => show(flags, None),
         Some(DoctorCommand::Accept(flags)) => acceptance::accept(flags),
         Some(DoctorCommand::Revoke(flags)) => acceptance::revoke(flags),
-    };
-    outcome.unwrap_or_else(|status| status)
+    }
 }
 
 /// Prints the findings and the checks. Returns the exit status for the worst finding.
-fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
-    let (view, is_complete) = match ViewQuery::from_flags(&flags.query)
-        .and_then(|query| zones::view(&query, &flags.zones))
-    {
-        Ok(view) => view,
-        Err(status) => return status,
-    };
+fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::from_flags(&flags.query)?;
+    let (view, is_complete) = zones::view(&query, &flags.zones)?;
     match flags.query.format {
         OutputFormat::Text => {
             let answers = roll_call.map(RollCall::text).unwrap_or_default();
@@ -55,7 +50,7 @@ fn show(flags: &DoctorFlags, roll_call: Option<&RollCall>) -> ExitCode {
             "is_complete": is_complete
         })),
     };
-    exit_status(&view.findings, is_complete)
+    Ok(exit_status(&view.findings, is_complete))
 }
 
 fn exit_status(findings: &[Finding], is_complete: bool) -> ExitCode {

@@ -72,10 +72,8 @@ struct Writer {
 
 impl Writer {
     async fn connect(query: &ViewQuery, database: IcDatabase) -> anyhow::Result<Writer> {
-        let (servers, limit) = (query.servers.of(database), query.limit);
-        let requirement = LeaderRequirement::Leader;
-        let server =
-            ServerConnection::find(servers, database.database(), requirement, limit).await?;
+        let server = query.connect(database, LeaderRequirement::Leader).await?;
+        let limit = query.limit;
         let has_counter = server
             .schema
             .all_tables()

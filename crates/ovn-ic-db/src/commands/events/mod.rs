@@ -6,6 +6,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use ic_client::exit;
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, ViewReply};
 use ic_terminal::{EventLog, plain};
@@ -23,20 +24,13 @@ pub use feed::EventFeed;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command. Returns exit status 0 if the events were shown.
-pub fn main(flags: &EventsFlags) -> ExitCode {
-    let query = match ViewQuery::from_flags(&flags.query) {
-        Ok(query) => query,
-        Err(status) => return status,
-    };
-    match program::block_on(show(query, flags)) {
-        Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(status)) => status,
-        Err(error) => program::fail(&error.to_string(), ExitCode::FAILURE),
-    }
+pub fn main(flags: &EventsFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::from_flags(&flags.query)?;
+    program::block_on(show(query, flags)).map_err(exit::failure)??;
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
-    let fail = |error: std::io::Error| program::fail(&error.to_string(), ExitCode::FAILURE);
     let mut feed = EventFeed::new(query.clone(), flags.since, flags.name.clone());
     let events = feed.next().await.map_err(|failure| failure.print())?;
     if let (Some(name), []) = (&flags.name, events.as_slice()) {
@@ -49,7 +43,7 @@ async fn show(query: ViewQuery, flags: &EventsFlags) -> Result<(), ExitCode> {
         };
         return Ok(());
     }
-    let mut signals = StopSignals::catch().map_err(fail)?;
+    let mut signals = StopSignals::catch().map_err(exit::failure)?;
     let mut printer = EventPrinter::default();
     printer.print(&events, flags.query.format)?;
     let mut is_connected = true;
@@ -105,9 +99,7 @@ impl EventPrinter {
             }
             OutputFormat::Json => {
                 let lines = events.iter().map(serde_json::to_string);
-                let lines: Vec<String> = lines
-                    .collect::<Result<_, _>>()
-                    .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
+                let lines: Vec<String> = lines.collect::<Result<_, _>>().map_err(exit::failure)?;
                 let lines = lines
                     .into_iter()
                     .map(|line| ovsdb_util::text::json(line) + "\n");

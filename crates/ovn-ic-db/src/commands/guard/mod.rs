@@ -10,13 +10,13 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
+use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
 use ic_guard::rules::{Mode, Role};
 use ic_observer::reports::guard::GuardClients;
 use ic_protocol::methods::GUARD;
 use ic_view::view::View;
-use ovsdb_daemon::program;
 use ovsdb_net::client::{CallError, Client};
 use tokio::time::timeout;
 
@@ -27,7 +27,7 @@ use crate::screen_output::{print_json, print_screen};
 const NO_GUARD: &str = "the server has no guard: it is an ovsdb-server or an earlier ovn-ic-db";
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &GuardFlags) -> ExitCode {
+pub fn main(flags: &GuardFlags) -> Result<ExitCode, ExitCode> {
     let query_flags = match &flags.command {
         None => &flags.query,
         Some(GuardCommand::Suggest(flags) | GuardCommand::Export(flags)) => flags,
@@ -39,13 +39,8 @@ pub fn main(flags: &GuardFlags) -> ExitCode {
         Some(GuardCommand::Remove(flags)) => &flags.change.query,
         Some(GuardCommand::Enforce(flags)) => &flags.change.query,
     };
-    let query = match ViewQuery::for_change(query_flags) {
-        Ok(query) => query,
-        Err(status) => return status,
-    };
-    let outcome = program::block_on(run(&query, flags.command.as_ref(), query_flags));
-    let outcome = outcome.map_err(anyhow::Error::from).flatten();
-    outcome.unwrap_or_else(|error| program::fail(&format!("{error:#}"), ExitCode::FAILURE))
+    let query = ViewQuery::for_change(query_flags)?;
+    exit::block_on(run(&query, flags.command.as_ref(), query_flags))
 }
 
 async fn run(

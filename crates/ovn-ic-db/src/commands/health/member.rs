@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
+use ic_client::call_once;
 use ic_protocol::methods::INTERCONNECTION;
 use ic_view::view::Member;
 use ovsdb_net::address::Address;
-use ovsdb_net::client::Client;
 use serde::Deserialize;
 
 /// The part of the view that has the members.
@@ -19,11 +19,8 @@ pub struct MemberView {
 impl MemberView {
     /// Asks a server. Returns `None` if it has no current view, as just after a pause of its process.
     pub async fn query(server: &Address, limit: Duration) -> Option<MemberView> {
-        let reply = tokio::time::timeout(limit, async {
-            let mut client = Client::connect(server).await.ok()?;
-            client.call(INTERCONNECTION, "[]").await.ok()
-        });
-        serde_json::from_slice(&reply.await.ok()??).ok()
+        let reply = tokio::time::timeout(limit, call_once(server, INTERCONNECTION, &[]));
+        serde_json::from_slice(&reply.await.ok()?.ok()?).ok()
     }
 
     /// Returns why the node is unhealthy, or `None` if the view adds nothing to its status.

@@ -6,9 +6,9 @@ mod result;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_client::ServerAddresses;
 use ic_client::flags::ServerFlags;
 use ic_client::server_status::{Summary, query};
+use ic_client::{ServerAddresses, exit};
 use ic_schemas::IcDatabase;
 use ovsdb_daemon::program;
 
@@ -17,15 +17,12 @@ use member::MemberView;
 use result::{HealthRequirement, HealthResult};
 
 /// Runs the command. Returns exit status 0 if the server is healthy, and 1 if not.
-pub fn main(flags: &HealthFlags) -> ExitCode {
+pub fn main(flags: &HealthFlags) -> Result<ExitCode, ExitCode> {
     let servers = ServerFlags {
         run_dir: flags.run_dir.clone(),
         ..ServerFlags::default()
     };
-    let remotes = match ServerAddresses::from_flags(&servers) {
-        Ok(remotes) => remotes,
-        Err(status) => return status,
-    };
+    let remotes = ServerAddresses::from_flags(&servers)?;
     let limit = Duration::from_secs(flags.timeout);
     let requirement = match (flags.alive, flags.may_wait) {
         (true, _) => HealthRequirement::Alive,
@@ -39,17 +36,14 @@ pub fn main(flags: &HealthFlags) -> ExitCode {
         MemberView::query(server, limit).await?.fault()
     };
     let queries = async { tokio::join!(query::query_all(&remotes, limit), fault) };
-    let (replies, fault) = match program::block_on(queries) {
-        Ok(replies) => replies,
-        Err(error) => return program::fail(&error.to_string(), ExitCode::FAILURE),
-    };
+    let (replies, fault) = program::block_on(queries).map_err(exit::failure)?;
     let mut result = HealthResult::of(Summary::of_both(&replies).into(), requirement);
     if let Some(fault) = fault {
         result.fail(&fault);
     }
     program::print(&format!("{}\n", result.line));
-    match result.healthy {
+    Ok(match result.healthy {
         true => ExitCode::SUCCESS,
         false => ExitCode::FAILURE,
-    }
+    })
 }

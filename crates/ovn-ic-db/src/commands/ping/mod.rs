@@ -26,11 +26,8 @@ const UNTRIED: u8 = 2;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &PingFlags) -> ExitCode {
-    let query = match ViewQuery::from_flags(&flags.query) {
-        Ok(query) => query,
-        Err(status) => return status,
-    };
+pub fn main(flags: &PingFlags) -> Result<ExitCode, ExitCode> {
+    let query = ViewQuery::from_flags(&flags.query)?;
     let run = async {
         if flags.watch {
             let mut signals = StopSignals::catch().map_err(|error| error.to_string())?;
@@ -49,7 +46,7 @@ pub fn main(flags: &PingFlags) -> ExitCode {
     let outcome = program::block_on(run).map_err(|error| error.to_string());
     outcome
         .flatten()
-        .unwrap_or_else(|why| program::fail(&why, ExitCode::from(UNTRIED)))
+        .map_err(|why| program::fail(&why, ExitCode::from(UNTRIED)))
 }
 
 /// Prints one report after the other, as JSON one a line. Only a failure of the first run ends it.

@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, anyhow, ensure};
+use ic_client::exit;
 use ovsdb_daemon::program;
 use ovsdb_util::text::shell_word;
 use time::{Duration, OffsetDateTime};
@@ -23,11 +24,9 @@ const SERVER_NAME: &str = "ovn-ic-db";
 const CA_WARNING_TIME: Duration = Duration::days(90);
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &PkiFlags) -> ExitCode {
-    match run(flags) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-    }
+pub fn main(flags: &PkiFlags) -> Result<ExitCode, ExitCode> {
+    run(flags).map_err(exit::failure)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn run(flags: &PkiFlags) -> anyhow::Result<()> {

@@ -5,20 +5,20 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use ic_client::ServerAddresses;
 use ic_client::server_status::{Summary, query};
 use ic_client::view_query::ViewQuery;
+use ic_client::{ServerAddresses, call_once, exit};
 use ic_files::repair::describe_failed_start;
 use ic_protocol::methods::SETTINGS;
 use ic_schemas::IcDatabase;
 use ic_settings::directories::Directories;
 use ic_settings::startup::{Setting, StartupSettings};
-use ic_settings::{Environment, RunFlags, SettingError};
+use ic_settings::{Environment, RunFlags};
 use ic_view::view::{Event, View};
 use ovsdb_daemon::program;
 use ovsdb_daemon::settings::Sources;
 use ovsdb_net::address::Address;
-use ovsdb_net::client::{CallError, Client};
+use ovsdb_net::client::CallError;
 use tokio::time::timeout;
 
 use super::logs::LogEnd;
@@ -47,15 +47,13 @@ impl Facts {
     /// Collects the facts. If the flags are invalid, prints the error and returns the exit status.
     pub fn collect(flags: &ReportFlags) -> Result<Facts, ExitCode> {
         let environment = Environment::of_process();
-        let invalid =
-            |error: String| program::fail(&error, ExitCode::from(SettingError::EXIT_STATUS));
         let selected = ServerAddresses::resolve(&flags.servers, &environment);
-        let selected = selected.map_err(|error| invalid(error.to_string()))?;
+        let selected = selected.map_err(exit::invalid)?;
         let sources = Sources {
             environment: &environment,
         };
         let named = sources.path("--log-dir", &flags.log_dir, &[]);
-        let named = named.map_err(|error| invalid(error.to_string()))?;
+        let named = named.map_err(exit::invalid)?;
         let of_variable = sources.path_variable(&["OVN_IC_DB_LOG_DIR", "OVN_LOGDIR"]);
         let usual = Directories::look_for_logs(of_variable.ok().flatten(), &environment);
         let query = ViewQuery {
@@ -93,13 +91,13 @@ impl Facts {
                 events,
             }
         };
-        program::block_on(facts).map_err(|it| program::fail(&it.to_string(), ExitCode::FAILURE))
+        program::block_on(facts).map_err(exit::failure)
     }
 }
 
 /// Asks a server what it has started with.
 pub async fn query_settings(server: &Address, limit: Duration) -> Part<StartupSettings> {
-    let call = async { Client::connect(server).await?.call(SETTINGS, "[]").await };
+    let call = call_once(server, SETTINGS, &[]);
     match timeout(limit, call).await.map_err(|_| late(limit))? {
         Ok(reply) => serde_json::from_slice(&reply).map_err(|error| error.to_string()),
         Err(CallError::UnknownMethod) => {

@@ -13,6 +13,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ovsdb_daemon::program;
 
 use crate::command_line::ReportFlags;
@@ -25,26 +26,22 @@ const NOTICE: &str =
     "The report contains addresses and names, but no key. Read it before sharing.\n";
 
 /// Runs the command. Returns exit status 0 if the report was written, whatever it lacks.
-pub fn main(flags: &ReportFlags) -> ExitCode {
+pub fn main(flags: &ReportFlags) -> Result<ExitCode, ExitCode> {
     // The text is read elsewhere.
     ic_terminal::set_width(ic_terminal::WIDTH);
-    let facts = match Facts::collect(flags) {
-        Ok(facts) => facts,
-        Err(status) => return status,
-    };
+    let facts = Facts::collect(flags)?;
     let text = format!("{TITLE}{NOTICE}{}", sections::all(&facts));
     let status = match flags.file.as_deref().filter(|path| *path != "-") {
         None => program::print(&text),
-        Some(path) => match write(path, &text) {
-            Ok(()) => program::print(&format!("The report is in {}\n", path.display())),
-            Err(error) => {
-                let error = format!("{}: cannot be written: {error}", path.display());
-                return program::fail(&error, ExitCode::FAILURE);
-            }
-        },
+        Some(path) => {
+            write(path, &text).map_err(|it| {
+                exit::failure(format!("{}: cannot be written: {it}", path.display()))
+            })?;
+            program::print(&format!("The report is in {}\n", path.display()))
+        }
     };
     let _ = io::stderr().write_all(NOTICE.as_bytes());
-    status
+    Ok(status)
 }
 
 /// Writes a file that only its owner can read. It replaces an earlier report or an empty file, and nothing else.

@@ -15,8 +15,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use ic_client::ServerAddresses;
 use ic_client::view_query::{ViewQuery, record};
+use ic_client::{ServerAddresses, exit};
 use ic_files::backup::write::OverwritePolicy;
 
 use crate::command_line::{DatabaseFilter, RestoreFlags};
@@ -29,15 +29,10 @@ use ovsdb_daemon::program;
 use live_rules::rules_of;
 
 /// Runs the command. Returns exit status 0 if all databases are restored, or shown with `--dry-run`.
-pub fn main(flags: &RestoreFlags) -> ExitCode {
-    let remotes = match ServerAddresses::from_flags(&flags.servers) {
-        Ok(remotes) => remotes,
-        Err(status) => return status,
-    };
-    match restore(flags, remotes) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-    }
+pub fn main(flags: &RestoreFlags) -> Result<ExitCode, ExitCode> {
+    let remotes = ServerAddresses::from_flags(&flags.servers)?;
+    restore(flags, remotes).map_err(exit::failure)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 fn restore(flags: &RestoreFlags, remotes: ServerAddresses) -> anyhow::Result<()> {

@@ -4,12 +4,12 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ic_client::ServerAddresses;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::server_status::reply::ServerReply;
 use ic_client::server_status::summary::by_usefulness;
 use ic_client::server_status::{Summary, query};
 use ic_client::view_query::{ViewQuery, rows};
+use ic_client::{ServerAddresses, exit};
 use ic_files::repair::describe_failed_start;
 use ic_paths::listing::listing_with_issues;
 use ic_rows::listing::Listing;
@@ -49,8 +49,7 @@ pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
         servers: ServerAddresses::from_flags(&flags.servers)?,
         limit: Duration::from_secs(flags.timeout),
     };
-    let status = program::block_on(FullStatus::query(&query))
-        .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
+    let status = program::block_on(FullStatus::query(&query)).map_err(exit::failure)?;
     match flags.format {
         OutputFormat::Text => print_screen(&status.screen()),
         OutputFormat::Json => print_json(&status.json()),

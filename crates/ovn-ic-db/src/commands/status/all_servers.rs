@@ -34,11 +34,6 @@ const CLIENTS: [&str; 5] = ["CLIENT", "SINCE", "MONITORS", "BACKLOG", "AT"];
 /// Returns the status of a database as text with colours.
 pub fn screen(summary: &Summary) -> String {
     let mut out = String::new();
-    write_summary(&mut out, summary);
-    out
-}
-
-fn write_summary(out: &mut String, summary: &Summary) {
     let mut facts = Vec::new();
     if let Some(version) = &summary.schema_version {
         facts.push(format!("schema {}", ovsdb_util::text::line(version)));
@@ -51,28 +46,29 @@ fn write_summary(out: &mut String, summary: &Summary) {
     }
     let name = &summary.database;
     let label = format!("{name}{}", if facts.is_empty() { "" } else { "  " });
-    write_styled_item(out, (&label, BOLD), (&facts.join(", "), PLAIN));
-    Table::of(&SERVERS, summary.servers.iter().map(server)).write_uncut(out, INDENT);
+    write_styled_item(&mut out, (&label, BOLD), (&facts.join(", "), PLAIN));
+    Table::of(&SERVERS, summary.servers.iter().map(server)).write_uncut(&mut out, INDENT);
     let rows = summary.rows.iter().filter(|(_, count)| **count > 0);
     let rows: Vec<String> = rows
         .map(|(table, count)| format!("{} {count}", ovsdb_util::text::line(table)))
         .collect();
     if !rows.is_empty() {
-        write_fact(out, "rows", &rows.join(", "));
+        write_fact(&mut out, "rows", &rows.join(", "));
     }
     if let Some(load) = &summary.load {
-        write_load(out, load);
+        write_load(&mut out, load);
     }
     for (at, status) in summary.statuses() {
         if let Some(problem) = &status.problem {
-            write_problem(out, at, problem);
+            write_problem(&mut out, at, problem);
         }
     }
-    write_clients(out, summary);
+    write_clients(&mut out, summary);
     for issue in &summary.issues {
         let issue = ovsdb_util::text::line(issue);
-        write_styled_item(out, ("  ! ", YELLOW), (&issue, YELLOW));
+        write_styled_item(&mut out, ("  ! ", YELLOW), (&issue, YELLOW));
     }
+    out
 }
 
 fn write_fact(out: &mut String, name: &str, text: &str) {

@@ -9,6 +9,7 @@ mod watch;
 
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
 use ovsdb_daemon::program;
@@ -17,13 +18,12 @@ use crate::command_line::StatusFlags;
 use crate::screen_output::print_screen;
 
 /// Runs the command. Returns exit status 0 if both databases are served with a known leader, and 1 if not.
-pub fn main(flags: &StatusFlags) -> ExitCode {
-    let outcome = match (flags.query.format, flags.all) {
+pub fn main(flags: &StatusFlags) -> Result<ExitCode, ExitCode> {
+    match (flags.query.format, flags.all) {
         _ if flags.watch => watch::main(&flags.query),
         (OutputFormat::Text, false) => show_view(&flags.query),
         _ => all::main(&flags.query),
-    };
-    outcome.unwrap_or_else(|status| status)
+    }
 }
 
 fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
@@ -34,7 +34,7 @@ fn show_view(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
         return Ok(ExitCode::FAILURE);
     }
     program::block_on(query.check_northbound())
-        .map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?
+        .map_err(exit::failure)?
         .map_err(|failure| failure.print())?;
     Ok(ExitCode::SUCCESS)
 }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use console::Term;
+use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::ViewQuery;
 use ic_terminal::plain;
@@ -54,7 +55,7 @@ pub fn main(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
         ));
     }
     let last = program::block_on(watch(&query)).flatten();
-    let last = last.map_err(|error| program::fail(&error.to_string(), ExitCode::FAILURE))?;
+    let last = last.map_err(exit::failure)?;
     Ok(print_screen(&last))
 }
 

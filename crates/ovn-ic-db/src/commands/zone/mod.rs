@@ -8,6 +8,7 @@ mod transaction;
 
 use std::process::ExitCode;
 
+use ic_client::exit;
 use ic_client::flags::{OutputFormat, QueryFlags};
 use ic_client::view_query::{ViewQuery, ViewReply};
 use serde_json::json;
@@ -15,17 +16,15 @@ use serde_json::json;
 use crate::command_line::{ShowZoneFlags, ZoneCommand};
 use crate::screen_output::{print_json, print_screen};
 pub use lookup::find_zone;
-use ovsdb_daemon::program;
 
 /// Runs the command. Returns its exit status.
-pub fn main(command: &ZoneCommand) -> ExitCode {
-    let outcome = match command {
+pub fn main(command: &ZoneCommand) -> Result<ExitCode, ExitCode> {
+    match command {
         ZoneCommand::List(flags) => list(flags),
         ZoneCommand::Show(flags) => show(flags),
         ZoneCommand::Remove(flags) => remove::main(flags),
         ZoneCommand::Release(flags) => release::main(flags),
-    };
-    outcome.unwrap_or_else(|status| status)
+    }
 }
 
 fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
@@ -39,7 +38,7 @@ fn list(flags: &QueryFlags) -> Result<ExitCode, ExitCode> {
 fn show(flags: &ShowZoneFlags) -> Result<ExitCode, ExitCode> {
     let name = &flags.name;
     let ViewReply { view, .. } = ViewQuery::from_flags(&flags.query)?.run(Some(name))?;
-    let zone = find_zone(&view, name).map_err(|error| program::fail(&error, ExitCode::FAILURE))?;
+    let zone = find_zone(&view, name).map_err(exit::failure)?;
     Ok(match flags.query.format {
         OutputFormat::Text => print_screen(&ic_terminal::zone_show(&view, name)),
         OutputFormat::Json => {

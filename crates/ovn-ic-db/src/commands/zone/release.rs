@@ -5,11 +5,10 @@ use std::process::ExitCode;
 use anyhow::{Context, bail};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
-use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, read_results};
+use ic_client::{LeaderRequirement, ServerConnection, TransactionOutcome, exit, read_results};
 use ic_files::empty_mark;
 use ic_schemas::IcDatabase;
 use ic_view::view::View;
-use ovsdb_daemon::program;
 use serde_json::json;
 
 use crate::command_line::ReleaseZonesFlags;
@@ -20,9 +19,7 @@ use crate::screen_output::{print_json, print_screen};
 pub fn main(flags: &ReleaseZonesFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
     let preview = preview_of(&query.run(None)?.view);
-    let outcome = program::block_on(release(&query, flags, &preview));
-    let outcome = outcome.map_err(anyhow::Error::from).flatten();
-    let was_marked = outcome.map_err(|it| program::fail(&format!("{it:#}"), ExitCode::FAILURE))?;
+    let was_marked = exit::block_on(release(&query, flags, &preview))?;
     if flags.query.format == OutputFormat::Json {
         let released = was_marked && !flags.dry_run;
         let warnings = if was_marked {
@@ -94,6 +91,5 @@ async fn is_marked(query: &ViewQuery) -> anyhow::Result<bool> {
 
 async fn connect(query: &ViewQuery) -> anyhow::Result<ServerConnection> {
     let database = IcDatabase::Northbound;
-    let (servers, requirement) = (query.servers.of(database), LeaderRequirement::Leader);
-    ServerConnection::find(servers, database.database(), requirement, query.limit).await
+    query.connect(database, LeaderRequirement::Leader).await
 }

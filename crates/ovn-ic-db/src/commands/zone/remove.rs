@@ -7,7 +7,8 @@ use anyhow::{Context, bail};
 use ic_client::flags::OutputFormat;
 use ic_client::view_query::{ViewQuery, record};
 use ic_client::{
-    LeaderRequirement, ServerConnection, TransactionOutcome, forwarding_operation, read_results,
+    LeaderRequirement, ServerConnection, TransactionOutcome, exit, forwarding_operation,
+    read_results,
 };
 use ic_schemas::IcDatabase;
 use ic_terminal::plain;
@@ -44,9 +45,8 @@ enum Removal {
 /// Runs the command. Returns its exit status.
 pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
     let query = ViewQuery::for_change(&flags.query)?;
-    let fail = |error: &str| program::fail(error, ExitCode::FAILURE);
     let mut view = query.run(Some(&flags.name))?.view;
-    let zone = find_zone(&view, &flags.name).map_err(|error| fail(&error))?;
+    let zone = find_zone(&view, &flags.name).map_err(exit::failure)?;
     let (id, is_refused) = (zone.id.clone(), !flags.force && zone.may_be_running());
     let mut preview = Preview::default();
     let removal = program::block_on(async {
@@ -66,7 +66,7 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
         }
     });
     let removal = removal.map_err(anyhow::Error::from).flatten();
-    let inventory = match removal.map_err(|error| fail(&format!("{}: {error:#}", flags.name)))? {
+    let inventory = match removal.context(flags.name.clone()).map_err(exit::failure)? {
         Removal::Removed(inventory) => inventory,
         Removal::Refused => return Ok(refuse(flags, &view)),
     };
@@ -93,9 +93,7 @@ pub fn main(flags: &RemoveZoneFlags) -> Result<ExitCode, ExitCode> {
 /// Returns what a removal does to the other zones. It needs no quorum.
 async fn preview_of(query: &ViewQuery, zone: &str) -> anyhow::Result<Preview> {
     let database = IcDatabase::Southbound;
-    let (servers, name) = (query.servers.of(database), database.database());
-    let mut server =
-        ServerConnection::find(servers, name, LeaderRequirement::Any, query.limit).await?;
+    let mut server = query.connect(database, LeaderRequirement::Any).await?;
     let preview = async {
         let before = present_rows(query, &mut server).await?;
         let after = without_paths_of(&before, zone.parse()?)?;
@@ -186,10 +184,7 @@ async fn find_rows(
     name: &str,
     requirement: LeaderRequirement,
 ) -> anyhow::Result<(ServerConnection, Vec<RowSelection>)> {
-    let database = IcDatabase::Southbound;
-    let servers = query.servers.of(database);
-    let mut server =
-        ServerConnection::find(servers, database.database(), requirement, query.limit).await?;
+    let mut server = query.connect(IcDatabase::Southbound, requirement).await?;
     let find = vec![transaction::find_zone(name)];
     let found = server.transact(find, query.limit).await?;
     let zone = found.first().map(|result| &result["rows"][0]["_uuid"]);

@@ -22,18 +22,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(300);
 const VIEW_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs the command. Returns the exit status of the worst answer.
-pub fn main(flags: &LocalMemberFlags) -> ExitCode {
-    let local = match LocalMembers::from_flags(flags) {
-        Ok(local) => local,
-        Err(status) => return status,
-    };
+pub fn main(flags: &LocalMemberFlags) -> Result<ExitCode, ExitCode> {
+    let local = LocalMembers::from_flags(flags)?;
     let databases = Vec::from_iter(DatabaseFilter::databases(flags.only));
-    let verdicts = match program::block_on(wait_for_verdicts(&local, &databases)) {
-        Ok(verdicts) => verdicts,
-        Err(error) => {
-            return program::fail(&error.to_string(), Answer::Unknown.exit_status().into());
-        }
-    };
+    let verdicts = program::block_on(wait_for_verdicts(&local, &databases))
+        .map_err(|error| program::fail(&error.to_string(), Answer::Unknown.exit_status().into()))?;
     let worst = verdicts
         .iter()
         .map(|it| it.answer)
@@ -54,7 +47,7 @@ pub fn main(flags: &LocalMemberFlags) -> ExitCode {
             print(&format!("{name}: {}", verdict.reason));
         }
     }
-    worst.exit_status().into()
+    Ok(worst.exit_status().into())
 }
 
 /// Returns a verdict for each database, once all are final or the time is up.

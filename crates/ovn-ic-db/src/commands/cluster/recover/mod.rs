@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anyhow::{Context, bail};
+use ic_client::exit;
 use ic_files::backup_name;
 use ic_files::inspection::{Recovered, recover};
 use ic_settings::directories::Directories;
@@ -25,16 +26,13 @@ use recovery_plan::RecoveryPlan;
 const BACKUP_REASON: &str = "old-cluster";
 
 /// Runs the command. Returns its exit status.
-pub fn main(flags: &RecoverFlags) -> ExitCode {
+pub fn main(flags: &RecoverFlags) -> Result<ExitCode, ExitCode> {
     if !flags.yes && !std::io::stdin().is_terminal() {
-        let status = ExitCode::from(SettingError::EXIT_STATUS);
         let message = "--yes: required if the standard input is not a terminal";
-        return program::fail(message, status);
+        return Err(exit::invalid(message));
     }
-    match create_clusters(flags) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => program::fail(&format!("{error:#}"), ExitCode::FAILURE),
-    }
+    create_clusters(flags).map_err(exit::failure)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// Replaces each file by the first file of a new cluster. Reads and locks all files before it changes the first one.
