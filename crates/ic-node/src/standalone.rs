@@ -3,10 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use ic_files::backup::before_conversion;
 use ic_files::conversion::{Conversion, selected_schema};
 use ic_files::empty_mark;
+use ic_files::local_file::check_name;
 use ic_schemas::IcDatabase;
 use ovsdb_engine::Version;
 use ovsdb_file::Disk;
@@ -17,61 +18,43 @@ use crate::schemas::Schemas;
 /// Without IDs, each zone would fetch all rows after each lost connection.
 const IDS: TransactionIds = TransactionIds::Derived;
 
-/// The result of [`open_existing`], which does not change the file.
-pub enum ExistingFile {
-    /// The locked file of the expected database.
-    Present(Box<DatabaseFile>),
-    /// The file does not exist.
-    Missing,
-}
-
 /// Opens and locks the file of `database` if it exists. Blocks.
 ///
 /// # Errors
 /// If the file is in use or cannot be read, or if it contains another database.
-pub fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<ExistingFile> {
+fn open_existing(database: IcDatabase, path: &Path) -> anyhow::Result<Option<DatabaseFile>> {
     let exists = path
         .try_exists()
         .with_context(|| format!("{}: cannot be accessed", path.display()))?;
     if !exists {
-        return Ok(ExistingFile::Missing);
+        return Ok(None);
     }
     let file = DatabaseFile::open_with(Arc::new(Disk), path, BadRecordPolicy::None, IDS)?;
-    let name = &file.version().schema().name;
-    if **name != *database.database() {
-        bail!(
-            "{}: holds the database {name}, not {}; replace it by the right file, or set another directory with --db-dir or OVN_DBDIR",
-            file.path().display(),
-            database.database()
-        );
-    }
-    Ok(ExistingFile::Present(Box::new(file)))
+    check_name(database, file.path(), &file.version().schema().name)?;
+    Ok(Some(file))
 }
 
-/// Creates a missing file. Converts an existing database to the schema that `schemas` selects. Blocks.
+/// Opens or creates the file. Converts an existing database to the schema that `schemas` selects. Blocks.
 ///
 /// If the conversion is impossible, the database keeps its schema and an error is logged.
 pub fn prepare(
     database: IcDatabase,
     path: &Path,
-    found: ExistingFile,
     schemas: &Schemas,
     protects_zones: bool,
 ) -> anyhow::Result<DatabaseFile> {
+    let found = open_existing(database, path)?;
     let db = database.short();
     let policy = schemas.at_startup();
     let schema = selected_schema(policy, database)?;
-    let mut file = match found {
-        ExistingFile::Missing => {
-            let version = empty_mark::new_database(Arc::clone(&schema), protects_zones)?;
-            let file = match version.row_count() {
-                0 => DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?,
-                _ => DatabaseFile::create_from(path, version.with_sequence(0))?,
-            };
-            tracing::info!(db, "{}: new database", file.path().display());
-            return Ok(file);
-        }
-        ExistingFile::Present(file) => *file,
+    let Some(mut file) = found else {
+        let version = empty_mark::new_database(Arc::clone(&schema), protects_zones)?;
+        let file = match version.row_count() {
+            0 => DatabaseFile::create_with(Arc::new(Disk), path, schema, IDS)?,
+            _ => DatabaseFile::create_from(path, version.with_sequence(0))?,
+        };
+        tracing::info!(db, "{}: new database", file.path().display());
+        return Ok(file);
     };
     if let Some(dropped) = file.save_torn() {
         tracing::warn!(db, "{dropped}");

@@ -206,7 +206,7 @@ impl Settings {
             http_names: http_names(&sources)?,
             log_level: log_level.as_ref().map_or(Ok(LevelFilter::INFO), level)?,
             is_log_level_set: log_level.is_some(),
-            quiet: flags.quiet || is_quiet(&sources)?,
+            quiet: flags.quiet || sources.boolean("OVN_IC_DB_QUIET")?.unwrap_or(false),
             log_shape: log_shape(&sources, &flags.log_format)?,
             transit_switches: transit_switches(&sources)?,
             leader_probe_interval: Duration::from_secs(leader_probe_interval),
@@ -294,12 +294,6 @@ fn schema_policy(sources: &Sources<'_>, flags: &RunFlags) -> Result<SchemaPolicy
     let may_convert = sources.either("--schema-upgrade", &flags.schema_upgrade, variable)?;
     let may_convert = may_convert.map_or(Ok(true), |given| given.boolean())?;
     Ok(SchemaPolicy::new(release.transpose()?, may_convert))
-}
-
-/// Reads `OVN_IC_DB_QUIET`.
-fn is_quiet(sources: &Sources<'_>) -> Result<bool, SettingError> {
-    let given = sources.variable("OVN_IC_DB_QUIET")?;
-    given.map_or(Ok(false), |given| given.boolean())
 }
 
 /// Returns whether `OVN_IC_DB_HTTP_TLS` is on. It needs the keys of the databases.

@@ -236,7 +236,12 @@ impl ClusterMember {
         });
         loop {
             let switches = self.maintain_switches(member);
-            let upgrader = SchemaUpgrader::new(self.database, &self.path, member, &self.schemas);
+            let upgrader = SchemaUpgrader {
+                database: self.database,
+                path: &self.path,
+                member,
+                schemas: &self.schemas,
+            };
             tokio::select! {
                 () = switches => {}
                 () = withdraw_when_left(member) => {}

@@ -28,28 +28,13 @@ const ISSUE_SUBJECT: &str = "schema";
 
 /// Keeps the schema of a cluster up to date while the local member is the leader.
 pub struct SchemaUpgrader<'a> {
-    database: IcDatabase,
-    path: &'a Path,
-    member: &'a ClusteredDatabase,
-    schemas: &'a Arc<Schemas>,
+    pub database: IcDatabase,
+    pub path: &'a Path,
+    pub member: &'a ClusteredDatabase,
+    pub schemas: &'a Arc<Schemas>,
 }
 
-impl<'a> SchemaUpgrader<'a> {
-    /// Creates the upgrader for the member whose file is at `path`.
-    pub fn new(
-        database: IcDatabase,
-        path: &'a Path,
-        member: &'a ClusteredDatabase,
-        schemas: &'a Arc<Schemas>,
-    ) -> SchemaUpgrader<'a> {
-        SchemaUpgrader {
-            database,
-            path,
-            member,
-            schemas,
-        }
-    }
-
+impl SchemaUpgrader<'_> {
     /// Runs indefinitely.
     ///
     /// # Errors

@@ -19,7 +19,6 @@ use tokio::sync::watch;
 pub struct UnjoinedMember {
     status: MemberStatus,
     database: IcDatabase,
-    server: ServerId,
     /// The state of the discovery, or `None` if it has not begun.
     search: Option<Search>,
 }
@@ -49,7 +48,6 @@ impl UnjoinedMember {
         UnjoinedMember {
             status,
             database,
-            server,
             search: Some(Search {
                 decision: Mutex::new(discovery.decision().clone()),
                 obstacles: discovery.obstacles(),
@@ -68,7 +66,6 @@ impl UnjoinedMember {
         UnjoinedMember {
             status,
             database,
-            server,
             search: None,
         }
     }
@@ -83,7 +80,7 @@ impl UnjoinedMember {
             leader: false,
             schema: None,
             cluster: None,
-            server: Some(self.server),
+            server: Some(self.status.server_id),
             index: None,
         };
         if let Err(error) = context.service.set_status(name, &status) {

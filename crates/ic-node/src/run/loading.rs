@@ -1,6 +1,6 @@
 //! Loads the files of both databases, and serves them standalone or as a member of a cluster.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -193,10 +193,7 @@ async fn prepare_standalone(
     schemas: Arc<Schemas>,
     protects_zones: bool,
 ) -> anyhow::Result<DatabaseFile> {
-    let prepare = move || {
-        let found = standalone::open_existing(database, &path)?;
-        standalone::prepare(database, Path::new(&path), found, &schemas, protects_zones)
-    };
+    let prepare = move || standalone::prepare(database, &path, &schemas, protects_zones);
     tokio::task::spawn_blocking(move || {
         ovsdb_daemon::logging::of_database(database).in_scope(prepare)
     })

@@ -43,7 +43,7 @@ impl ClusterSettings {
         transport: Transport,
         warnings: &mut Vec<String>,
     ) -> Result<Option<(ClusterSettings, Option<SourcedAddress>)>, SettingError> {
-        let ports = RaftPorts::resolve(flags, sources)?;
+        let raft_ports = raft_ports(flags, sources)?;
         let election_timer = election_timer(flags, sources)?;
         let bind_local = sources.boolean("ENABLE_BIND_LOCAL_IP")?;
         let pod = sources.variable("POD_IP")?;
@@ -99,7 +99,7 @@ impl ClusterSettings {
                 leader: leader_address,
             },
             local_source: local.source,
-            raft_ports: ports.0,
+            raft_ports,
             election_timer,
             transport,
         };
@@ -154,42 +154,38 @@ impl ClusterSettings {
 }
 
 /// The Raft ports of the northbound and of the southbound database.
-struct RaftPorts([u16; 2]);
-
-impl RaftPorts {
-    fn resolve(flags: &RunFlags, sources: &Sources<'_>) -> Result<RaftPorts, SettingError> {
-        let port = |flag, value: &Option<String>, variable, default| {
-            let given = sources.either(flag, value, variable)?;
-            let Some(given) = given else {
-                return Ok((default, None));
-            };
-            match given.port()? {
-                // The other nodes need a known port to connect to.
-                0 => Err(given.reject("must be a number from 1 to 65535")),
-                port => Ok((port, Some(given))),
-            }
+fn raft_ports(flags: &RunFlags, sources: &Sources<'_>) -> Result<[u16; 2], SettingError> {
+    let port = |flag, value: &Option<String>, variable, default| {
+        let given = sources.either(flag, value, variable)?;
+        let Some(given) = given else {
+            return Ok((default, None));
         };
-        let (northbound, _) = port(
-            "--nb-raft-port",
-            &flags.nb_raft_port,
-            "OVN_IC_DB_NB_RAFT_PORT",
-            6647,
-        )?;
-        let (southbound, given) = port(
-            "--sb-raft-port",
-            &flags.sb_raft_port,
-            "OVN_IC_DB_SB_RAFT_PORT",
-            6648,
-        )?;
-        if northbound == southbound {
-            let given = given.unwrap_or(Given {
-                source: "--sb-raft-port",
-                value: southbound.to_string(),
-            });
-            return Err(given.reject("the northbound database uses this port already"));
+        match given.port()? {
+            // The other nodes need a known port to connect to.
+            0 => Err(given.reject("must be a number from 1 to 65535")),
+            port => Ok((port, Some(given))),
         }
-        Ok(RaftPorts([northbound, southbound]))
+    };
+    let (northbound, _) = port(
+        "--nb-raft-port",
+        &flags.nb_raft_port,
+        "OVN_IC_DB_NB_RAFT_PORT",
+        6647,
+    )?;
+    let (southbound, given) = port(
+        "--sb-raft-port",
+        &flags.sb_raft_port,
+        "OVN_IC_DB_SB_RAFT_PORT",
+        6648,
+    )?;
+    if northbound == southbound {
+        let given = given.unwrap_or(Given {
+            source: "--sb-raft-port",
+            value: southbound.to_string(),
+        });
+        return Err(given.reject("the northbound database uses this port already"));
     }
+    Ok([northbound, southbound])
 }
 
 fn election_timer(flags: &RunFlags, sources: &Sources<'_>) -> Result<Duration, SettingError> {

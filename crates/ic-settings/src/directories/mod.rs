@@ -267,23 +267,15 @@ fn file_name(database: IcDatabase, extension: &str) -> String {
 
 fn fallback(purpose: Purpose, environment: &Environment<'_>) -> PathBuf {
     // The XDG specification says that relative paths in these variables are ignored.
-    let base = |variable| {
-        environment
-            .get(variable)
-            .map(PathBuf::from)
-            .filter(|path| path.is_absolute())
+    let (variable, subdirectory) = match purpose {
+        Purpose::Databases => ("XDG_STATE_HOME", "db"),
+        Purpose::Logs => ("XDG_STATE_HOME", "log"),
+        Purpose::Run => ("XDG_RUNTIME_DIR", "run"),
     };
     let local = Path::new("ovn-ic-db");
-    match purpose {
-        Purpose::Databases => {
-            base("XDG_STATE_HOME").map_or_else(|| local.join("db"), |base| base.join(local))
-        }
-        Purpose::Logs => {
-            base("XDG_STATE_HOME").map_or_else(|| local.join("log"), |base| base.join(local))
-        }
-        Purpose::Run => {
-            base("XDG_RUNTIME_DIR").map_or_else(|| local.join("run"), |base| base.join(local))
-        }
+    match environment.get(variable).map(PathBuf::from) {
+        Some(base) if base.is_absolute() => base.join(local),
+        _ => local.join(subdirectory),
     }
 }
 

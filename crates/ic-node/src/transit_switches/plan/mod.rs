@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use ic_schemas::IcDatabase;
 use ic_settings::switches::{DesiredSwitches, Families, MAX_SWITCHES};
-use ovsdb::json::write;
+use ovsdb_net::client::quoted;
 use uuid::Uuid;
 
 /// Mark of generated switches in `external_ids`. Only marked switches are deleted, and Kube-OVN controllers since
@@ -246,12 +246,6 @@ fn number_of(name: &str) -> Option<u32> {
 
 fn row(switch: &TransitSwitch) -> String {
     format!(r#"[["_uuid","==",["uuid",{}]]]"#, quoted(&switch.uuid))
-}
-
-fn quoted(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len() + 2);
-    write::string(&mut out, text);
-    String::from_utf8_lossy(&out).into_owned()
 }
 
 fn map<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
