@@ -23,6 +23,8 @@ use self::relay_sync::RelaySync;
 use self::server_row::SourceState;
 use self::source_requests::SourceRequests;
 use crate::replication::upstream::database_sync::DatabaseSync;
+#[cfg(feature = "testing")]
+use crate::replication::upstream::testing::ProtocolHarness;
 use crate::replication::upstream::{UpstreamConfig, run};
 use ovsdb_server::database::Database;
 use ovsdb_server::service::Service;
@@ -111,7 +113,7 @@ impl Relay {
             relay.stop.clone(),
         ));
         let handler = RelaySync::new(Arc::downgrade(&relay), service, name);
-        let sync = DatabaseSync::new(name, &remotes, false, handler);
+        let sync = DatabaseSync::new(name, &remotes, handler);
         Some((relay, sync))
     }
 
@@ -121,15 +123,9 @@ impl Relay {
         service: &Arc<Service>,
         name: &str,
         settings: UpstreamConfig,
-    ) -> Option<(
-        Arc<Relay>,
-        crate::replication::upstream::testing::ProtocolHarness,
-    )> {
+    ) -> Option<(Arc<Relay>, ProtocolHarness)> {
         let (relay, sync) = Relay::prepare(service, name, settings)?;
-        Some((
-            relay,
-            crate::replication::upstream::testing::ProtocolHarness::new(sync),
-        ))
+        Some((relay, ProtocolHarness::new(sync)))
     }
 
     pub fn name(&self) -> &str {

@@ -10,15 +10,17 @@ mod excluded;
 mod schema_check;
 mod standby_sync;
 
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use ovsdb::Uuid;
 use ovsdb_server::database::Database;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::standby_sync::StandbySync;
+#[cfg(feature = "testing")]
+use crate::replication::upstream::testing::ProtocolHarness;
 use crate::replication::upstream::{UpstreamConfig, run};
 
 pub use active_backup::{ActiveBackup, ActiveServer, BackupRole};
@@ -34,30 +36,12 @@ pub enum Phase {
     Failed,
 }
 
-impl Phase {
-    const ALL: [Phase; 3] = [Phase::Connecting, Phase::Replicating, Phase::Failed];
-}
-
-/// The phase, which [`StandbySync`] sets for other threads.
-#[derive(Debug, Default)]
-struct SharedPhase(AtomicU8);
-
-impl SharedPhase {
-    fn set(&self, phase: Phase) {
-        self.0.store(phase as u8, Ordering::Release);
-    }
-
-    fn get(&self) -> Phase {
-        Phase::ALL[usize::from(self.0.load(Ordering::Acquire)) % Phase::ALL.len()]
-    }
-}
-
 /// A database that is a backup. Dropping or stopping it ends the replication and makes the database writable.
 pub struct Replication {
     database: Weak<Database>,
     settings: watch::Sender<UpstreamConfig>,
     excluded: ExcludedTables,
-    phase: Arc<SharedPhase>,
+    phase: Arc<Mutex<Phase>>,
     wake: Arc<Notify>,
     stop: CancellationToken,
 }
@@ -93,7 +77,7 @@ impl Replication {
         );
         tokio::spawn(async move {
             run(settings, &mut sync, wake, stop).await;
-            if phase.get() == Phase::Failed {
+            if *phase.lock() == Phase::Failed {
                 on_failure();
             }
         });
@@ -112,7 +96,7 @@ impl Replication {
             database: Arc::downgrade(database),
             settings: watch::Sender::new(settings),
             excluded,
-            phase: Arc::default(),
+            phase: Arc::new(Mutex::new(Phase::Connecting)),
             wake: Arc::default(),
             stop: CancellationToken::new(),
         };
@@ -134,15 +118,9 @@ impl Replication {
         own_server_id: Uuid,
         settings: UpstreamConfig,
         excluded: ExcludedTables,
-    ) -> (
-        Replication,
-        crate::replication::upstream::testing::ProtocolHarness,
-    ) {
+    ) -> (Replication, ProtocolHarness) {
         let (replication, sync) = Replication::prepare(database, own_server_id, settings, excluded);
-        (
-            replication,
-            crate::replication::upstream::testing::ProtocolHarness::new(sync),
-        )
+        (replication, ProtocolHarness::new(sync))
     }
 
     /// Changes the settings. The connection is kept if its remote is still configured.
@@ -152,7 +130,7 @@ impl Replication {
     }
 
     pub fn phase(&self) -> Phase {
-        self.phase.get()
+        *self.phase.lock()
     }
 
     /// Returns the status in the format of `ovsdb-server/sync-status`.

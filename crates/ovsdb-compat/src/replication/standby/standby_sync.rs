@@ -13,9 +13,9 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
+use super::Phase;
 use super::excluded::ExcludedTables;
 use super::schema_check::is_compatible;
-use super::{Phase, SharedPhase};
 use crate::replication::upstream::{
     DisconnectAction, Outgoing, Requests, UpstreamProtocol, parse_request_id, string_params,
 };
@@ -49,7 +49,7 @@ pub(super) struct StandbySync {
     /// This server's ID, which prevents it from replicating itself.
     own_server_id: Uuid,
     excluded: ExcludedTables,
-    phase: Arc<SharedPhase>,
+    phase: Arc<Mutex<Phase>>,
     wake: Arc<Notify>,
     requests: Requests,
     state: State,
@@ -65,7 +65,7 @@ impl StandbySync {
         database: &Arc<Database>,
         own_server_id: Uuid,
         excluded: ExcludedTables,
-        phase: Arc<SharedPhase>,
+        phase: Arc<Mutex<Phase>>,
         wake: Arc<Notify>,
         stop: CancellationToken,
     ) -> StandbySync {
@@ -93,7 +93,7 @@ impl StandbySync {
     /// Logs why the active server's data cannot be replicated, and ends the replication.
     fn fail(&self, why: &str) -> DisconnectAction {
         tracing::error!(db = &*self.name, "{}: {why}", self.name);
-        self.phase.set(Phase::Failed);
+        *self.phase.lock() = Phase::Failed;
         DisconnectAction::GiveUp
     }
 
@@ -137,7 +137,7 @@ impl StandbySync {
                     updates::replace(version, result, UpdateEncoding::Values, &excluded)
                 })?;
                 self.state = State::Updates;
-                self.phase.set(Phase::Replicating);
+                *self.phase.lock() = Phase::Replicating;
             }
             State::Updates => {}
         }
@@ -231,7 +231,7 @@ impl StandbySync {
 
 impl UpstreamProtocol for StandbySync {
     fn on_connect(&mut self, out: &mut Outgoing) {
-        self.phase.set(Phase::Connecting);
+        *self.phase.lock() = Phase::Connecting;
         // Failed writes of an earlier connection do not matter, as all data is requested again.
         self.pending_writes = Arc::default();
         self.request(out, State::ServerId, "get_server_id", b"[]");

@@ -40,8 +40,6 @@ pub(crate) struct DatabaseSync<S> {
     database: String,
     /// The ID of the expected cluster. `None` accepts any.
     cluster: Option<Uuid>,
-    /// Whether only the leader of a cluster is used.
-    leader_only: bool,
     /// Whether there is no other remote to try instead.
     has_single_remote: bool,
     handler: S,
@@ -63,17 +61,11 @@ pub(crate) struct DatabaseSync<S> {
 }
 
 impl<S: SyncHandler> DatabaseSync<S> {
-    /// Creates the protocol for a database. `leader_only` excludes cluster members that are not the leader.
-    pub(crate) fn new(
-        database: &str,
-        remotes: &SourceRemotes,
-        leader_only: bool,
-        handler: S,
-    ) -> DatabaseSync<S> {
+    /// Creates the protocol for a database.
+    pub(crate) fn new(database: &str, remotes: &SourceRemotes, handler: S) -> DatabaseSync<S> {
         DatabaseSync {
             database: database.to_owned(),
             cluster: remotes.cluster(),
-            leader_only,
             has_single_remote: remotes.all().len() == 1,
             handler,
             requests: Requests::default(),
@@ -191,7 +183,7 @@ impl<S: SyncHandler> DatabaseSync<S> {
             let why = format!("server does not have {} database", self.database);
             return Err(action(why));
         };
-        if let Some(why) = row.unusable_reason(self.leader_only, self.min_index) {
+        if let Some(why) = row.unusable_reason(self.min_index) {
             return Err(action(why.to_owned()));
         }
         if row.model == "clustered" {

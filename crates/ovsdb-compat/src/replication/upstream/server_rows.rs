@@ -34,7 +34,6 @@ pub(super) struct ServerRows {
 pub(super) struct ServerRow {
     pub(super) model: String,
     pub(super) connected: bool,
-    pub(super) leader: bool,
     pub(super) has_schema: bool,
     pub(super) index: Option<i64>,
 }
@@ -99,11 +98,12 @@ impl ServerRows {
             }
             None => text(&value(row, "name")).as_deref() == Some(name),
         })?;
-        let flag = |column| matches!(value(row, column).atoms(), [ovsdb::Atom::Boolean(true)]);
         Some(ServerRow {
             model: text(&value(row, "model")).unwrap_or_default(),
-            connected: flag("connected"),
-            leader: flag("leader"),
+            connected: matches!(
+                value(row, "connected").atoms(),
+                [ovsdb::Atom::Boolean(true)]
+            ),
             has_schema: !value(row, "schema").is_empty(),
             index: match value(row, "index").atoms() {
                 [ovsdb::Atom::Integer(index)] => Some(*index),
@@ -116,11 +116,7 @@ impl ServerRows {
 impl ServerRow {
     /// Returns why the server cannot be used now, or `None` if it can. `min_index` is the log index that another
     /// member of the cluster had reached.
-    pub(super) fn unusable_reason(
-        &self,
-        leader_only: bool,
-        min_index: i64,
-    ) -> Option<&'static str> {
+    pub(super) fn unusable_reason(&self, min_index: i64) -> Option<&'static str> {
         match &*self.model {
             "clustered" if !self.has_schema => {
                 Some("clustered database server has not yet joined cluster; trying another server")
@@ -128,9 +124,6 @@ impl ServerRow {
             "clustered" if !self.connected => Some(
                 "clustered database server is disconnected from cluster; trying another server",
             ),
-            "clustered" if leader_only && !self.leader => {
-                Some("clustered database server is not cluster leader; trying another server")
-            }
             "clustered" if self.index.unwrap_or(0) < min_index => {
                 Some("clustered database server has stale data; trying another server")
             }
@@ -140,9 +133,6 @@ impl ServerRow {
             "relay" if !self.connected => Some(
                 "relay database server is disconnected from the relay source; trying another server",
             ),
-            "relay" if leader_only => {
-                Some("relay database server cannot be a leader; trying another server")
-            }
             _ if !self.has_schema => Some("missing database schema"),
             _ => None,
         }
@@ -176,7 +166,7 @@ mod tests {
             .expect("rows");
         let row = rows.find("D", None).expect("row");
         assert!(
-            row.unusable_reason(false, 0)
+            row.unusable_reason(0)
                 .is_some_and(|why| why.contains("not yet joined"))
         );
         let update =
@@ -184,13 +174,9 @@ mod tests {
         rows.apply_update(Document::parse(update).expect("JSON").root())
             .expect("rows");
         let row = rows.find("other", Some(Uuid::from_u128(1))).expect("row");
-        assert_eq!(row.unusable_reason(false, 0), None);
+        assert_eq!(row.unusable_reason(0), None);
         assert!(
-            row.unusable_reason(true, 0)
-                .is_some_and(|why| why.contains("not cluster leader"))
-        );
-        assert!(
-            row.unusable_reason(false, 1)
+            row.unusable_reason(1)
                 .is_some_and(|why| why.contains("stale"))
         );
         assert_eq!(rows.find("other", None), None);

@@ -95,7 +95,7 @@ impl TestSync {
         let server_end = server_end.into_std().expect("socket");
         server_end.set_nonblocking(true).expect("socket");
         let mut test = TestSync {
-            sync: DatabaseSync::new(NAME, &remotes, false, Recorder::default()),
+            sync: DatabaseSync::new(NAME, &remotes, Recorder::default()),
             stream: ovsdb_net::stream::Stream::Unix(stream),
             server_end,
             out: Outgoing::default(),
