@@ -81,11 +81,6 @@ impl CompactionSchedule {
             self.latest = now + DAY;
         }
     }
-
-    /// Returns the earliest time at which [`is_due`](Self::is_due) can return true.
-    pub fn earliest(&self) -> Duration {
-        self.earliest
-    }
 }
 
 /// Returns a random duration between `base` and twice that.
@@ -142,7 +137,7 @@ mod tests {
             "the daily compaction is still due"
         );
         schedule.finished(DAY + minutes(1), true, 0);
-        assert_eq!(schedule.earliest(), DAY + minutes(11));
+        assert_eq!(schedule.earliest, DAY + minutes(11));
         assert!(!schedule.is_due(DAY + minutes(20), 1, 0, 0, 0));
     }
 
@@ -150,7 +145,7 @@ mod tests {
     fn clustered_server_checks_again_at_random_times() {
         let mut schedule = CompactionSchedule::new(Model::Clustered, Duration::ZERO, 0);
         assert!(!schedule.is_due(minutes(10), 1, 0, 0, 30_000));
-        assert_eq!(schedule.earliest(), minutes(11) + Duration::from_secs(30));
+        assert_eq!(schedule.earliest, minutes(11) + Duration::from_secs(30));
         assert!(!schedule.is_due(minutes(11), 100, BIG, 0, 0));
         assert!(schedule.is_due(minutes(12), 100, BIG, 0, 0));
     }

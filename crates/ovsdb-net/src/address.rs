@@ -50,15 +50,6 @@ pub enum AddressError {
 }
 
 impl Address {
-    /// Returns the IP address and port to listen on or to connect to. Returns `None` for a Unix domain socket and for a
-    /// host name, which has to be resolved first.
-    pub fn ip_and_port(&self) -> Option<(IpAddr, u16)> {
-        match self {
-            Address::Network { host, port, .. } => Some((host.ip()?, *port)),
-            Address::Unix(_) => None,
-        }
-    }
-
     /// Returns the host, or `None` for a Unix domain socket.
     pub fn host(&self) -> Option<&Host> {
         match self {
@@ -318,7 +309,6 @@ mod tests {
             let transport = if ssl { Transport::Ssl } else { Transport::Tcp };
             let host = ip.into();
             let address = Address::Network { transport, host, port };
-            prop_assert_eq!(address.ip_and_port(), Some((ip, port)));
             prop_assert_eq!(address.to_string().parse(), Ok(address));
         }
 

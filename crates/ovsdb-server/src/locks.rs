@@ -79,10 +79,6 @@ pub struct LockTable {
 }
 
 impl LockTable {
-    pub fn new() -> LockTable {
-        LockTable::default()
-    }
-
     /// Requests a lock, and queues the session if the lock has an owner.
     pub fn lock(&mut self, session: SessionId, name: &str) -> Result<Locking, LockError> {
         self.request(session, name, Mode::Lock)?;
@@ -239,7 +235,7 @@ mod tests {
 
     #[test]
     fn locks_are_granted_in_request_order() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         assert_eq!(table.lock(1, "a"), Ok(Locking::Locked));
         assert_eq!(table.lock(2, "a"), Ok(Locking::Queued));
         assert_eq!(table.lock(3, "a"), Ok(Locking::Queued));
@@ -256,7 +252,7 @@ mod tests {
 
     #[test]
     fn stolen_lock_returns_to_owner_that_used_lock() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         assert_eq!(table.lock(1, "a"), Ok(Locking::Locked));
         assert_eq!(table.lock(2, "a"), Ok(Locking::Queued));
         assert_eq!(table.steal(3, "a"), Ok(Some(1)));
@@ -267,7 +263,7 @@ mod tests {
 
     #[test]
     fn lock_stolen_twice_is_lost_until_unlocked() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         assert_eq!(table.steal(1, "a"), Ok(None));
         assert_eq!(table.steal(2, "a"), Ok(Some(1)));
         assert_eq!(table.status(1).lost, ["a"]);
@@ -285,7 +281,7 @@ mod tests {
 
     #[test]
     fn closed_session_releases_all_locks() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         for name in ["a", "b", "c"] {
             assert_eq!(table.lock(1, name), Ok(Locking::Locked));
         }
@@ -298,7 +294,7 @@ mod tests {
 
     #[test]
     fn errors_match_ovsdb_server() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         let error = table.unlock(1, "a").expect_err("not locked");
         assert_eq!(
             error.to_string(),
@@ -315,7 +311,7 @@ mod tests {
 
     #[test]
     fn locks_per_session_are_limited() {
-        let mut table = LockTable::new();
+        let mut table = LockTable::default();
         for i in 0..MAX_LOCKS {
             assert!(table.lock(1, &format!("l{i}")).is_ok());
         }

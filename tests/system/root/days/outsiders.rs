@@ -12,7 +12,6 @@ use test_harness::world::Side;
 
 use super::hosts::{Hosts, STRANGER, TENANT, address, port};
 use super::setup::{Guard, Setup, Tls};
-use super::writers::global_table;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
@@ -57,7 +56,7 @@ impl Outsiders {
         side: Side,
     ) -> Result<()> {
         self.count += 1;
-        let table = global_table(side);
+        let table = side.global_table();
         let read = json!({"op": "select", "table": table, "where": [], "columns": ["_uuid"]});
         let write = json!({"op": "mutate", "table": table, "where": [], "mutations":
             [["external_ids", "insert", ["map", [[format!("outsider-{}", self.count), ""]]]]]});

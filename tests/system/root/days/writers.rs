@@ -16,18 +16,10 @@ use super::nodes::Nodes;
 
 const KEY_PREFIX: &str = "write-";
 
-/// Returns the table whose `external_ids` the clients write to.
-pub fn global_table(side: Side) -> &'static str {
-    match side {
-        Side::Northbound => "IC_NB_Global",
-        Side::Southbound => "IC_SB_Global",
-    }
-}
-
 /// Returns the operation that adds one key and deletes others.
 pub fn mutation(side: Side, added: usize, deleted: &[usize]) -> Value {
     let name = |key: &usize| format!("{KEY_PREFIX}{key}");
-    json!({"op": "mutate", "table": global_table(side), "where": [], "mutations": [
+    json!({"op": "mutate", "table": side.global_table(), "where": [], "mutations": [
         ["external_ids", "insert", ["map", [[name(&added), ""]]]],
         ["external_ids", "delete", ["set", Vec::from_iter(deleted.iter().map(name))]]]})
 }
@@ -122,7 +114,7 @@ impl Writers {
 
     /// Returns the keys at a node, once it has applied the write `last`.
     fn read(&self, node: &Node, last: usize) -> Result<BTreeSet<usize>> {
-        let select = [json!({"op": "select", "table": global_table(self.side), "where": []})];
+        let select = [json!({"op": "select", "table": self.side.global_table(), "where": []})];
         let key = |pair: &Value| pair[0].as_str()?.strip_prefix(KEY_PREFIX)?.parse().ok();
         eventually(|| {
             let results = node

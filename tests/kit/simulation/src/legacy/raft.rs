@@ -97,11 +97,6 @@ impl LegacyRaft {
         self.joining
     }
 
-    /// Returns whether the server is the leader.
-    pub fn is_leader(&self) -> bool {
-        self.role == Role::Leader
-    }
-
     /// Returns the indexes and terms of the committed entries in the log.
     pub fn committed(&self) -> impl Iterator<Item = (Index, Term)> {
         let log = self.disk.log.iter().map(|entry| (entry.index, entry.term));
