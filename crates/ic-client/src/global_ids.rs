@@ -114,7 +114,8 @@ impl GlobalIds {
             Err(CallError::Io(_) | CallError::Closed) => {
                 let again = GlobalIds::read(&self.remotes, self.database, self.limit).await;
                 *self = again.context(unknown)?;
-                Ok(changes.iter().all(|(k, v)| self.get(k) == v.as_ref()))
+                // Without changes, the column cannot show whether `extra` was applied.
+                Ok(!changes.is_empty() && changes.iter().all(|(k, v)| self.get(k) == v.as_ref()))
             }
             Err(error) => bail!("{unknown}: {error}"),
         }

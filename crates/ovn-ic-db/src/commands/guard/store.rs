@@ -66,6 +66,10 @@ impl RulesCopy {
         {
             southbound.write(&northbound.rules).await?;
             southbound.refresh().await?;
+            // The write can have been lost, or overtaken by one that did not bring the rules.
+            if southbound.rules.stored().is_empty() {
+                bail!("not changed: the southbound rules were not restored; repeat the command");
+            }
         }
         Ok((southbound, northbound))
     }
