@@ -86,17 +86,9 @@ fn load(page: &Page, series: &LoadSeries) -> Markup {
     let twins = page.view.findings.iter();
     let twins = twins.filter(|one| one.kind == FindingKind::ZoneTwice && series.name == "changes");
     let value = |value: f64| format!("{} {}", format::quantity(value), visible(&series.unit));
-    let current = series
-        .values
-        .last()
-        .copied()
-        .filter(|value| value.is_finite());
-    let known = series
-        .values
-        .iter()
-        .copied()
-        .filter(|value| value.is_finite());
-    let highest = known.reduce(f64::max);
+    let values = || series.values.iter().copied();
+    let current = values().next_back().filter(|it| it.is_finite());
+    let highest = values().filter(|it| it.is_finite()).reduce(f64::max);
     let label = visible(label);
     html! {
         div {

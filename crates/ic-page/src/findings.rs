@@ -15,7 +15,7 @@ pub fn findings(view: &View) -> Markup {
     html! {
         @if !view.findings.is_empty() {
             section.findings #findings aria-labelledby="findings-heading" {
-                h2 #findings-heading { (counts(&view.findings)) }
+                h2 #findings-heading { (counts(view)) }
                 ol {
                     @for (index, finding) in view.findings.iter().take(MAX_LISTED).enumerate() {
                         (item(view, finding, index == 0))
@@ -51,16 +51,10 @@ pub fn pending(view: &View) -> Markup {
 }
 
 /// Returns how many findings of each severity there are: `5 critical, 1 warning`.
-fn counts(findings: &[Finding]) -> String {
-    let count = |severity| {
-        findings
-            .iter()
-            .filter(|one| one.severity == severity)
-            .count()
-    };
-    let warnings = count(Severity::Warning);
+fn counts(view: &View) -> String {
+    let warnings = view.count_findings(Severity::Warning);
     let word = if warnings == 1 { "warning" } else { "warnings" };
-    match (count(Severity::Critical), warnings) {
+    match (view.count_findings(Severity::Critical), warnings) {
         (critical, 0) => format!("{critical} critical"),
         (0, _) => format!("{warnings} {word}"),
         (critical, _) => format!("{critical} critical, {warnings} {word}"),
@@ -85,7 +79,7 @@ fn item(view: &View, finding: &Finding, is_open: bool) -> Markup {
                     }
                 }
                 div.more {
-                    (overlap::picture(finding))
+                    @if let Some(picture) = overlap::picture(finding) { (picture) }
                     @if !finding.evidence.is_empty() { p { (text(&finding.evidence)) } }
                     @for line in &finding.commands { (command(&line.at, &line.line)) }
                     p { "If it is intended:" }

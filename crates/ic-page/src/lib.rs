@@ -94,14 +94,6 @@ impl<'a> Page<'a> {
         }
     }
 
-    fn zones(&self) -> impl Iterator<Item = &'a Zone> {
-        self.view.zones.iter().map(AsRef::as_ref)
-    }
-
-    fn total(&self, on: &SwitchSet) -> Advertised {
-        self.totals.get(on).copied().unwrap_or_default()
-    }
-
     /// Returns the name of a switch by its place in [`SwitchGroups::switches`].
     fn switch_name(&self, place: usize) -> Markup {
         elements::name(self.groups.switches.get(place).unwrap_or(&""))

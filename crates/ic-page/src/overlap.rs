@@ -48,13 +48,10 @@ impl Range {
 }
 
 /// Returns the picture, if a finding is about two subnets of which one is within the other.
-pub fn picture(finding: &Finding) -> Markup {
-    html! {
-        @if finding.kind == FindingKind::SubnetOverlap && let Some(picture) = two_subnets(finding) { (picture) }
+pub fn picture(finding: &Finding) -> Option<Markup> {
+    if finding.kind != FindingKind::SubnetOverlap {
+        return None;
     }
-}
-
-fn two_subnets(finding: &Finding) -> Option<Markup> {
     let subnets = finding.subjects.iter().filter_map(|subject| match subject {
         Subject::Subnet { zone, network } => Some((zone, network, Range::parse(network)?)),
         _ => None,

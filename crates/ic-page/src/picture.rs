@@ -175,7 +175,6 @@ fn group(page: &Page, zones: &[&Zone], place: &Place, has_lines: bool) -> Markup
         .iter()
         .flat_map(|switches| switches.iter())
         .collect();
-    let noun = if zones.len() == 1 { "zone" } else { "zones" };
     let tiles = if zones.len() > MAX_TILES {
         0
     } else {
@@ -183,7 +182,7 @@ fn group(page: &Page, zones: &[&Zone], place: &Place, has_lines: bool) -> Markup
     };
     html! {
         li.zone.group.down[place.is_below && has_lines] {
-            h3 { (format::count(zones.len() as u64)) " " (noun) " " (on_switches(page, place, &on)) }
+            h3 { (format::counted(zones.len(), "zone")) " " (on_switches(page, place, &on)) }
             ul.tiles {
                 @for zone in flagged.iter().take(MAX_TILES) { (flagged_tile(page, zone)) }
                 @for zone in others.iter().take(tiles) {
@@ -197,7 +196,7 @@ fn group(page: &Page, zones: &[&Zone], place: &Place, has_lines: bool) -> Markup
                     p.port.{ "i" (switch) } {
                         span {
                             span.sw { (page.switch_name(*switch)) ": " }
-                            (format::count(zones.len() as u64)) " " (if zones.len() == 1 { "port" } else { "ports" })
+                            (format::counted(zones.len(), "port"))
                         }
                     }
                 }

@@ -47,6 +47,7 @@ pub struct Advertised {
 }
 
 /// Which zones are on which transit switches, and how much they advertise there.
+#[derive(Default)]
 pub struct SwitchGroups<'a> {
     /// The names of all transit switches: those of the view, then others that ports or subnets name.
     pub switches: Vec<&'a str>,
@@ -62,13 +63,7 @@ pub struct SwitchGroups<'a> {
 impl<'a> SwitchGroups<'a> {
     /// Finds out which zones share transit switches.
     pub fn new(view: &'a View) -> SwitchGroups<'a> {
-        let mut groups = SwitchGroups {
-            switches: Vec::new(),
-            places: HashMap::new(),
-            groups: BTreeMap::new(),
-            subnets: HashMap::new(),
-            zones: HashMap::new(),
-        };
+        let mut groups = SwitchGroups::default();
         for switch in &view.switches {
             groups.place(&switch.name);
         }

@@ -50,10 +50,9 @@ impl Render for ZoneTable<'_> {
         ];
         html! { thead { tr { @for heading in headings { th scope="col" { (heading) } } } } }
             .render_to(out);
-        let (flagged, others): (Vec<&Zone>, Vec<&Zone>) = page
-            .zones()
-            .partition(|zone| !page.marks.zone(&zone.name).all().is_empty());
-        for (place, zone) in flagged.into_iter().chain(others).enumerate() {
+        let mut zones = Vec::from_iter(&page.view.zones);
+        zones.sort_by_cached_key(|zone| page.marks.zone(&zone.name).all().is_empty());
+        for (place, zone) in zones.into_iter().enumerate() {
             rows(page, zone, place < MAX_DETAILED_ZONES).render_to(out);
         }
         out.push_str("</table></section>");
@@ -260,7 +259,7 @@ fn learned(page: &Page, zone: &Zone) -> Markup {
         });
         return items(count, zones);
     }
-    let total = page.total(&on);
+    let total = page.totals.get(&on).copied().unwrap_or_default();
     let subnets = total.subnets.saturating_sub(zone.subnet_count);
     let zones = total
         .zones

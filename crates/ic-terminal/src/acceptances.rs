@@ -9,8 +9,7 @@ use ic_view::view::{Acceptance, View};
 use crate::findings::write_headline;
 use crate::names::{name, sentence};
 use crate::style::{DIM, paint};
-use crate::width;
-use crate::wrap::wrap;
+use crate::wrap::write_item;
 
 /// The beginning of the first line, as wide as that of a finding with a number of one digit.
 const SIGN: &str = "-    ";
@@ -32,9 +31,7 @@ pub fn write_acceptances<'a>(
             format!("accepted, {}", age(view.time, since))
         });
         write_headline(&mut lines, (SIGN, SIGN.len()), &what, (&end, end.len()));
-        for line in wrap(&note(view, acceptance), width() - SIGN.len()) {
-            let _ = writeln!(lines, "{:1$}{line}", "", SIGN.len());
-        }
+        write_item(&mut lines, &" ".repeat(SIGN.len()), &note(view, acceptance));
     }
     if !lines.is_empty() {
         out.push('\n');

@@ -2,7 +2,7 @@
 
 use ic_view::format::counted;
 use ic_view::kube_ovn;
-use ic_view::view::{Check, Finding, Severity, View};
+use ic_view::view::{Check, Severity, View};
 
 use crate::acceptances::write_acceptances;
 use crate::findings::{write_findings, write_pending};
@@ -27,10 +27,8 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
         ),
     };
     write_paragraph(&mut out, &(summary + &accepted), BOLD);
+    write_findings(&mut out, &Vec::from_iter(&view.findings), view.time, true);
     if !view.findings.is_empty() {
-        out.push('\n');
-        let findings: Vec<&Finding> = view.findings.iter().collect();
-        write_findings(&mut out, &findings, view.time, true);
         let hint = "If a finding is intended: ovn-ic-db doctor accept KEY --reason TEXT";
         write_paragraph(&mut out, hint, DIM);
     }
@@ -54,17 +52,12 @@ pub fn doctor(view: &View, further: &[Check], is_complete: bool) -> String {
         write_item(&mut out, "", &sentence(note, &[]));
     }
     crate::guard::write_hint(&mut out, view);
-    write_checks(&mut out, Check::INTRODUCTION, further);
+    write_checks(&mut out, further);
     out
 }
 
 fn summary(view: &View) -> String {
-    let count = |severity| {
-        view.findings
-            .iter()
-            .filter(|finding| finding.severity == severity)
-            .count()
-    };
+    let count = |severity| view.count_findings(severity);
     let pending = view.pending_summary().map(|text| text.to_string());
     let counts = match (count(Severity::Critical), count(Severity::Warning)) {
         (0, 0) => return pending.unwrap_or("No findings.".to_owned()),

@@ -9,15 +9,23 @@ use unicode_width::UnicodeWidthStr;
 use crate::names::{name, sentence};
 use crate::style::{DIM, YELLOW, of_severity, paint};
 use crate::width;
-use crate::wrap::{wrap, write_paragraph};
+use crate::wrap::{wrap, write_item, write_paragraph};
 
 /// Least number of spaces between a finding and its severity.
 const GAP: usize = 2;
 /// Least number of columns beside the severity. With fewer, the severity gets a line of its own.
 const MIN_ROOM: usize = 40;
 
-/// Appends findings, each with what to do. With `commands`, each also has its commands and its key.
+/// Appends findings after an empty line, unless there are none.
 pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
+    if !findings.is_empty() {
+        out.push('\n');
+        write_list(out, findings, now, commands);
+    }
+}
+
+/// Appends findings, each with what to do. With `commands`, each also has its commands and its key.
+fn write_list(out: &mut String, findings: &[&Finding], now: Timestamp, commands: bool) {
     let numbers = findings
         .iter()
         .map(|finding| finding.number.to_string().len());
@@ -26,12 +34,8 @@ pub fn write_findings(out: &mut String, findings: &[&Finding], now: Timestamp, c
     let indent = 2 + digits + 2;
     for finding in findings {
         write_what(out, finding, digits, now);
-        for line in wrap(
-            &sentence(&finding.remedy, &finding.subjects),
-            width() - indent,
-        ) {
-            let _ = writeln!(out, "{:indent$}{line}", "");
-        }
+        let remedy = sentence(&finding.remedy, &finding.subjects);
+        write_item(out, &" ".repeat(indent), &remedy);
         if !commands {
             continue;
         }
@@ -48,7 +52,7 @@ pub fn write_pending(out: &mut String, pending: &[&Finding], now: Timestamp, com
     if !pending.is_empty() {
         out.push('\n');
         write_paragraph(out, Finding::PENDING, DIM);
-        write_findings(out, pending, now, commands);
+        write_list(out, pending, now, commands);
     }
 }
 

@@ -1,10 +1,10 @@
 //! The screen of `cluster members`.
 
-use ic_view::format::{count, counted, cut, duration, size};
+use ic_view::format::{count, cut, duration, size};
 use ic_view::view::{Database, Member, Role, View};
 
 use crate::names::sentence;
-use crate::status::has_quorum;
+use crate::status::{connected_members, has_quorum};
 use crate::style::{BOLD, DIM};
 use crate::table::{Cell, Table};
 use crate::wrap::{write_item, write_paragraph};
@@ -28,12 +28,8 @@ pub fn members(view: &View) -> String {
         "DISK FREE",
         "",
     ];
-    let mut table = Table::new(&headings);
-    for member in &view.members {
-        table.row(row(member));
-    }
     out.push('\n');
-    table.write(&mut out);
+    Table::of(&headings, view.members.iter().map(row)).write(&mut out);
     if let Some(note) = view.not_joined_note() {
         out.push('\n');
         write_item(&mut out, "", &sentence(&note, &[]));
@@ -51,11 +47,7 @@ fn quorum(databases: &[Database]) -> String {
     else {
         return "Standalone: this server is not a member of a cluster.".to_owned();
     };
-    let members = format!(
-        "{} of {}",
-        worst.connected,
-        counted(worst.voters as usize, "member")
-    );
+    let members = connected_members(worst);
     match (worst.voters, has_quorum(worst)) {
         (0, _) => "This server has not joined its cluster yet.".to_owned(),
         (_, true) if worst.has_no_margin() => {
@@ -67,21 +59,15 @@ fn quorum(databases: &[Database]) -> String {
 }
 
 fn row(member: &Member) -> Vec<Cell> {
-    let cell = |text: Option<String>| {
-        let text = text.unwrap_or_default();
-        match text.as_str() {
-            "" => Cell::new("-"),
-            text => Cell::new(cut(&ovsdb_util::text::line(text), MAX_COLUMNS)),
-        }
-    };
+    let cell = |text: Option<String>| Cell::new(cut(text.as_deref().unwrap_or("-"), MAX_COLUMNS));
     let role = |role: Option<Role>| Cell::new(role.map_or("-", Role::name));
     vec![
-        Cell::new(ovsdb_util::text::line(&member.host)),
+        Cell::escaped(&member.host),
         role(member.northbound),
         role(member.southbound),
         cell(member.lag.map(count)),
         Cell::styled(member.last_message.map_or("-".to_owned(), duration), DIM),
         cell(member.disk_free.map(size)),
-        Cell::new(ovsdb_util::text::line(&member.note)),
+        Cell::escaped(&member.note),
     ]
 }

@@ -6,6 +6,7 @@ use ic_view::view::{Connection, Platform, Timestamp, View, Zone};
 use crate::names::name;
 use crate::table::{Cell, Table};
 use crate::wrap::paragraph;
+use crate::zone::{gateway_text, line};
 
 /// Maximum number of listed rows of each kind, and of named zones.
 const MAX_ITEMS: usize = 5;
@@ -35,11 +36,7 @@ pub fn zone_removal(view: &View, zone: &str, others: &OtherRows, done: bool) -> 
         true => paragraph(&format!("{state}. {removal}. Nothing belongs to it.")),
         false => paragraph(&format!("{state}. {removal}, with")),
     };
-    let mut table = Table::new(&["", ""]);
-    for [label, text] in rows {
-        table.row(vec![Cell::new(label), Cell::new(text)]);
-    }
-    table.write(&mut out);
+    Table::of(&["", ""], rows.into_iter()).write(&mut out);
     let mut end = String::new();
     if let Some((learners, count)) = learners(view, zone) {
         let lose = verb("lose", count, done);
@@ -103,7 +100,7 @@ fn state(zone: &Zone, now: Timestamp) -> String {
         Connection::Connected { .. } => format!("{short} is connected"),
         Connection::Unknown => format!("It is not known whether {short} is connected"),
         Connection::Gone { .. } if zone.may_be_running() => {
-            let hosts = ovsdb_util::text::line(&zone.possible_hosts.join(" or ")).into_owned();
+            let hosts = line(&zone.possible_hosts.join(" or "));
             format!("The ovn-ic at {hosts} may belong to {short}")
         }
         Connection::Gone { since } => {
@@ -113,16 +110,8 @@ fn state(zone: &Zone, now: Timestamp) -> String {
 }
 
 /// Returns the lines about what belongs to a zone: a number with its noun, and a name.
-fn rows(zone: &Zone, others: &OtherRows) -> Vec<[String; 2]> {
-    let line = |text: &str| ovsdb_util::text::line(text).into_owned();
-    let gateways = zone.gateways.iter();
-    let gateways = gateways.map(|gateway| {
-        format!(
-            "{} {}",
-            line(&gateway.host),
-            line(&gateway.addresses.join(", "))
-        )
-    });
+fn rows(zone: &Zone, others: &OtherRows) -> Vec<Vec<Cell>> {
+    let gateways = zone.gateways.iter().map(gateway_text);
     let ports = zone.ports.iter();
     let ports = ports.map(|port| {
         format!(
@@ -132,37 +121,26 @@ fn rows(zone: &Zone, others: &OtherRows) -> Vec<[String; 2]> {
         )
     });
     let subnets = zone.subnets.iter().map(|subnet| line(&subnet.network));
-    let kinds: [(&str, usize, Vec<String>); 3] = [
-        (
-            "gateway",
-            zone.gateways.len(),
-            gateways.take(MAX_ITEMS).collect(),
-        ),
-        ("port", zone.ports.len(), ports.take(MAX_ITEMS).collect()),
-        (
-            "subnet",
-            zone.subnet_count.max(zone.subnets.len()),
-            subnets.take(MAX_ITEMS).collect(),
-        ),
-    ];
-    let others = others.removed.iter().map(|(noun, items)| {
-        let shown = items.iter().take(MAX_ITEMS).map(|item| line(item));
-        (noun.as_str(), items.len(), shown.collect())
-    });
-    let mut rows = Vec::new();
-    for (noun, count, mut items) in kinds.into_iter().chain(others) {
-        if count > items.len() {
-            items.push(format!("and {} more", count - items.len()));
-        }
-        for (index, item) in items.into_iter().enumerate() {
-            let label = match index {
-                0 => format!("  {:<10}", counted(count, noun)),
-                _ => String::new(),
-            };
-            rows.push([label, item]);
-        }
+    let subnet_count = zone.subnet_count.max(zone.subnets.len());
+    let mut rows = kind_rows("gateway", zone.gateways.len(), gateways);
+    rows.extend(kind_rows("port", zone.ports.len(), ports));
+    rows.extend(kind_rows("subnet", subnet_count, subnets));
+    for (noun, items) in &others.removed {
+        let texts = items.iter().map(|item| line(item));
+        rows.extend(kind_rows(noun, items.len(), texts));
     }
     rows
+}
+
+/// Returns the lines for `count` items of one kind. Only the first line has a label.
+fn kind_rows(noun: &str, count: usize, items: impl Iterator<Item = String>) -> Vec<Vec<Cell>> {
+    let mut items = Vec::from_iter(items.take(MAX_ITEMS));
+    if count > items.len() {
+        items.push(format!("and {} more", count - items.len()));
+    }
+    let mut label = format!("  {:<10}", counted(count, noun));
+    let row = |item: String| vec![Cell::new(std::mem::take(&mut label)), Cell::new(item)];
+    items.into_iter().map(row).collect()
 }
 
 /// Returns the zones that learn from a zone, as the beginning of a sentence, and their number. `None` if there are none.

@@ -1,7 +1,7 @@
 //! The screen of `status`.
 
 use ic_view::format::{counted, quantity};
-use ic_view::view::{Connection, Database, Finding, View};
+use ic_view::view::{Connection, Database, View};
 use unicode_width::UnicodeWidthStr;
 
 use crate::acceptances::write_acceptances;
@@ -28,14 +28,10 @@ const FIRST_STEP: &str = "Next, give each zone the address of this server, or th
 pub fn status(view: &View) -> String {
     let mut out = String::new();
     write_verdict(&mut out, view);
-    if !view.findings.is_empty() {
-        out.push('\n');
-        let findings: Vec<&Finding> = view.findings.iter().take(MAX_FINDINGS).collect();
-        write_findings(&mut out, &findings, view.time, false);
-        let hidden = view.findings.len() - findings.len();
-        if hidden > 0 {
-            write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
-        }
+    let findings = Vec::from_iter(view.findings.iter().take(MAX_FINDINGS));
+    write_findings(&mut out, &findings, view.time, false);
+    if let hidden @ 1.. = view.findings.len() - findings.len() {
+        write_paragraph(&mut out, &format!("{hidden} more: ovn-ic-db doctor"), PLAIN);
     }
     let pending = Vec::from_iter(view.pending.iter().take(MAX_PENDING));
     write_pending(&mut out, &pending, view.time, false);
@@ -118,20 +114,10 @@ fn state(database: &Database) -> String {
         Some(leader) => format!("leader {}", ovsdb_util::text::line(leader)),
         None => "no leader".to_owned(),
     };
-    let members = format!(
-        "{} of {}",
-        database.connected,
-        counted(database.voters as usize, "member")
-    );
+    let members = connected_members(database);
     match database {
-        Database {
-            clustered: false,
-            served: true,
-            ..
-        } => format!("standalone, {changes}"),
-        Database {
-            clustered: false, ..
-        } => "standalone, not served".to_owned(),
+        _ if !database.clustered && database.served => format!("standalone, {changes}"),
+        _ if !database.clustered => "standalone, not served".to_owned(),
         Database { removed: true, .. } => "not served here: not a member".to_owned(),
         Database { voters: 0, .. } => "joining its cluster".to_owned(),
         database if !has_quorum(database) => format!("quorum lost, {members}, {leader}"),
@@ -143,4 +129,10 @@ fn state(database: &Database) -> String {
 /// Returns whether a majority of the members with a vote is connected.
 pub fn has_quorum(database: &Database) -> bool {
     database.connected > database.voters / 2
+}
+
+/// Returns how many voters are connected: `2 of 3 members`.
+pub fn connected_members(database: &Database) -> String {
+    let voters = counted(database.voters as usize, "member");
+    format!("{} of {voters}", database.connected)
 }

@@ -62,7 +62,7 @@ pub fn trace(trace: &Trace) -> String {
     for command in &trace.commands {
         write_command(&mut out, 2, &command.at, &command.line);
     }
-    write_checks(&mut out, Check::INTRODUCTION, &trace.checks);
+    write_checks(&mut out, &trace.checks);
     out
 }
 
@@ -133,12 +133,12 @@ fn write_rows(out: &mut String, rows: &[Row], sign: &str) {
 }
 
 /// Appends commands, each with the question that it answers. Nothing if there are none.
-pub fn write_checks(out: &mut String, introduction: &str, checks: &[Check]) {
+pub fn write_checks(out: &mut String, checks: &[Check]) {
     if checks.is_empty() {
         return;
     }
     out.push('\n');
-    write_paragraph(out, introduction, PLAIN);
+    write_paragraph(out, Check::INTRODUCTION, PLAIN);
     let cells = checks.iter().map(|check| {
         let [line, question] = [&check.line, &check.question].map(|it| ovsdb_util::text::line(it));
         (format!("{}$", name(&check.at)), line, question)

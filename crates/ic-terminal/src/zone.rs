@@ -36,10 +36,7 @@ pub fn zone_show(view: &View, name: &str) -> String {
             "This zone's session is not identified, but there are enough ovn-ic sessions for all zones. To identify them: ovn-ic-db doctor --roll-call",
         );
     }
-    if !findings.is_empty() {
-        out.push('\n');
-        write_findings(&mut out, &findings, view.time, true);
-    }
+    write_findings(&mut out, &findings, view.time, true);
     write_pending(&mut out, &pending, view.time, true);
     write_acceptances(&mut out, view, view.acceptances_about(name));
     out.push('\n');
@@ -71,19 +68,13 @@ type Facts = Vec<(String, Vec<String>)>;
 
 /// Appends what belongs to the zone. Several clusters under one name stand side by side if there is room.
 fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
-    let subnets = |zone: &Zone| {
-        zone.subnets
-            .iter()
-            .map(|subnet| subnet.network.clone())
-            .collect()
-    };
     if let [] | [_] = zone.writers.as_slice() {
         let writer = match (zone.writers.first(), zone.connection) {
             (None, _) => "unknown".to_owned(),
             (Some(writer), Connection::Connected { .. }) if writer.connected => origin(writer),
             (Some(writer), _) => format!("last from {}", line(&writer.host)),
         };
-        let subnets: Vec<String> = subnets(zone);
+        let subnets = Vec::from_iter(zone.subnets.iter().map(|it| it.network.clone()));
         let facts = facts(
             writer,
             &zone.gateways,
@@ -91,14 +82,14 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
             &subnets,
             zone.subnet_count,
         );
-        return write_facts(out, &[("", facts)]);
+        return table(&[("", facts)]).write(out);
     }
     let facts = zone.writers.iter().map(|writer| cluster_facts(writer, now));
     let facts: Vec<Facts> = facts.collect();
     if let [one, other] = facts.as_slice() {
         let both = [("ONE CLUSTER", one.clone()), ("THE OTHER", other.clone())];
         if table(&both).width() <= width() {
-            return write_facts(out, &both);
+            return table(&both).write(out);
         }
     }
     for (facts, number) in facts.into_iter().zip(1..) {
@@ -106,7 +97,7 @@ fn write_clusters(out: &mut String, zone: &Zone, now: Timestamp) {
             out.push('\n');
         }
         write_paragraph(out, &format!("CLUSTER {number}"), DIM);
-        write_facts(out, &[("", facts)]);
+        table(&[("", facts)]).write(out);
     }
 }
 
@@ -119,14 +110,10 @@ fn origin(writer: &Writer) -> String {
 }
 
 fn cluster_facts(writer: &Writer, now: Timestamp) -> Facts {
-    let host = match writer {
-        Writer {
-            connected: false, ..
-        } => format!("{}, not connected", line(&writer.host)),
-        Writer {
-            since: Some(since), ..
-        } => format!("{}, for {}", origin(writer), age(now, *since)),
-        Writer { since: None, .. } => origin(writer),
+    let host = match (writer.connected, writer.since) {
+        (false, _) => format!("{}, not connected", line(&writer.host)),
+        (true, Some(since)) => format!("{}, for {}", origin(writer), age(now, since)),
+        (true, None) => origin(writer),
     };
     facts(
         host,
@@ -148,12 +135,7 @@ fn facts(
         let is_bound = |port: &Port| port.gateway.as_ref() == Some(&gateway.host);
         // With one gateway there is no choice to show.
         let is_active = gateways.len() > 1 && ports.iter().any(is_bound);
-        format!(
-            "{} {}{}",
-            line(&gateway.host),
-            line(&gateway.addresses.join(", ")),
-            if is_active { " (active)" } else { "" }
-        )
+        gateway_text(gateway) + if is_active { " (active)" } else { "" }
     };
     let mut facts = vec![
         ("ovn-ic".to_owned(), vec![writer]),
@@ -183,12 +165,14 @@ fn facts(
     facts
 }
 
-fn line(text: &str) -> String {
+pub fn line(text: &str) -> String {
     ovsdb_util::text::line(text).into_owned()
 }
 
-fn write_facts(out: &mut String, clusters: &[(&str, Facts)]) {
-    table(clusters).write(out);
+/// Returns a gateway's host name and tunnel addresses.
+pub fn gateway_text(gateway: &Gateway) -> String {
+    let addresses = line(&gateway.addresses.join(", "));
+    format!("{} {addresses}", line(&gateway.host))
 }
 
 /// Returns a table with a column for each cluster. A cluster that lacks what another one has gets a dash.

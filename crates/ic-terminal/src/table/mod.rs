@@ -255,12 +255,8 @@ fn total(widths: &[usize]) -> usize {
 }
 
 fn row_text(cells: &[Cell], widths: &[usize], indent: usize, can_cut_first: bool) -> String {
-    let mut out = String::new();
     let last = widths.iter().rposition(|width| *width > 0);
-    let mut line = Line {
-        out: &mut out,
-        used: 0,
-    };
+    let mut line = Line::default();
     let mut start = indent;
     for (column, (cell, width)) in cells.iter().zip(widths).enumerate() {
         if *width == 0 {
@@ -280,20 +276,26 @@ fn row_text(cells: &[Cell], widths: &[usize], indent: usize, can_cut_first: bool
         }
         start += width + GAP;
     }
-    if !out.is_empty() {
-        out.push('\n');
-    }
-    out
+    line.finish()
 }
 
 /// The last line of a text.
-struct Line<'a> {
-    out: &'a mut String,
+#[derive(Default)]
+struct Line {
+    out: String,
     /// The columns that are in use.
     used: usize,
 }
 
-impl Line<'_> {
+impl Line {
+    /// Ends the line, if there is one, and returns the whole text.
+    fn finish(mut self) -> String {
+        if !self.out.is_empty() {
+            self.out.push('\n');
+        }
+        self.out
+    }
+
     /// Appends a text at a column, on the next line if that column is in use.
     fn put(&mut self, start: usize, text: &str, style: Style) {
         if text.is_empty() {

@@ -32,11 +32,7 @@ impl Table {
 
     /// Returns the lines with the cells of a row after the first `shown` ones. Blank cells are left out.
     fn rest(&self, row: &[Cell], shown: usize, indent: usize) -> String {
-        let mut out = String::new();
-        let mut line = Line {
-            out: &mut out,
-            used: 0,
-        };
+        let mut line = Line::default();
         let cells = self.headings.iter().zip(row).skip(shown);
         for (heading, cell) in cells.filter(|(_, cell)| !cell.is_blank()) {
             let (text, label) = (cell.text(usize::MAX), heading.width() + 1);
@@ -57,10 +53,7 @@ impl Table {
                 }
             }
         }
-        if !out.is_empty() {
-            out.push('\n');
-        }
-        out
+        line.finish()
     }
 }
 

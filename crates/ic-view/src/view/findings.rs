@@ -101,10 +101,27 @@ impl Finding {
     }
 }
 
-/// The kinds of findings. JSON and metrics have their names in `snake_case`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum FindingKind {
+/// Declares [`FindingKind`] and [`FindingKind::ALL`] from one list.
+macro_rules! finding_kinds {
+    ($($(#[$doc:meta])* $kind:ident,)*) => {
+        /// The kinds of findings. JSON and metrics have their names in `snake_case`.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum FindingKind {
+            $($(#[$doc])* $kind,)*
+            /// A kind that only a later version knows. It must be the last variant.
+            #[serde(untagged)]
+            Other(KindName),
+        }
+
+        impl FindingKind {
+            /// The kinds that this version knows.
+            pub const ALL: [FindingKind; [$(stringify!($kind)),*].len()] = [$(FindingKind::$kind),*];
+        }
+    };
+}
+
+finding_kinds! {
     /// Subnets of different zones overlap.
     SubnetOverlap,
     /// Two zones use the same address on a transit switch.
@@ -227,9 +244,6 @@ pub enum FindingKind {
     ClocksDiffer,
     /// A database keeps losing its leader.
     FrequentElections,
-    /// A kind that only a later version knows. It must be the last variant.
-    #[serde(untagged)]
-    Other(KindName),
 }
 
 impl FindingKind {
@@ -240,71 +254,6 @@ impl FindingKind {
             _ => String::new(),
         }
     }
-
-    /// The kinds that this version knows.
-    pub const ALL: [FindingKind; 61] = [
-        FindingKind::SubnetOverlap,
-        FindingKind::AddressTwice,
-        FindingKind::ZoneTwice,
-        FindingKind::ZoneGone,
-        FindingKind::SessionsMissing,
-        FindingKind::NorthboundUnreached,
-        FindingKind::FollowerOnly,
-        FindingKind::StaleData,
-        FindingKind::EmptyDatabase,
-        FindingKind::WriteLoop,
-        FindingKind::WaitHeldUp,
-        FindingKind::CountersRunAway,
-        FindingKind::ZoneSilent,
-        FindingKind::LockOwnerStalls,
-        FindingKind::HostFailing,
-        FindingKind::SwitchDeleted,
-        FindingKind::NoSwitch,
-        FindingKind::SubnetWithdrawn,
-        FindingKind::RegistrationLoop,
-        FindingKind::NoGateway,
-        FindingKind::NoPort,
-        FindingKind::NoSubnet,
-        FindingKind::OvnIcTooOld,
-        FindingKind::WritesRejected,
-        FindingKind::UnknownNextHop,
-        FindingKind::UnregisteredZone,
-        FindingKind::TunnelKeyTwice,
-        FindingKind::TunnelAddressTwice,
-        FindingKind::SwitchMismatch,
-        FindingKind::NoPath,
-        FindingKind::TunnelMismatch,
-        FindingKind::InvalidRow,
-        FindingKind::RoutesWithheld,
-        FindingKind::PortWithheld,
-        FindingKind::ZoneUnconfined,
-        FindingKind::WriteRefused,
-        FindingKind::HostRefused,
-        FindingKind::RuleBroken,
-        FindingKind::RulesDiffer,
-        FindingKind::MemberUnguarded,
-        FindingKind::DecisionNeeded,
-        FindingKind::NoQuorum,
-        FindingKind::MemberGone,
-        FindingKind::MemberMissing,
-        FindingKind::NodeListOutdated,
-        FindingKind::MemberJoining,
-        FindingKind::MemberRemoved,
-        FindingKind::MemberBehind,
-        FindingKind::HandOverFails,
-        FindingKind::DiskFull,
-        FindingKind::FileReplaced,
-        FindingKind::MixedVersions,
-        FindingKind::CertificateEnds,
-        FindingKind::TlsMismatch,
-        FindingKind::PortClosed,
-        FindingKind::ConversionFailed,
-        FindingKind::SchemaSettingsDiffer,
-        FindingKind::SettingsDiffer,
-        FindingKind::MemberStandalone,
-        FindingKind::ClocksDiffer,
-        FindingKind::FrequentElections,
-    ];
 }
 
 /// OVN's tools as remedies name them. Without the flag, they reject the Unix socket of a follower.

@@ -73,6 +73,12 @@ pub struct View {
 }
 
 impl View {
+    /// Returns the number of findings with this severity.
+    pub fn count_findings(&self, severity: Severity) -> usize {
+        let findings = self.findings.iter();
+        findings.filter(|it| it.severity == severity).count()
+    }
+
     /// Returns why an acceptance has no finding, as a sentence without a full stop.
     pub fn why_unused(&self, acceptance: &Acceptance) -> String {
         match self.findings.iter().find(|it| it.key == acceptance.key) {
@@ -378,21 +384,4 @@ pub struct LoadSeries {
     pub unit: String,
     /// One value a minute, oldest first. The last one is the current value.
     pub values: Vec<f64>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn list_of_kinds_is_complete() {
-        let source = include_str!("findings.rs");
-        let (_, rest) = source.split_once("pub enum FindingKind {").expect("kinds");
-        let (variants, _) = rest.split_once("#[serde(untagged)]").expect("their end");
-        let lines = variants.lines().map(str::trim);
-        let lines = lines.filter(|line| !line.starts_with("///"));
-        let expected: Vec<&str> = lines.filter_map(|it| it.strip_suffix(',')).collect();
-        let listed = FindingKind::ALL.map(|kind| format!("{kind:?}"));
-        assert_eq!(listed.to_vec(), expected);
-    }
 }
