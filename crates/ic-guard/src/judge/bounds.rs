@@ -59,11 +59,8 @@ fn wrong_counter(
     let is_changed = |column| old.integer(column) != new.integer(column);
     let value = new.integer(COUNTER);
     let is_own_counter = || {
-        let after = proposed.after;
-        after.schema().find("Availability_Zone").is_some_and(|id| {
-            let mut rows = after.table(id).rows().map(|row| Cells::new(after, id, row));
-            rows.any(|zone| zone.integer(COUNTER) == value && zones.contains(zone.text("name")))
-        })
+        Cells::all(proposed.after, "Availability_Zone")
+            .any(|zone| zone.integer(COUNTER) == value && zones.contains(zone.text("name")))
     };
     match table {
         // At the maximum, `ovn-ic-nbctl` sets the counter to 0 before it adds 1.

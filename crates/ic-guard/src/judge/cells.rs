@@ -16,6 +16,18 @@ impl<'a> Cells<'a> {
         Cells { schema, row }
     }
 
+    /// Returns all rows of a table, or none if the schema lacks the table.
+    pub(super) fn all(version: &'a Version, table: &'a str) -> impl Iterator<Item = Cells<'a>> {
+        version
+            .schema()
+            .find(table)
+            .into_iter()
+            .flat_map(move |id| {
+                let rows = version.table(id).rows();
+                rows.map(move |row| Cells::new(version, id, row))
+            })
+    }
+
     pub(super) fn value(self, column: &str) -> &'a Datum {
         (self.schema.find(column)).map_or(&Datum::Empty, |column| self.row.get(column))
     }

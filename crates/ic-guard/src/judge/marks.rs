@@ -38,10 +38,7 @@ pub fn all_marks(before: &Version, after: &Version, rules: &Rules) -> Amendments
                 .rows()
                 .filter_map(move |row| marked(after, table, row, None))
         };
-        return [tables.routes, tables.ports]
-            .into_iter()
-            .flat_map(unmark)
-            .collect();
+        return unmark(tables.routes).chain(unmark(tables.ports)).collect();
     }
     let (mut marks, hops) = tables.mark_ports(before, after);
     let mut zones: BTreeMap<Uuid, Replaced> = BTreeMap::new();
@@ -172,10 +169,7 @@ impl RouteTables {
             let rows = proposed.changes_in(table);
             rows.filter_map(move |it| marked(proposed.after, table, it.new.as_ref()?, None))
         };
-        [self.routes, self.ports]
-            .into_iter()
-            .flat_map(unmark)
-            .collect()
+        unmark(self.routes).chain(unmark(self.ports)).collect()
     }
 
     pub(super) fn changes_ports(self, proposed: Proposed<'_>) -> bool {

@@ -86,10 +86,9 @@ impl<'a> Rights<'a> {
         let changes_only =
             |columns| update.is_some_and(|(old, new)| old.differs_only_in(new, columns));
         // Both states count, or a zone could take a row over, or give one away.
-        let check_names = |column| {
-            let mut rows = old.into_iter().chain(new);
-            rows.try_for_each(|row| self.check_zone(Some(row.text(column))))
-        };
+        let states = || old.into_iter().chain(new);
+        let check_names =
+            |column| states().try_for_each(|row| self.check_zone(Some(row.text(column))));
         let check_zones = || {
             old.map_or(Ok(()), |old| self.check_zone(zone_name(before, old.zone())))?;
             new.map_or(Ok(()), |new| self.check_zone(zone_name(after, new.zone())))
@@ -120,21 +119,12 @@ impl<'a> Rights<'a> {
             "Datapath_Binding" => Ok(()),
             // The row exists, as it has the rules. So no client has a reason to insert it.
             "IC_SB_Global" | "IC_NB_Global" if changes_only(COUNTERS) => Ok(()),
-            "Transit_Switch"
-                if old
-                    .into_iter()
-                    .chain(new)
-                    .all(|it| self.may_write_switch(it)) =>
-            {
+            "Transit_Switch" if states().all(|it| self.may_write_switch(it)) => {
                 self.check_added_parts(old, new, "ports")
             }
             // A table of a later release, whose rows name their zone by reference or by name.
             _ if before.schema().table(table).find(ZONE).is_some() => {
-                match old
-                    .into_iter()
-                    .chain(new)
-                    .any(|it| !it.text(ZONE).is_empty())
-                {
+                match states().any(|it| !it.text(ZONE).is_empty()) {
                     true => check_names(ZONE),
                     false => check_zones(),
                 }
@@ -202,22 +192,14 @@ impl<'a> Rights<'a> {
 
     fn find_foreign_parts(&self) -> HashMap<Uuid, Owner<'a>> {
         let before = self.proposed.before;
-        let rows = |name| {
-            let table = before.schema().find(name).into_iter();
-            table.flat_map(move |id| {
-                before
-                    .table(id)
-                    .rows()
-                    .map(move |row| Cells::new(before, id, row))
-            })
-        };
         let mut parts = HashMap::new();
-        for gateway in rows("Gateway") {
+        for gateway in Cells::all(before, "Gateway") {
             if let Err(owner) = self.check_zone(zone_name(before, gateway.zone())) {
                 parts.extend(gateway.references("encaps").map(|encap| (encap, owner)));
             }
         }
-        for switch in rows("Transit_Switch").filter(|it| !self.may_write_switch(*it)) {
+        for switch in Cells::all(before, "Transit_Switch").filter(|it| !self.may_write_switch(*it))
+        {
             parts.extend(switch.references("ports").map(|port| (port, None)));
         }
         parts

@@ -123,12 +123,12 @@ impl ZoneRoutes {
         };
         let gone: HashSet<Uuid> = removed.iter().map(|route| route.id).collect();
         let mut lost: HashMap<IpNet, usize> = HashMap::new();
-        for prefix in removed
-            .iter()
-            .filter(|it| it.is_published)
-            .filter_map(|it| it.prefix)
-        {
-            *lost.entry(prefix).or_default() += 1;
+        let mut freed: HashMap<(IpNet, u64), usize> = HashMap::new();
+        for route in removed.iter().filter(|it| it.is_published) {
+            if let Some(prefix) = route.prefix {
+                *lost.entry(prefix).or_default() += 1;
+                *freed.entry((prefix, route.scope)).or_default() += 1;
+            }
         }
         let stays =
             |prefix: &IpNet| self.published.get(prefix) > Some(lost.get(prefix).unwrap_or(&0));
@@ -161,12 +161,6 @@ impl ZoneRoutes {
         }
 
         let has_place = |prefix| stays(&prefix) || placed.contains(&prefix);
-        let mut freed: HashMap<(IpNet, u64), usize> = HashMap::new();
-        for route in removed.iter().filter(|it| it.is_published) {
-            if let Some(prefix) = route.prefix {
-                *freed.entry((prefix, route.scope)).or_default() += 1;
-            }
-        }
         let mut counts = HashMap::new();
         let mut take_place = |key: (IpNet, u64)| {
             let count = counts.entry(key).or_insert_with(|| {

@@ -44,14 +44,8 @@ pub(super) fn mark_if_emptied(version: &Version, rules: &Rules) -> Option<(Table
 
 /// Returns the names of the zones in a southbound database.
 pub fn registered_zones(version: &Version) -> BTreeSet<&str> {
-    let table = version.schema().find("Availability_Zone").into_iter();
-    let names = |id| {
-        version
-            .table(id)
-            .rows()
-            .map(move |row| Cells::new(version, id, row).text("name"))
-    };
-    table.flat_map(names).collect()
+    let zones = Cells::all(version, "Availability_Zone");
+    zones.map(|zone| zone.text("name")).collect()
 }
 
 /// Parses the rules once for each value of `external_ids`.

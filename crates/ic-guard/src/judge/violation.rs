@@ -84,14 +84,12 @@ impl Violation {
     }
 
     pub(super) fn if_too_many_routes(zone: &str, routes: usize) -> Option<Violation> {
-        (routes > MAX_STORED_ROUTES).then(|| Violation {
-            what: format!(
-                "store {routes} routes of zone {}, as the limit is {MAX_STORED_ROUTES}",
-                shortened(zone)
-            ),
-            table: Some("Route".to_owned()),
-            owner: None,
-            remedy: "advertise fewer routes",
+        (routes > MAX_STORED_ROUTES).then(|| {
+            let zone = shortened(zone);
+            let what = format!(
+                "store {routes} routes of zone {zone}, as the limit is {MAX_STORED_ROUTES}"
+            );
+            Violation::of_value(what, "Route", "advertise fewer routes")
         })
     }
 
