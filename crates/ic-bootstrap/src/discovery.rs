@@ -20,7 +20,6 @@ use tokio::sync::{mpsc, watch};
 
 use crate::LocalFileState;
 use crate::decision::{BootstrapEvent, Decision};
-use crate::node_report::NodeReport;
 use crate::nodes::{ClusterNodes, MemberAddresses};
 use crate::obstacles::Obstacles;
 use crate::peer_links::PeerLinks;
@@ -287,14 +286,10 @@ impl Discovery {
             self.steps.push_back(DiscoveryStep::Decided(decision));
         }
         if let Some(report) = update.report {
-            self.announce(&report);
+            let announcement = report.announce(self.config.announcement.clone());
+            self.peers.set_announcement(announcement);
+            self.send_requests();
         }
-    }
-
-    fn announce(&mut self, report: &NodeReport) {
-        let announcement = report.announce(self.config.announcement.clone());
-        self.peers.set_announcement(announcement);
-        self.send_requests();
     }
 
     fn send_requests(&mut self) {

@@ -124,7 +124,8 @@ impl NodeReport {
                 announcement = announcement.with_fact("led", "no");
             }
             if !connected.is_empty() {
-                announcement = announcement.with_fact(CONNECTED, &join(connected));
+                let nodes = Vec::from_iter(connected.iter().map(Host::to_string));
+                announcement = announcement.with_fact(CONNECTED, &nodes.join(","));
             }
         }
         let facts = [
@@ -216,11 +217,6 @@ fn member(cluster: Option<ClusterId>, announcement: &Announcement) -> PeerState 
 
 /// The fact with the nodes of the connected members.
 const CONNECTED: &str = "connected";
-
-fn join(nodes: &BTreeSet<Host>) -> String {
-    let nodes: Vec<String> = nodes.iter().map(Host::to_string).collect();
-    nodes.join(",")
-}
 
 /// Returns the nodes of the connected members in a member's announcement, or `None` if a quorum is missing or the
 /// member's version does not report them.

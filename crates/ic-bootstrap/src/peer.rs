@@ -88,9 +88,8 @@ impl Peer {
     pub(super) fn reported(&mut self, report: NodeReport) {
         self.closes_connections = false;
         // Some messages of an ovn-ic-db member have no announcement.
-        let known = self.report.as_ref().filter(|_| self.connected);
         if let PeerState::Member { cluster, .. } = report.state
-            && known.is_some_and(|known| known.is_ovn_ic_db)
+            && self.current_report().is_some_and(|it| it.is_ovn_ic_db)
             && !report.is_ovn_ic_db
         {
             return self.behaves_as_member(cluster, true);
