@@ -4,24 +4,26 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use jiff::Timestamp;
 use ovsdb_file::{FileSystem, parent_dir};
 
-/// Maximum number of backups with the same name and second. When reached, the next backup fails.
-const MAX_BACKUPS: u32 = 1000;
+/// Maximum number of backups with the same base name. When reached, the next backup fails.
+pub(crate) const MAX_BACKUPS: u32 = 1000;
+
+/// Returns the names to try for a backup: `base`, `base.1`, `base.2`, ...
+pub(crate) fn candidates(base: &Path) -> impl Iterator<Item = PathBuf> {
+    (0..MAX_BACKUPS).map(move |number| match number {
+        0 => base.to_owned(),
+        _ => base.with_added_extension(number.to_string()),
+    })
+}
 
 /// Gives the file a second name, `FILE.WORD-YYYYMMDDTHHMMSSZ`, and returns it. The second name is durable then.
 ///
 /// The first name stays until the caller replaces the file, so that the database file is never missing.
 pub fn keep(fs: &dyn FileSystem, file: &Path, word: &str, now: SystemTime) -> io::Result<PathBuf> {
-    let base = format!("{word}-{}", stamp(now));
-    for number in 0..MAX_BACKUPS {
-        let mut name = file.as_os_str().to_owned();
-        name.push(".");
-        name.push(&base);
-        if number > 0 {
-            name.push(format!(".{number}"));
-        }
-        let name = PathBuf::from(name);
+    let base = file.with_added_extension(format!("{word}-{}", stamp(now)));
+    for name in candidates(&base) {
         match fs.link(file, &name) {
             Ok(()) => {
                 fs.sync_dir(&parent_dir(&name))?;
@@ -33,43 +35,14 @@ pub fn keep(fs: &dyn FileSystem, file: &Path, word: &str, now: SystemTime) -> io
     }
     Err(io::Error::new(
         io::ErrorKind::AlreadyExists,
-        format!("{MAX_BACKUPS} files like {}.{base} exist", file.display()),
+        format!("{MAX_BACKUPS} files like {} exist", base.display()),
     ))
 }
 
 /// Returns date and time (UTC) in the basic format of ISO 8601, which has no special characters for file names.
 fn stamp(now: SystemTime) -> String {
-    let seconds = now
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_secs());
-    let (days, second) = (seconds / 86_400, seconds % 86_400);
-    let (year, month, day) = date(days);
-    let (hour, minute, second) = (second / 3600, second / 60 % 60, second % 60);
-    format!("{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
-}
-
-/// Returns year, month and day of the given number of days since 1970-01-01.
-fn date(mut days: u64) -> (u64, u64, u64) {
-    // All cycles of 400 years have the same length.
-    let cycles = days / 146_097;
-    days %= 146_097;
-    let mut year = 1970 + 400 * cycles;
-    let leap =
-        |year: u64| year.is_multiple_of(4) && !year.is_multiple_of(100) || year.is_multiple_of(400);
-    while days >= 365 + u64::from(leap(year)) {
-        days -= 365 + u64::from(leap(year));
-        year += 1;
-    }
-    let february = 28 + u64::from(leap(year));
-    let mut month = 1;
-    for length in [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31] {
-        if days < length {
-            break;
-        }
-        days -= length;
-        month += 1;
-    }
-    (year, month, days + 1)
+    let now = Timestamp::try_from(now.max(UNIX_EPOCH)).unwrap_or(Timestamp::MAX);
+    now.strftime("%Y%m%dT%H%M%SZ").to_string()
 }
 
 #[cfg(test)]

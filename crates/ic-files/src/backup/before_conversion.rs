@@ -1,6 +1,5 @@
 //! Backups of a database before its schema is converted, named as `ovn-ctl` names them.
 
-use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -10,9 +9,7 @@ use ovsdb_engine::Version;
 use ovsdb_file::sync_parent_dir;
 
 use crate::backup::write::{OverwritePolicy, write};
-
-/// Maximum number of backups with the same schema version and checksum. When reached, the next backup fails.
-const MAX_COPIES: u32 = 1000;
+use crate::backup_name::{MAX_BACKUPS, candidates};
 
 /// Copies `file` to `FILE.backupVERSION-CKSUM` in the same directory and returns the path of the copy, which is durable
 /// then. Of the schema's `cksum`, only the first word is part of the name.
@@ -21,12 +18,7 @@ const MAX_COPIES: u32 = 1000;
 /// way to roll back. The new copy then gets the suffix `.1`, `.2`, ...
 pub fn copy_file(file: &Path, version: &str, cksum: &str) -> io::Result<PathBuf> {
     let base = base_name(file, version, cksum);
-    for number in 0..MAX_COPIES {
-        let mut candidate = base.clone();
-        if number > 0 {
-            candidate.push(format!(".{number}"));
-        }
-        let candidate = PathBuf::from(candidate);
+    for candidate in candidates(&base) {
         match fs::symlink_metadata(&candidate) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 copy_to(file, &candidate)?;
@@ -44,7 +36,7 @@ pub fn copy_file(file: &Path, version: &str, cksum: &str) -> io::Result<PathBuf>
     }
     Err(io::Error::new(
         io::ErrorKind::AlreadyExists,
-        format!("{MAX_COPIES} copies like {} exist", base.display()),
+        format!("{MAX_BACKUPS} copies like {} exist", base.display()),
     ))
 }
 
@@ -53,21 +45,16 @@ pub fn copy_file(file: &Path, version: &str, cksum: &str) -> io::Result<PathBuf>
 pub fn keep_contents(file: &Path, version: &Version, comment: &str) -> anyhow::Result<PathBuf> {
     let schema = version.schema();
     let base = base_name(file, &schema.version, &schema.cksum);
-    for number in 0..MAX_COPIES {
-        let mut candidate = base.clone();
-        if number > 0 {
-            candidate.push(format!(".{number}"));
-        }
-        let candidate = PathBuf::from(candidate);
+    for candidate in candidates(&base) {
         if !candidate.try_exists()? {
             write(&candidate, version, comment, OverwritePolicy::Keep)?;
             return Ok(candidate);
         }
     }
-    bail!("{MAX_COPIES} copies like {} exist", base.display())
+    bail!("{MAX_BACKUPS} copies like {} exist", base.display())
 }
 
-fn base_name(file: &Path, version: &str, cksum: &str) -> OsString {
+fn base_name(file: &Path, version: &str, cksum: &str) -> PathBuf {
     // Both come from the database file, so other characters must not become part of a path.
     let plain = |text: &str| -> String {
         text.chars()
@@ -77,14 +64,12 @@ fn base_name(file: &Path, version: &str, cksum: &str) -> OsString {
     let first_word = cksum.split_whitespace().next().unwrap_or("");
     let mut name = file.as_os_str().to_owned();
     name.push(format!(".backup{}-{}", plain(version), plain(first_word)));
-    name
+    name.into()
 }
 
 /// Writes to a temporary file first, so that a crash does not leave an incomplete copy under the final name.
 fn copy_to(file: &Path, target: &Path) -> io::Result<()> {
-    let mut temporary = target.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
+    let temporary = target.with_added_extension("tmp");
     let written = fs::remove_file(&temporary)
         .or_else(|error| match error.kind() {
             io::ErrorKind::NotFound => Ok(()),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use bytes::Bytes;
 use ovsdb::json::Document;
 use ovsdb_engine::Version;
 use ovsdb_file::Disk;
@@ -10,21 +11,18 @@ use ovsdb_raft::database_snapshot::{self, DatabaseSnapshot, apply};
 use ovsdb_raft::entry::{Index, Payload};
 use ovsdb_raft::file::{Header, LogStart, Record, RecordBody, Replay, Replayed};
 
-use super::{Fault, Problem, RecordLocation, Records};
+use super::{Fault, Problem, RecordLocation, Records, file_fault};
 
 /// Replays a file, and applies its snapshot and all entries after it, committed or not.
 pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replayed), Problem> {
-    let mut replay: Option<(Replay, RecordLocation)> = None;
+    let (head, header) = records
+        .next()?
+        .ok_or_else(|| file_fault("there is no header"))?;
+    let mut replay = start_replay(head, header)?;
     // The locations of the log entries. An entry with an existing index replaces that entry and all later ones.
     let mut locations: BTreeMap<Index, RecordLocation> = BTreeMap::new();
     while let Some((location, text)) = records.next()? {
         let document = Document::parse(text).map_err(|error| location.fault(error.to_string()))?;
-        let Some((replay, _)) = &mut replay else {
-            let header = Header::parse(document.root());
-            let header = header.map_err(|error| location.fault(error.summary()))?;
-            replay = Some((Replay::new(header), location));
-            continue;
-        };
         let record = Record::parse(document.root());
         let record = record.map_err(|error| location.fault(error.summary()))?;
         let entry = match &record.body {
@@ -39,12 +37,6 @@ pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replay
             locations.insert(index, location);
         }
     }
-    let Some((replay, head)) = replay else {
-        return Err(Problem::Fault(Fault {
-            location: None,
-            reason: "there is no header".to_owned(),
-        }));
-    };
     let replayed = replay.finish();
     let applied = apply_all(&replayed).map_err(|reason| head.fault(reason))?;
     if let Some((index, reason)) = applied.failed {
@@ -52,6 +44,13 @@ pub(super) fn read(records: &mut Records<'_>) -> Result<(Option<Version>, Replay
         return Err(location.fault(reason));
     }
     Ok((applied.version, replayed))
+}
+
+/// Parses a file's header, and starts a replay with it.
+pub(super) fn start_replay(start: RecordLocation, header: Bytes) -> Result<Replay, Problem> {
+    let header = Document::parse(header).map_err(|error| start.fault(error.to_string()))?;
+    let header = Header::parse(header.root()).map_err(|error| start.fault(error.summary()))?;
+    Ok(Replay::new(header))
 }
 
 /// Replays a member's file as its server does at startup, up to the first record that it rejects. Returns the state, and
@@ -64,9 +63,7 @@ pub fn readable_log(path: &Path) -> Result<(Replayed, Option<u64>), Problem> {
     let (start, header) = records
         .next()?
         .unwrap_or((RecordLocation::START, Default::default()));
-    let header = Document::parse(header).map_err(|error| start.fault(error.to_string()))?;
-    let header = Header::parse(header.root()).map_err(|error| start.fault(error.summary()))?;
-    let mut replay = Replay::new(header);
+    let mut replay = start_replay(start, header)?;
     let damage = loop {
         let (location, text) = match records.next() {
             Ok(Some(record)) => record,

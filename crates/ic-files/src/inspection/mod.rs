@@ -211,18 +211,20 @@ impl<'a> Records<'a> {
     }
 }
 
+/// Returns an error that does not concern a single record.
+fn file_fault(reason: &str) -> Problem {
+    Problem::Fault(Fault {
+        location: None,
+        reason: reason.to_owned(),
+    })
+}
+
 /// Distinguishes errors in the file from those of the system.
 fn classify(error: LogError, record: u64) -> Problem {
-    let fault = |reason: &str| {
-        Problem::Fault(Fault {
-            location: None,
-            reason: reason.to_owned(),
-        })
-    };
     match error {
         LogError::Damaged { offset, reason, .. } => RecordLocation { record, offset }.fault(reason),
-        LogError::Empty { .. } => fault("the file is empty"),
-        LogError::NotOvsdb { reason, .. } => fault(&format!("not an OVSDB file: {reason}")),
+        LogError::Empty { .. } => file_fault("the file is empty"),
+        LogError::NotOvsdb { reason, .. } => file_fault(&format!("not an OVSDB file: {reason}")),
         error => Problem::Unreadable(error),
     }
 }

@@ -9,9 +9,9 @@ use ovsdb::json::Document;
 use ovsdb_file::Disk;
 use ovsdb_file::Magic;
 use ovsdb_raft::entry::Payload;
-use ovsdb_raft::file::{Header, Record, RecordBody, Replay, Replayed};
+use ovsdb_raft::file::{Record, RecordBody, Replayed};
 
-use super::clustered::apply_all;
+use super::clustered::{apply_all, start_replay};
 use super::transaction::TransactionFacts;
 use super::{Fault, Inspected, Problem, RecordLocation, Records, inspect, standalone};
 
@@ -150,10 +150,7 @@ impl Recovery<'_> {
     /// cluster.
     fn read_log(&mut self) -> Result<Replayed, Problem> {
         let header = self.next()?.unwrap_or_default();
-        let header = Document::parse(header.as_ref())
-            .map_err(|error| error.to_string())
-            .and_then(|header| Header::parse(header.root()).map_err(|error| error.summary()));
-        let mut replay = Replay::new(header.map_err(|reason| RecordLocation::START.fault(reason))?);
+        let mut replay = start_replay(RecordLocation::START, header)?;
         while let Some(text) = self.next()? {
             let document = Document::parse(text.as_ref()).ok();
             let record = document.and_then(|document| Record::parse(document.root()).ok());

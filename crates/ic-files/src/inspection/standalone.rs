@@ -8,7 +8,7 @@ use ovsdb_engine::Version;
 use ovsdb_engine::record::{self, Strictness};
 
 use super::transaction::TransactionFacts;
-use super::{Fault, Problem, Records};
+use super::{Problem, Records, file_fault};
 
 /// Replays up to `max_records` records with all checks of a transaction. Returns the data, and the date and size of the
 /// last transaction.
@@ -37,11 +37,6 @@ pub(super) fn read(
         version = Some(applied.map_err(|error| location.fault(error.summary()))?.0);
         last = TransactionFacts::of_record(document.root());
     }
-    let version = version.ok_or_else(|| {
-        Problem::Fault(Fault {
-            location: None,
-            reason: "there is no schema".to_owned(),
-        })
-    })?;
+    let version = version.ok_or_else(|| file_fault("there is no schema"))?;
     Ok((version, last))
 }
