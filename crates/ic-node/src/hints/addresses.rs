@@ -14,13 +14,13 @@ pub fn with_port_hint(error: io::Error, database: IcDatabase, port: u16) -> anyh
         IcDatabase::Southbound => "OVN_IC_DB_SB_PORT or --sb-port",
     };
     let hint = port_hint(&error, port, settings);
-    append_optional_hint(error.into(), hint)
+    append_hint(error.into(), hint)
 }
 
 /// Returns the error of the HTTP address with a hint, if there is one for it.
 pub fn with_http_hint(error: io::Error, address: SocketAddr) -> anyhow::Error {
     let hint = port_hint(&error, address.port(), "OVN_IC_DB_HTTP or --http");
-    append_optional_hint(anyhow::Error::from(error).context("HTTP"), hint)
+    append_hint(anyhow::Error::from(error).context("HTTP"), hint)
 }
 
 /// Returns the hint for a Raft port, or `None`. The error does not contain the number of the port.
@@ -46,7 +46,7 @@ pub fn with_socket_hint(error: io::Error, path: &Path) -> anyhow::Error {
         }
         _ => disk_hint(path, &error, "--run-dir or OVN_RUNDIR"),
     };
-    append_optional_hint(error.into(), Some(hint))
+    append_hint(error.into(), Some(hint))
 }
 
 fn port_hint(error: &io::Error, port: u16, settings: &str) -> Option<String> {
@@ -58,13 +58,6 @@ fn port_hint(error: &io::Error, port: u16, settings: &str) -> Option<String> {
             "this user may not use a port below 1024: set another one with {settings}"
         )),
         _ => None,
-    }
-}
-
-fn append_optional_hint(error: anyhow::Error, hint: Option<String>) -> anyhow::Error {
-    match hint {
-        Some(hint) => append_hint(&error, &hint),
-        None => error,
     }
 }
 

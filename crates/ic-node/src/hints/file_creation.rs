@@ -11,10 +11,9 @@ use super::{DATABASE_DIR_SETTINGS, append_hint, disk_hint};
 /// Returns the error, with a hint if the file system has caused it. The program exits with this error. As the failure
 /// leaves no changes, it can be started again later.
 pub fn with_file_hint(error: anyhow::Error, file: &Path) -> anyhow::Error {
-    match error.chain().find_map(io_error) {
-        Some(io_error) => append_hint(&error, &disk_hint(file, io_error, DATABASE_DIR_SETTINGS)),
-        None => error,
-    }
+    let cause = error.chain().find_map(io_error);
+    let hint = cause.map(|cause| disk_hint(file, cause, DATABASE_DIR_SETTINGS));
+    append_hint(error, hint)
 }
 
 /// Returns the I/O error that caused `error`, or `None` if there is none.

@@ -28,22 +28,23 @@ const DATABASE_DIR_SETTINGS: &str = "--db-dir or OVN_DBDIR";
 
 /// Returns the error with a hint, if there is one for it.
 pub fn with_hint(error: anyhow::Error) -> anyhow::Error {
-    match error.chain().find_map(hint_for) {
-        Some(hint) => append_hint(&error, &hint),
-        None => error,
-    }
+    let hint = error.chain().find_map(hint_for);
+    append_hint(error, hint)
 }
 
 /// Returns the text of the error with a hint, for a log line.
 pub fn text_with_hint(error: &anyhow::Error) -> String {
     match error.chain().find_map(hint_for) {
-        Some(hint) => append_hint(error, &hint).to_string(),
+        Some(hint) => format!("{error:#}; {hint}"),
         None => format!("{error:#}"),
     }
 }
 
-fn append_hint(error: &anyhow::Error, hint: &str) -> anyhow::Error {
-    anyhow::anyhow!("{error:#}; {hint}")
+fn append_hint(error: anyhow::Error, hint: Option<String>) -> anyhow::Error {
+    match hint {
+        Some(hint) => anyhow::anyhow!("{error:#}; {hint}"),
+        None => error,
+    }
 }
 
 fn hint_for(error: &(dyn Error + 'static)) -> Option<String> {

@@ -39,7 +39,7 @@ pub async fn respond(request: &Parts, state: &HttpState) -> Response<Body> {
     match request.uri.path() {
         "/metrics" => match metrics::text(context) {
             Ok(text) => text_response(StatusCode::OK, TEXT_FORMAT, text),
-            Err(error) => internal_error(&error.to_string()),
+            Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
         },
         "/healthz" => probe_response(readiness::check_liveness(context)),
         "/readyz" => probe_response(readiness::check_readiness(context)),
@@ -72,18 +72,16 @@ async fn respond_to_reader(
         return text_response(StatusCode::FORBIDDEN, PLAIN, text);
     }
     if let Err(why) = handle.check_current() {
-        return text_response(StatusCode::SERVICE_UNAVAILABLE, PLAIN, format!("{why}\n"));
+        return error_response(StatusCode::SERVICE_UNAVAILABLE, &why);
     }
     match api {
         Some(Ok(api)) => match api.answer(handle).await {
             Ok(ApiAnswer::Json(json)) => text_response(StatusCode::OK, JSON, json),
-            Ok(ApiAnswer::Invalid(why)) => {
-                text_response(StatusCode::BAD_REQUEST, PLAIN, format!("{why}\n"))
-            }
+            Ok(ApiAnswer::Invalid(why)) => error_response(StatusCode::BAD_REQUEST, &why),
             Ok(ApiAnswer::NoZone) => text_response(StatusCode::NOT_FOUND, PLAIN, "no such zone\n"),
-            Err(error) => internal_error(&error),
+            Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
         },
-        Some(Err(error)) => text_response(StatusCode::BAD_REQUEST, PLAIN, format!("{error}\n")),
+        Some(Err(error)) => error_response(StatusCode::BAD_REQUEST, &error),
         None if path == "/live" => {
             let events: EventStream = Box::pin(state.updates.events());
             let mut response = text_response(StatusCode::OK, EVENTS, "");
@@ -98,7 +96,7 @@ async fn respond_to_reader(
                 let response = with_header(response, REFERRER_POLICY, "no-referrer");
                 with_header(response, CONTENT_SECURITY_POLICY, ic_page::content_policy())
             }
-            Err(error) => internal_error(&error),
+            Err(error) => error_response(StatusCode::INTERNAL_SERVER_ERROR, &error),
         },
     }
 }
@@ -135,12 +133,8 @@ fn not_found() -> Response<Body> {
     text_response(StatusCode::NOT_FOUND, PLAIN, text)
 }
 
-fn internal_error(error: &str) -> Response<Body> {
-    text_response(
-        StatusCode::INTERNAL_SERVER_ERROR,
-        PLAIN,
-        format!("{error}\n"),
-    )
+fn error_response(status: StatusCode, why: &str) -> Response<Body> {
+    text_response(status, PLAIN, format!("{why}\n"))
 }
 
 fn text_response(status: StatusCode, kind: &'static str, text: impl Into<Bytes>) -> Response<Body> {

@@ -61,17 +61,12 @@ impl PodApi {
         PodApi { pod, reading }
     }
 
-    /// Reads the labels (`get`). Returns `None` if they are missing or invalid.
-    pub async fn read(&self) -> Result<Option<LeaderLabels>, Failure> {
-        self.request(None).await
-    }
-
-    /// Sets the labels (`patch`) and returns them as they are afterwards.
-    pub async fn set(&self, labels: LeaderLabels) -> Result<Option<LeaderLabels>, Failure> {
-        self.request(Some(labels)).await
-    }
-
-    async fn request(&self, patch: Option<LeaderLabels>) -> Result<Option<LeaderLabels>, Failure> {
+    /// Reads the labels (`get`), or sets them (`patch`) and returns them as they are afterwards. Returns `None` if they
+    /// are missing or invalid.
+    pub async fn request(
+        &self,
+        patch: Option<LeaderLabels>,
+    ) -> Result<Option<LeaderLabels>, Failure> {
         let exchange = self.exchange(patch);
         let body = tokio::time::timeout(REQUEST_TIMEOUT, exchange).await;
         let body = body.unwrap_or_else(|_| Err(Failure::slow(REQUEST_TIMEOUT)))?;

@@ -28,11 +28,7 @@ impl LeaderLabels {
 
     /// Reads the labels of a pod. Returns `None` if one is missing or invalid.
     pub fn of_labels(labels: &BTreeMap<String, String>) -> Option<LeaderLabels> {
-        let says = |name| match labels.get(name).map(String::as_str) {
-            Some("true") => Some(true),
-            Some("false") => Some(false),
-            _ => None,
-        };
+        let says = |name: &str| labels.get(name)?.parse::<bool>().ok();
         Some(LeaderLabels {
             northbound: says(NORTHBOUND)?,
             southbound: says(SOUTHBOUND)?,

@@ -128,13 +128,12 @@ impl LabelReconciler {
         let step = self.plan.next(wanted, Instant::now());
         let outcome = match step {
             LabelAction::Wait => return,
-            LabelAction::Read => self.api.read().await,
-            LabelAction::Set(labels) => self.api.set(labels).await,
+            LabelAction::Read => self.api.request(None).await,
+            LabelAction::Set(labels) => match self.api.request(Some(labels)).await {
+                Ok(current) if current != Some(labels) => Err(Failure::ignored()),
+                outcome => outcome,
+            },
         };
-        let outcome = outcome.and_then(|current| match step {
-            LabelAction::Set(labels) if current != Some(labels) => Err(Failure::ignored()),
-            _ => Ok(current),
-        });
         match outcome {
             Ok(current) => {
                 self.plan.succeeded(current, Instant::now());

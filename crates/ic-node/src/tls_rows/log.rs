@@ -19,14 +19,10 @@ pub(super) fn version_with_tls_rows(file: &Replayed) -> Option<Version> {
 pub(super) fn last_change_of_rows(file: &Replayed) -> Index {
     // A record need not list the rows that are removed with their last reference.
     let names = ["\"SSL\"", "\"ssl\"", "\"Connection\"", "\"connections\""];
-    last_entry_with(file, &names)
-}
-
-/// Returns the index of the last entry that contains one of the texts, or 0 if there is none.
-fn last_entry_with(file: &Replayed, texts: &[&str]) -> Index {
     let has_text = |data: &[u8]| {
-        let mut texts = texts.iter();
-        texts.any(|text| memmem::find(data, text.as_bytes()).is_some())
+        names
+            .iter()
+            .any(|it| memmem::find(data, it.as_bytes()).is_some())
     };
     let indexes = file.entries.iter().map(|entry| match &entry.payload {
         Payload::Data { data, .. } if has_text(data) => entry.index,

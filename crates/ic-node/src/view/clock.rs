@@ -22,9 +22,7 @@ static SKIPPED: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the current time.
 pub fn timestamp() -> Timestamp {
-    let (start, time) = *START;
-    let skipped = SKIPPED.load(Ordering::Relaxed);
-    time.saturating_add(milliseconds(start.elapsed()) + skipped)
+    timestamp_of(Instant::now())
 }
 
 /// Returns the time of an instant, which is the same at each call.

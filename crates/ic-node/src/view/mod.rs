@@ -47,7 +47,7 @@ use self::files::{Files, SaveZones};
 use self::follow::DatabaseFollower;
 use self::guard::Guards;
 use self::own_report::OwnReporter;
-use self::peers::{ClientPorts, PeerAnswer, Peers};
+use self::peers::{PeerAnswer, Peers};
 use self::sessions::SessionReader;
 use self::spellings::Spellings;
 use crate::hold::Hold;
@@ -102,13 +102,12 @@ pub struct Interconnection {
 impl Interconnection {
     /// Starts to follow the databases, and serves the methods for clients.
     pub fn start(config: InterconnectionConfig) -> Interconnection {
-        let servers = config.databases.clone();
         let startup = config.startup.clone();
         let driver = Driver::new(config);
         let handle = driver.handle.clone();
         let handler = methods::with_settings(startup, methods::handler(handle.clone()));
         let handler = driver.guards.answer_before(handler, handle.clone());
-        for (_, server) in &servers {
+        for (_, server) in &driver.servers {
             let service = &server.service;
             service.set_program_methods(methods::NAMES, server.guard.protect(Arc::clone(&handler)));
         }
@@ -165,17 +164,8 @@ struct Driver {
 
 impl Driver {
     fn new(config: InterconnectionConfig) -> Driver {
-        let (address, nodes) = config.nodes.unzip();
-        let reporter = OwnReporter::new(
-            address,
-            config.program,
-            config.databases.clone(),
-            config.directory.clone(),
-            config.tls.clone(),
-            config.shared_settings,
-        );
+        let reporter = OwnReporter::new(&config);
         let host = reporter.host();
-        let [northbound, southbound] = config.client_ports;
         let databases = config.databases.iter();
         let mut observer = Observer::new(host.clone());
         let files = Files::open(&config.directory, &mut observer);
@@ -204,12 +194,9 @@ impl Driver {
             client_ports: config.client_ports,
             writers: BTreeSet::new(),
             expects_writers: false,
-            nodes: nodes.unwrap_or_default(),
+            nodes: config.nodes.map(|(_, all)| all).unwrap_or_default(),
             spellings: Spellings::default(),
-            peers: Peers::new(ClientPorts {
-                northbound,
-                southbound,
-            }),
+            peers: Peers::new(config.client_ports),
             event_log_limit: LogRateLimiter::with(MAX_LOGGED_EVENTS, LOGGED_EVENT_INTERVAL),
         }
     }

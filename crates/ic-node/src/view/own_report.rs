@@ -1,11 +1,9 @@
 //! What this server knows of itself: its databases, its members of their clusters, its disk and its certificate.
 
-use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ic_observer::reports::guard::GuardReport;
 use ic_observer::reports::member::{
     DatabaseReport, Deployment, Election, MemberReport, RaftReport,
 };
@@ -18,8 +16,8 @@ use ovsdb_net::tls::Tls;
 use ovsdb_raft::status::{self as raft, ElectionReason, MemberStatus};
 use ovsdb_server::counters::ErrorKind;
 use ovsdb_server::database_handles::DatabaseHandle;
-use ovsdb_util::counters::HistogramValues;
 
+use super::InterconnectionConfig;
 use super::raft_report::{not_joined, raft_report, unreachable};
 use super::recent_durations::RecentDurations;
 use crate::observed_server::ObservedServer;
@@ -31,10 +29,8 @@ pub struct OwnReporter {
     address: Option<String>,
     /// The name of this machine at the start of the server.
     host_name: String,
-    program: String,
-    deployment: Deployment,
-    uses_node_script: bool,
-    settings: BTreeMap<String, String>,
+    /// The parts of the report that never change.
+    fixed: MemberReport,
     servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
     directory: PathBuf,
     tls: Option<Arc<Tls>>,
@@ -43,25 +39,20 @@ pub struct OwnReporter {
 }
 
 impl OwnReporter {
-    /// Creates a reporter. `directory` contains the database files.
-    pub fn new(
-        address: Option<String>,
-        program: &str,
-        servers: Vec<(IcDatabase, Arc<ObservedServer>)>,
-        directory: PathBuf,
-        tls: Option<Arc<Tls>>,
-        settings: BTreeMap<String, String>,
-    ) -> OwnReporter {
+    pub fn new(config: &InterconnectionConfig) -> OwnReporter {
         OwnReporter {
-            address,
+            address: config.nodes.as_ref().map(|(own, _)| own.clone()),
             host_name: host_name(),
-            program: program.to_owned(),
-            deployment: deployment(),
-            uses_node_script: uses_node_script(),
-            settings,
-            servers,
-            directory,
-            tls,
+            fixed: MemberReport {
+                program: config.program.to_owned(),
+                deployment: deployment(),
+                uses_node_script: uses_node_script(),
+                settings: config.shared_settings.clone(),
+                ..MemberReport::default()
+            },
+            servers: config.databases.clone(),
+            directory: config.directory.clone(),
+            tls: config.tls.clone(),
             syncs: RecentDurations::default(),
             latencies: RecentDurations::default(),
         }
@@ -97,10 +88,9 @@ impl OwnReporter {
             .servers
             .iter()
             .filter(|(database, _)| *database == IcDatabase::Southbound);
-        let errors = southbound.flat_map(|(_, server)| server.service.counters().errors.all());
-        let violations =
-            errors.filter(|(kind, _)| matches!(kind, ErrorKind::Ovsdb(Tag::ConstraintViolation)));
-        violations.map(|(_, count)| count).sum()
+        let kind = ErrorKind::Ovsdb(Tag::ConstraintViolation);
+        let counts = southbound.map(|(_, server)| server.service.counters().errors.get(kind));
+        counts.sum()
     }
 
     /// Returns the report, without the free space and what the observer adds, and with only those ports of members that the cluster itself
@@ -111,9 +101,9 @@ impl OwnReporter {
             .iter()
             .filter_map(|(database, server)| server.databases.get(database.database()))
             .collect();
-        let syncs = self
-            .syncs
-            .percentile_99(now, handles.iter().filter_map(syncs));
+        let files = || handles.iter().filter_map(DatabaseHandle::file);
+        let syncs = files().map(|(_, file)| file.syncs.values());
+        let syncs = self.syncs.percentile_99(now, syncs);
         let latencies = self.servers.iter().filter_map(|(database, server)| {
             let database = server.service.database(database.database())?;
             Some(database.counters().latency.values())
@@ -125,17 +115,14 @@ impl OwnReporter {
             .filter_map(|(database, server)| server.service.load(database.database()));
         let transactions = loads.map(|load| load.transactions.minute).sum();
         let stalled = handles.iter().find(|handle| handle.is_disk_stalled());
-        let files = || handles.iter().filter_map(DatabaseHandle::file);
         MemberReport {
             host: self.host(),
-            program: self.program.clone(),
             time: now,
             databases: self
                 .servers
                 .iter()
                 .map(|(database, server)| database_report(*database, server))
                 .collect(),
-            disk_free: None,
             disk_failure: (stalled.into_iter().chain(&handles)).find_map(|it| it.write_failure()),
             is_disk_stalled: stalled.is_some(),
             displacement: files()
@@ -154,22 +141,11 @@ impl OwnReporter {
                 .flat_map(|member| unreachable(&member))
                 .collect(),
             violations: self.violations(),
-            nodes: Vec::new(),
-            loopback_address: None,
-            deployment: self.deployment,
-            uses_node_script: self.uses_node_script,
-            settings: self.settings.clone(),
-            is_standalone_ovsdb: false,
             directory: absolute(&self.directory),
             certificate_file: (self.keys())
                 .map_or_else(String::new, |tls| absolute(tls.certificate_file())),
-            ports: Vec::new(),
-            schemas: None,
-            sightings: Vec::new(),
-            clients: None,
-            findings: Vec::new(),
-            guard: GuardReport::default(),
             elections: handles.iter().filter_map(|it| election(now, it)).collect(),
+            ..self.fixed.clone()
         }
     }
 }
@@ -223,14 +199,6 @@ fn election(now: Timestamp, handle: &DatabaseHandle) -> Option<Election> {
         database: status.name,
         term: status.term,
         time: now.saturating_sub(election.won?),
-    })
-}
-
-/// Returns the durations of a database's disk syncs.
-fn syncs(handle: &DatabaseHandle) -> Option<HistogramValues> {
-    Some(match handle {
-        DatabaseHandle::Standalone(database) => database.log.counters().syncs.values(),
-        DatabaseHandle::Member(member) => member.node()?.counters().file.syncs.values(),
     })
 }
 

@@ -31,15 +31,6 @@ const MAX_REPLY: usize = 8 << 20;
 /// Maximum number of members that are asked. Further ones are shown as the leader sees them.
 const MAX_PEERS: usize = 64;
 
-/// Where the members accept clients.
-#[derive(Debug, Clone, Copy)]
-pub struct ClientPorts {
-    /// The northbound port.
-    pub northbound: u16,
-    /// The southbound port.
-    pub southbound: u16,
-}
-
 /// The answer of a member.
 #[derive(Debug, Clone, PartialEq)]
 pub enum PeerAnswer {
@@ -63,7 +54,8 @@ type PeerStates = Arc<Mutex<BTreeMap<String, PeerState>>>;
 /// The tasks that ask the members.
 #[derive(Debug)]
 pub struct Peers {
-    ports: ClientPorts,
+    /// The northbound and southbound client ports.
+    ports: [u16; 2],
     states: PeerStates,
     tasks: JoinSet<()>,
     running: BTreeMap<String, AbortHandle>,
@@ -71,7 +63,7 @@ pub struct Peers {
 
 impl Peers {
     /// Creates it without tasks.
-    pub fn new(ports: ClientPorts) -> Peers {
+    pub fn new(ports: [u16; 2]) -> Peers {
         Peers {
             ports,
             states: PeerStates::default(),
@@ -83,7 +75,7 @@ impl Peers {
     /// Sets the hosts to ask. Must be called in a runtime.
     pub fn set_hosts(&mut self, hosts: &BTreeSet<String>) {
         // The ports of others are unknown if this server has free ones.
-        let is_known = self.ports.northbound != 0 && self.ports.southbound != 0;
+        let is_known = !self.ports.contains(&0);
         let wanted: BTreeSet<&String> = match is_known {
             true => hosts.iter().take(MAX_PEERS).collect(),
             false => BTreeSet::new(),
@@ -131,9 +123,8 @@ impl Peers {
 }
 
 /// Asks a member until the task is aborted.
-async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
-    let mut northbound = PeerPort::new(&host, ports.northbound);
-    let mut southbound = PeerPort::new(&host, ports.southbound);
+async fn ask_always(host: String, ports: [u16; 2], states: PeerStates) {
+    let [mut northbound, mut southbound] = ports.map(|port| PeerPort::new(&host, port));
     loop {
         let (echo, answer) = tokio::join!(northbound.call("echo", "[]"), southbound.ask(&host));
         let failures = [
@@ -146,14 +137,19 @@ async fn ask_always(host: String, ports: ClientPorts, states: PeerStates) {
         if let Some(state) = states.lock().get_mut(&host) {
             let failures = failures.into_iter().flatten();
             state.unreachable = failures
-                .map(|(port, why)| match host.contains(':') {
-                    true => format!("[{host}]:{port} ({why})"),
-                    false => format!("{host}:{port} ({why})"),
-                })
+                .map(|(port, why)| format!("{} ({why})", with_port(&host, port)))
                 .collect();
             state.answer = Some((timestamp(), answer));
         }
         sleep(INTERVAL).await;
+    }
+}
+
+/// Returns `HOST:PORT`, with brackets around an IPv6 address.
+pub fn with_port(host: &str, port: impl std::fmt::Display) -> String {
+    match host.contains(':') {
+        true => format!("[{host}]:{port}"),
+        false => format!("{host}:{port}"),
     }
 }
 
@@ -171,21 +167,11 @@ struct PeerPort {
 
 impl PeerPort {
     fn new(host: &str, port: u16) -> PeerPort {
-        let transports = [Transport::Ssl, Transport::Tcp];
-        let addresses = transports.into_iter().filter_map(|transport| {
-            let prefix = match transport {
-                Transport::Ssl => "ssl",
-                Transport::Tcp => "tcp",
-            };
-            let address = match host.contains(':') {
-                true => format!("{prefix}:[{host}]:{port}"),
-                false => format!("{prefix}:{host}:{port}"),
-            };
-            address.parse().ok()
-        });
+        let socket = with_port(host, port);
+        let address = |transport| format!("{transport}:{socket}").parse::<Address>().ok();
         PeerPort {
             port,
-            addresses: addresses.collect(),
+            addresses: ["ssl", "tcp"].into_iter().filter_map(address).collect(),
             client: None,
             other_program: None,
             is_standalone: false,
@@ -245,13 +231,9 @@ impl PeerPort {
     async fn program(&mut self) -> String {
         let database = IcDatabase::Southbound.database();
         let params = format!("[{}]", quoted(database));
-        let status = self.call(report::METHOD, &params).await;
-        let status = status.and_then(|status| {
-            serde_json::from_slice::<serde_json::Value>(&status)
-                .map_err(|error| CallError::Protocol(error.to_string()))
-        });
-        match status {
-            Ok(status) => {
+        match self.call(report::METHOD, &params).await {
+            Ok(reply) => {
+                let status: serde_json::Value = serde_json::from_slice(&reply).unwrap_or_default();
                 let program = status["process"]["program"].as_str();
                 program.unwrap_or("ovn-ic-db").to_owned()
             }

@@ -81,10 +81,7 @@ pub fn unreachable(member: &MemberStatus) -> Vec<String> {
     lost.map(|server| {
         let host = client_host(&server.address);
         let port = server.address.rsplit(':').next().unwrap_or_default();
-        match host.contains(':') {
-            true => format!("[{host}]:{port} (not connected)"),
-            false => format!("{host}:{port} (not connected)"),
-        }
+        format!("{} (not connected)", super::peers::with_port(&host, port))
     })
     .collect()
 }

@@ -115,8 +115,7 @@ fn write(path: &Path, remembered: &Remembered) -> anyhow::Result<()> {
 
 /// Replaces a file, so that a reader never finds an incomplete one. With `sync`, that also holds after a power cut.
 pub fn replace(path: &Path, text: &[u8], sync: bool) -> std::io::Result<()> {
-    let mut new = path.as_os_str().to_owned();
-    new.push(".new");
+    let new = path.with_added_extension("new");
     let written = (|| {
         let mut options = OpenOptions::new();
         let options = options.write(true).create(true).truncate(true).mode(0o640);
