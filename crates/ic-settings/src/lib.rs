@@ -308,16 +308,18 @@ pub fn http_has_tls(environment: &Environment<'_>) -> Result<bool, SettingError>
     Ok(is_on)
 }
 
+/// Splits a list at commas and white space.
+pub fn list_items(list: &str) -> impl Iterator<Item = &str> {
+    list.split(|c: char| c == ',' || c.is_whitespace())
+        .filter(|item| !item.is_empty())
+}
+
 /// Reads the host names in `OVN_IC_DB_HTTP_NAMES`, separated by commas or white space.
 fn http_names(sources: &Sources<'_>) -> Result<Vec<String>, SettingError> {
     let Some(given) = sources.variable("OVN_IC_DB_HTTP_NAMES")? else {
         return Ok(Vec::new());
     };
-    let names = given.value.split(|c: char| c == ',' || c.is_whitespace());
-    let names: Vec<String> = names
-        .filter(|name| !name.is_empty())
-        .map(str::to_owned)
-        .collect();
+    let names = Vec::from_iter(list_items(&given.value).map(str::to_owned));
     let is_name = |name: &String| {
         let mut letters = name.chars();
         letters.all(|c| c.is_ascii_alphanumeric() || "-._".contains(c))

@@ -68,8 +68,7 @@ pub(super) fn transit_switches(sources: &Sources<'_>) -> Result<DesiredSwitches,
 /// space between them.
 fn subnets(given: &Given) -> Result<String, SettingError> {
     let mut seen = [false; 2];
-    let parts = given.value.split(|c: char| c == ',' || c.is_whitespace());
-    let parts: Vec<&str> = parts.filter(|part| !part.is_empty()).collect();
+    let parts = Vec::from_iter(crate::list_items(&given.value));
     for part in &parts {
         let subnet = parse_subnet(part).map_err(|reason| given.reject(reason))?;
         let family = &mut seen[usize::from(subnet.addr().is_ipv6())];

@@ -63,7 +63,7 @@ impl TlsSettings {
         sources: &Sources<'_>,
         warnings: &mut Vec<String>,
     ) -> Result<Option<TlsSettings>, SettingError> {
-        let enabled = is_enabled(sources)?;
+        let enabled = enabled(sources.environment)?;
         let plaintext = sources.either("--plaintext", &flags.plaintext, "OVN_IC_DB_PLAINTEXT")?;
         let cluster = sources.either("--raft-tls", &flags.raft_tls, "OVN_IC_DB_RAFT_TLS")?;
         let refuses_plaintext = match &plaintext {
@@ -77,10 +77,8 @@ impl TlsSettings {
         let in_cluster = cluster.as_ref().map(|given| given.boolean()).transpose()?;
         if !enabled {
             // Settings that require encryption must not be ignored.
-            if let Some(given) = plaintext.filter(|_| refuses_plaintext) {
-                return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
-            }
-            if let Some(given) = cluster.filter(|_| in_cluster == Some(true)) {
+            let plaintext = plaintext.filter(|_| refuses_plaintext);
+            if let Some(given) = plaintext.or(cluster.filter(|_| in_cluster == Some(true))) {
                 return Err(given.reject("needs TLS: set ENABLE_SSL=true, too"));
             }
             for (flag, value, variable) in named_paths(&flags.keys) {
@@ -104,16 +102,12 @@ impl TlsSettings {
     }
 }
 
-fn is_enabled(sources: &Sources<'_>) -> Result<bool, SettingError> {
-    Ok(sources.boolean("ENABLE_SSL")? == Some(true))
-}
-
 /// Returns whether `ENABLE_SSL` enables TLS, for commands that connect to servers.
 ///
 /// # Errors
 /// If its value is not a boolean.
 pub fn enabled(environment: &Environment<'_>) -> Result<bool, SettingError> {
-    is_enabled(&Sources { environment })
+    Ok(Sources { environment }.boolean("ENABLE_SSL")? == Some(true))
 }
 
 /// Returns the paths of the three TLS files.

@@ -50,10 +50,7 @@ impl ClusterSettings {
         let leader = sources.variable("LEADER_IP")?;
         let pod_address = pod.as_ref().map(pod_address).transpose()?;
         let leader_address = leader.as_ref().map(address).transpose()?;
-        let local = match sources.variable("LOCAL_IP")? {
-            Some(given) => Some(given),
-            None => pod,
-        };
+        let local = sources.variable("LOCAL_IP")?.or(pod);
         let (local, nodes) = match (local, sources.variable("NODE_IPS")?) {
             (Some(local), Some(nodes)) => (local, nodes),
             (None, Some(nodes)) => {

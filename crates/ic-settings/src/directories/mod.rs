@@ -38,7 +38,7 @@ pub struct DirectorySettings {
 #[derive(Debug, PartialEq, Eq)]
 pub struct DirectoryError {
     directory: PathBuf,
-    purpose: Purpose,
+    purpose: &'static Purpose,
     reason: String,
 }
 
@@ -47,57 +47,49 @@ impl fmt::Display for DirectoryError {
         write!(
             out,
             "the directory for {} {} cannot be used: {}; make it writable for this user, or set another one with {} or {}",
-            self.purpose.description(),
+            self.purpose.description,
             self.directory.display(),
             self.reason,
-            self.purpose.flag(),
-            self.purpose.variable(),
+            self.purpose.flag,
+            self.purpose.variable,
         )
     }
 }
 
 impl std::error::Error for DirectoryError {}
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Purpose {
-    Databases,
-    Run,
-    Logs,
+/// What a directory is for, and how it is selected.
+#[derive(Debug, PartialEq, Eq)]
+struct Purpose {
+    description: &'static str,
+    flag: &'static str,
+    variable: &'static str,
+    default_path: &'static str,
+    /// The XDG variable and the local subdirectory that replace an unavailable default.
+    fallback: (&'static str, &'static str),
 }
 
-impl Purpose {
-    fn description(self) -> &'static str {
-        match self {
-            Purpose::Databases => "databases",
-            Purpose::Run => "sockets and pid files",
-            Purpose::Logs => "logs",
-        }
-    }
-
-    fn flag(self) -> &'static str {
-        match self {
-            Purpose::Databases => "--db-dir",
-            Purpose::Run => "--run-dir",
-            Purpose::Logs => "--log-dir",
-        }
-    }
-
-    fn variable(self) -> &'static str {
-        match self {
-            Purpose::Databases => "OVN_DBDIR",
-            Purpose::Run => "OVN_RUNDIR",
-            Purpose::Logs => "OVN_LOGDIR",
-        }
-    }
-
-    fn default_path(self) -> &'static str {
-        match self {
-            Purpose::Databases => "etc/ovn",
-            Purpose::Run => "var/run/ovn",
-            Purpose::Logs => "var/log/ovn",
-        }
-    }
-}
+const DATABASES: &Purpose = &Purpose {
+    description: "databases",
+    flag: "--db-dir",
+    variable: "OVN_DBDIR",
+    default_path: "etc/ovn",
+    fallback: ("XDG_STATE_HOME", "db"),
+};
+const RUN: &Purpose = &Purpose {
+    description: "sockets and pid files",
+    flag: "--run-dir",
+    variable: "OVN_RUNDIR",
+    default_path: "var/run/ovn",
+    fallback: ("XDG_RUNTIME_DIR", "run"),
+};
+const LOGS: &Purpose = &Purpose {
+    description: "logs",
+    flag: "--log-dir",
+    variable: "OVN_LOGDIR",
+    default_path: "var/log/ovn",
+    fallback: ("XDG_STATE_HOME", "log"),
+};
 
 impl Directories {
     /// Determines the directories and creates missing ones. `environment` contains the `XDG_*` variables.
@@ -115,11 +107,11 @@ impl Directories {
         environment: &Environment<'_>,
     ) -> Result<Self, DirectoryError> {
         let mut notes = Vec::new();
-        let mut find = |purpose: Purpose, named: &Option<PathBuf>| {
+        let mut find = |purpose: &'static Purpose, named: &Option<PathBuf>| {
             if let Some(directory) = named {
                 return create_if_missing(purpose, directory);
             }
-            let default = root.join(purpose.default_path());
+            let default = root.join(purpose.default_path);
             // An existing default is always used, even if it is a link to a disk that is not mounted. Another
             // directory would start with an empty database.
             if !is_missing(&default) || fs::create_dir_all(&default).is_ok() {
@@ -129,15 +121,15 @@ impl Directories {
             let replacement = create_if_missing(purpose, &replacement)?;
             notes.push(format!(
                 "using {1} for {0}, as {2} does not exist and cannot be created",
-                purpose.description(),
+                purpose.description,
                 replacement.display(),
                 default.display()
             ));
             Ok(replacement)
         };
-        let databases = find(Purpose::Databases, &named.databases)?;
-        let run = find(Purpose::Run, &named.run)?;
-        let logs = find(Purpose::Logs, &named.logs)?;
+        let databases = find(DATABASES, &named.databases)?;
+        let run = find(RUN, &named.run)?;
+        let logs = find(LOGS, &named.logs)?;
         Ok(Directories {
             databases,
             run,
@@ -149,13 +141,13 @@ impl Directories {
     /// Checks that [`Directories::find`] would succeed, but creates nothing.
     pub fn check(named: &DirectorySettings) -> Result<(), DirectoryError> {
         for (purpose, named) in [
-            (Purpose::Databases, &named.databases),
-            (Purpose::Run, &named.run),
-            (Purpose::Logs, &named.logs),
+            (DATABASES, &named.databases),
+            (RUN, &named.run),
+            (LOGS, &named.logs),
         ] {
             // A missing default is created or replaced.
             let default =
-                Some(Path::new("/").join(purpose.default_path())).filter(|it| !is_missing(it));
+                Some(Path::new("/").join(purpose.default_path)).filter(|it| !is_missing(it));
             let Some(directory) = named.clone().or(default) else {
                 continue;
             };
@@ -182,17 +174,17 @@ impl Directories {
 
     /// Returns the run directory of a server on this machine, for its clients. Does not create it.
     pub fn look_for_run(named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
-        look_for(Purpose::Run, named, environment)
+        look_for(RUN, named, environment)
     }
 
     /// Returns the directory of the database files, for commands that read them. Does not create it.
     pub fn look_for_databases(named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
-        look_for(Purpose::Databases, named, environment)
+        look_for(DATABASES, named, environment)
     }
 
     /// Returns the directory of the log files, for commands that read them. Does not create it.
     pub fn look_for_logs(named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
-        look_for(Purpose::Logs, named, environment)
+        look_for(LOGS, named, environment)
     }
 
     /// Returns the name of the log file: `ovsdb-server-ic-nb.log` or `ovsdb-server-ic-sb.log`.
@@ -246,8 +238,8 @@ impl Directories {
     }
 }
 
-fn look_for(purpose: Purpose, named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
-    let default = Path::new("/").join(purpose.default_path());
+fn look_for(purpose: &Purpose, named: Option<PathBuf>, environment: &Environment<'_>) -> PathBuf {
+    let default = Path::new("/").join(purpose.default_path);
     match named {
         Some(directory) => directory,
         None if is_missing(&default) => fallback(purpose, environment),
@@ -265,13 +257,9 @@ fn file_name(database: IcDatabase, extension: &str) -> String {
     format!("ovn_ic_{}_db.{extension}", database.short())
 }
 
-fn fallback(purpose: Purpose, environment: &Environment<'_>) -> PathBuf {
+fn fallback(purpose: &Purpose, environment: &Environment<'_>) -> PathBuf {
     // The XDG specification says that relative paths in these variables are ignored.
-    let (variable, subdirectory) = match purpose {
-        Purpose::Databases => ("XDG_STATE_HOME", "db"),
-        Purpose::Logs => ("XDG_STATE_HOME", "log"),
-        Purpose::Run => ("XDG_RUNTIME_DIR", "run"),
-    };
+    let (variable, subdirectory) = purpose.fallback;
     let local = Path::new("ovn-ic-db");
     match environment.get(variable).map(PathBuf::from) {
         Some(base) if base.is_absolute() => base.join(local),
@@ -283,7 +271,10 @@ fn fallback(purpose: Purpose, environment: &Environment<'_>) -> PathBuf {
 ///
 /// # Errors
 /// If this process cannot create it or write to it.
-fn create_if_missing(purpose: Purpose, directory: &Path) -> Result<PathBuf, DirectoryError> {
+fn create_if_missing(
+    purpose: &'static Purpose,
+    directory: &Path,
+) -> Result<PathBuf, DirectoryError> {
     let error_for = |reason: String| DirectoryError {
         directory: directory.to_owned(),
         purpose,

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use ic_settings::file::Values;
+use ic_settings::list_items;
 use ovsdb_net::address::Host;
 
 /// The settings that say who a node is.
@@ -11,11 +12,6 @@ const IDENTITY: [&str; 2] = ["LOCAL_IP", "POD_IP"];
 const LISTENERS: [&str; 3] = ["POD_IP", "OVN_IC_DB_LISTEN", "OVN_IC_DB_HTTP"];
 /// Further settings that can contain a node's address or name.
 const MENTIONS: [&str; 3] = ["LOCAL_IP", "POD_IPS", "OVN_IC_DB_HTTP_NAMES"];
-
-fn parts(list: &str) -> impl Iterator<Item = &str> {
-    list.split(|it: char| it == ',' || it.is_whitespace())
-        .filter(|it| !it.is_empty())
-}
 
 /// Returns the node's own address, or `None` if it has no valid one.
 pub fn own_address(values: &Values) -> Option<Host> {
@@ -27,7 +23,7 @@ pub fn nodes(values: &Values) -> Vec<Host> {
     values
         .get("NODE_IPS")
         .into_iter()
-        .flat_map(|it| parts(it))
+        .flat_map(|it| list_items(it))
         .filter_map(Host::parse)
         .collect()
 }
@@ -82,7 +78,7 @@ pub fn translate(
                 }
             }
         };
-        let translated = Vec::from_iter(parts(value).map(translate)).join(",");
+        let translated = Vec::from_iter(list_items(value).map(translate)).join(",");
         *value = present
             .get(name)
             .filter(|_| is_listener && is_foreign)
@@ -99,7 +95,7 @@ mod tests {
     use super::*;
 
     fn hosts(list: &str) -> Vec<Host> {
-        parts(list).filter_map(Host::parse).collect()
+        list_items(list).filter_map(Host::parse).collect()
     }
 
     #[test]

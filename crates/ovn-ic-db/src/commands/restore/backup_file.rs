@@ -11,7 +11,7 @@ use crate::commands::backup::backup_path;
 use crate::progress::Progress;
 
 /// A complete and valid backup of one database.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct BackupFile {
     /// The database.
     pub database: IcDatabase,

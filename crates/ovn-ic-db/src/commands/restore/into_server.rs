@@ -182,17 +182,6 @@ impl RestoreTarget {
             .map_err(|error| CallError::Protocol(error.to_string()))?;
         Ok(read_results(&results, *waits))
     }
-
-    /// Fetches the server's data again and prepares a new transaction.
-    async fn refresh(&mut self, remotes: &ServerAddresses, limit: Duration) -> anyhow::Result<()> {
-        let backup = BackupFile {
-            database: self.backup.database,
-            path: self.backup.path.clone(),
-            version: self.backup.version.clone(),
-        };
-        *self = RestoreTarget::prepare(backup, self.rules, remotes, limit).await?;
-        Ok(())
-    }
 }
 
 /// Restores one database. Returns a text with the changes. Calls `before` before each attempt, with the data that the
@@ -232,8 +221,9 @@ pub async fn restore_one(
             Err(error) => bail!("{OUTCOME_UNKNOWN}: {}: {error}", target.leader.remote),
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
-        let refreshed = target.refresh(remotes, limit).await;
-        refreshed.context(match unconfirmed {
+        let refreshed =
+            RestoreTarget::prepare(target.backup.clone(), target.rules, remotes, limit).await;
+        *target = refreshed.context(match unconfirmed {
             Some(_) => format!("connection lost before the reply: {OUTCOME_UNKNOWN}"),
             None => "not restored".to_owned(),
         })?;
